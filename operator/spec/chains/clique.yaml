@@ -1,4 +1,4 @@
-# geth 1.13 with clique, its proof of authority: validators sign blocks in turn. Later versions have no clique.
+# geth 1.13 with clique, a proof-of-authority consensus in which validators sign blocks in turn. Later versions do not support it.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: clique}
@@ -26,7 +26,7 @@ spec:
     --discovery.dns= --ipcdisable --http --http.addr {{ node.bind }} --http.port 26601 --http.api eth,admin,web3
     --miner.etherbase 0x{{ node.key.eth }} --unlock 0x{{ node.key.eth }} --password password --allow-insecure-unlock
     {{ '--mine' if node.role == 'validator' }}
-  # geth exits at its start if the name of a static peer does not resolve yet.
+  # geth exits at startup if the name of a static peer does not resolve yet.
   connect: rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))
   height: rpc('eth_blockNumber') | number
   block:

@@ -1,5 +1,5 @@
-# CometBFT, set up by its own `testnet` command: the pattern for a chain whose genesis needs a ceremony. Its keys are
-# random, so netsplit keeps what the ceremony wrote. It connects all nodes, whatever the topology; validators come first.
+# CometBFT, set up by its own `testnet` command. Use it as a model for a chain whose genesis needs a ceremony. The keys are
+# random, so netsplit keeps the ceremony's files. All nodes are connected, whatever the topology. List the validators first.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: cometbft-testnet}

@@ -1,4 +1,4 @@
-# CometBFT from 0.38 on, with the key-value store that it brings along. Settings that are not here have its defaults.
+# CometBFT 0.38 or newer, with its built-in key-value store. Settings that are not listed here have CometBFT's defaults.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: cometbft}
@@ -11,7 +11,7 @@ spec:
   # An inherited CMTHOME would override any argument.
   env: {CMTHOME: .}
   files:
-    # Its bytes must not change: CometBFT 1 compares their hash with that in a node's data.
+    # This file must not change by a single byte, because CometBFT 1 compares its hash with the one in a node's data.
     config/genesis.json: |
       {
         "app_hash": "",
@@ -104,7 +104,7 @@ spec:
     parent: it.header.last_block_id.hash
     count: it.num_txs | number
     transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
-    # Early versions of 0.38 leave the hash out of the results. The header has that of the block before.
+    # Early versions of 0.38 leave the hash out of the results. The header has the hash of the previous block's state.
     state: rpc('block_results', height=height | string).app_hash or it.header.app_hash or 'genesis'
   identity: rpc('status').node_info.id
   expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]

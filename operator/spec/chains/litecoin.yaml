@@ -1,4 +1,4 @@
-# Litecoin Core in its private mode, regtest. The other nodes of Bitcoin's family take the same calls.
+# Litecoin Core in its private mode, regtest. Other nodes of the Bitcoin family accept the same calls.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: litecoin}

@@ -1,4 +1,4 @@
-//! Writes the definitions of the custom resources into a folder: `make gen`.
+//! Writes the custom resource definitions into a folder. `make gen` runs this program.
 
 use std::path::PathBuf;
 

@@ -1,26 +1,26 @@
-//! Bounds the work that one file causes. Each list of a file has a limit, but their products do not: documents
-//! times faults times selectors times nodes.
+//! Limits the work that checking one file may cause. Each list in a file has its own limit, but their product
+//! (documents times faults times selectors times nodes) would still be too large.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use crate::suggest;
 
-/// The steps of one file. A step is about what it takes to look at one node once.
+/// The number of steps allowed for one file. A step is roughly the cost of looking at one node once.
 const STEPS: usize = 20_000_000;
-/// The names that are compared with misspelled ones.
+/// The number of names that may be compared with misspelled ones in one file.
 const COMPARISONS: usize = 40_000;
 
-/// The problem of a file that needs more.
+/// The message for a file that exceeds its allowance.
 pub(crate) const EXCEEDED: &str = "the selectors, topologies and tables up to here are too many to check: \
                                    split the file, or name fewer nodes";
 
-/// What is left. Clones share it.
+/// The remaining work budget of a file. All clones share the same budget.
 #[derive(Clone)]
 pub(crate) struct Allowance(Rc<Left>);
 
 struct Left {
-    /// `None` once more was asked for.
+    /// The remaining steps, or `None` once the budget has been exceeded.
     steps: Cell<Option<usize>>,
     comparisons: Cell<usize>,
 }
@@ -30,7 +30,7 @@ impl Allowance {
         Self::of(STEPS)
     }
 
-    /// For what has been checked before.
+    /// Returns an allowance without a limit on steps, for input that has already been checked.
     pub fn unlimited() -> Self {
         Self::of(usize::MAX)
     }
@@ -39,21 +39,22 @@ impl Allowance {
         Self(Rc::new(Left { steps: Cell::new(Some(steps)), comparisons: Cell::new(COMPARISONS) }))
     }
 
-    /// After one refusal, all later calls are refused.
+    /// Subtracts `steps` from the budget, or fails if too few are left. After one failure, all later calls
+    /// fail.
     pub fn spend(&self, steps: usize) -> Result<(), String> {
         let left = self.0.steps.get().and_then(|left| left.checked_sub(steps));
         self.0.steps.set(left);
         left.map(drop).ok_or_else(|| EXCEEDED.to_owned())
     }
 
-    /// As [`suggest::nearest`], but a file with very many mistakes gets no suggestions for the later ones.
+    /// Works like [`suggest::nearest`], but stops making suggestions once a file has had very many errors.
     pub fn nearest<'a>(&self, word: &str, candidates: &[&'a str]) -> Option<&'a str> {
         let left = self.0.comparisons.get().checked_sub(candidates.len())?;
         self.0.comparisons.set(left);
         suggest::nearest(word, candidates.iter().copied())
     }
 
-    /// As [`suggest::unknown`], within the same bound.
+    /// Works like [`suggest::unknown`], with the same limit on suggestions as [`Self::nearest`].
     pub fn unknown(&self, what: &str, word: &str, candidates: &[&str]) -> String {
         suggest::unknown_near(what, word, self.nearest(word, candidates), candidates)
     }

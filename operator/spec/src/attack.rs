@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::form::{Written, between, text, words};
 
-/// docs/built-in-chain/attacks.md describes each.
+/// An attack that a Byzantine node carries out. `docs/built-in-chain/attacks.md` describes each one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Attack {
@@ -54,18 +54,20 @@ impl Attack {
     }
 }
 
-/// The fields of a group that make its nodes attackers; none for honest ones.
+/// The fields of a group that make its nodes attackers. An honest group sets none of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Conduct {
-    /// Its nodes attack the testnet, and nothing is expected of them.
+    /// The attack that the group's nodes carry out against the testnet. Expectations do not apply to these
+    /// nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = words("attack", &Attack::ALL, Attack::as_str))]
     pub byzantine: Option<Attack>,
-    /// For `sybil` and `eclipse`: the further nodes that each poses as; 10 by default.
+    /// With `sybil` and `eclipse`, the number of additional nodes that each attacker pretends to be. The
+    /// default is 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, 100))]
     pub identities: Option<u32>,
-    /// For `eclipse`: the name of one honest node.
+    /// With `eclipse`, the name of the honest node that is attacked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a node's name", 50).with("minLength", 1))]
     pub victim: Option<String>,

@@ -1,14 +1,14 @@
-//! The declared chains that come with the program.
+//! The Chain documents that are bundled with netsplit.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::{Declaration, Document};
 
-/// One of them.
+/// A bundled chain.
 #[derive(Debug)]
 pub struct Bundled {
     pub name: &'static str,
-    /// Its file, to be copied and edited.
+    /// The text of the chain's file, which users can copy and edit.
     pub text: &'static str,
     read: OnceLock<Arc<Declaration>>,
 }

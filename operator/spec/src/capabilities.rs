@@ -1,36 +1,37 @@
-//! What a chain can do, as plain data. A spec is checked against this, and never against a chain's name.
+//! The capabilities of a chain, as plain data. A spec is checked against these, and never against a chain's
+//! name.
 
 use crate::check::MAX_VALIDATORS;
 use crate::declaration::{Declaration, Quorum};
 use crate::testnet::{Chain, Testnet};
 
-/// What only some chains have.
+/// A feature that only some chains have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// Its nodes take faults of their clocks and disks over an admin socket.
+    /// The nodes accept clock and disk faults over an admin socket.
     Admin,
-    /// Its nodes tell which nodes validate, with how much stake, and which proposes next.
+    /// The nodes report which nodes are validators, how much stake each has, and which one proposes next.
     Validators,
-    /// `dpos` and `pow`.
+    /// The chain supports `dpos` and `pow`.
     OtherConsensus,
-    /// Light and Byzantine nodes, Dandelion++, snapshots and shared files.
+    /// The chain has light and Byzantine nodes, Dandelion++, snapshots and shared files.
     PeerProtocol,
     Discovery,
-    /// Contracts and a market, for a `mix`.
+    /// The chain has contracts and a market, which a load's `mix` needs.
     Contracts,
     Retention,
-    /// Its rules have revisions.
+    /// The chain's rules have revisions.
     Rules,
     Load,
-    /// Its nodes tell the state after each block.
+    /// The nodes report the state after each block.
     States,
-    /// Its nodes tell their peers.
+    /// The nodes report their peers.
     Peers,
-    /// Its nodes have metrics of their own.
+    /// The nodes serve their own metrics.
     Metrics,
 }
 
-/// What a declared chain can have, with the field that gives it.
+/// The features that a declared chain can have, each with the field of the Chain that provides it.
 const DECLARABLE: [(Feature, &str); 4] = [
     (Feature::Load, "send"),
     (Feature::States, "block.state"),
@@ -55,13 +56,13 @@ const BUILT_IN: [Feature; 12] = [
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Capabilities {
-    /// The chain's, for messages.
+    /// The name of the chain, for messages.
     pub name: String,
     features: Vec<Feature>,
     pub max_validators: Option<u64>,
-    /// Under `bft`: the validators that blocks need, if that is known.
+    /// Under `bft`, the share of the validators that a block needs, if that is known.
     pub quorum: Option<Quorum>,
-    /// Under `bft`: the blocks that must follow one before it is final.
+    /// Under `bft`, the number of blocks that must follow a block before it is final.
     pub depth: u32,
 }
 
@@ -70,7 +71,8 @@ impl Capabilities {
         self.features.contains(&feature)
     }
 
-    /// If the chain lacks a feature that a field of a Chain would give: a sentence that names the field.
+    /// If the chain does not have `feature`, and a field of its Chain could provide it, returns a message
+    /// that names that field.
     pub fn lack_of(&self, feature: Feature) -> Option<String> {
         let (_, field) = DECLARABLE.into_iter().find(|(one, _)| *one == feature && !self.has(feature))?;
         Some(format!("needs `{field}` in the Chain `{}`: add it there", self.name))
@@ -95,7 +97,8 @@ impl Capabilities {
 }
 
 impl Testnet {
-    /// A chain whose declaration is not known yet is taken to have all that one can have.
+    /// Returns the capabilities of the testnet's chain. If its declaration is not known yet, the chain is
+    /// assumed to have every feature that a Chain can declare.
     pub fn capabilities(&self) -> Capabilities {
         let name = self.chain.as_str().to_owned();
         match self.declared() {

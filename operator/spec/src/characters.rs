@@ -1,11 +1,11 @@
-//! Invisible characters, and those that look like others: editors, chats and web pages insert them into text.
+//! Finds invisible and look-alike characters, which editors, chats and web pages insert into text.
 
 use std::str::CharIndices;
 
 use crate::problem::Problems;
 use crate::tree::TextProblem;
 
-/// A character with its line and column, from 1.
+/// A character with its line and column, both counted from 1.
 pub(crate) struct Found {
     pub offset: usize,
     pub line: u32,
@@ -13,8 +13,8 @@ pub(crate) struct Found {
     pub character: char,
 }
 
-/// The characters of a YAML or JSON text outside quotes and comments. Text in blocks (`|`) is not recognized,
-/// and read like YAML.
+/// Returns the characters of a YAML or JSON text that are outside quotes and comments. Block scalars (`|`)
+/// are not recognized, so their contents are scanned like any other YAML.
 pub(crate) fn unquoted(text: &str) -> impl Iterator<Item = Found> {
     Unquoted {
         rest: text.char_indices(),
@@ -51,7 +51,8 @@ impl Unquoted<'_> {
         Some(found)
     }
 
-    /// Whether `character` is outside quotes and comments. Updates the state for the characters after it.
+    /// Returns whether `character` is outside quotes and comments, and updates the state for the following
+    /// ones.
     fn is_unquoted(&mut self, character: char) -> bool {
         if let Some(quote) = self.quote {
             if character == quote {
@@ -91,7 +92,7 @@ impl Iterator for Unquoted<'_> {
     }
 }
 
-/// What a character is called, and what replaces it.
+/// The name of an unwanted character, and the text that replaces it.
 struct Replacement {
     name: &'static str,
     write: &'static str,
@@ -119,8 +120,8 @@ fn replacement(character: char) -> Option<Replacement> {
     Some(Replacement { name, write })
 }
 
-/// Replaces such characters outside quotes and comments. Returns the new text, with a problem for each kind
-/// and line; `None` if there are none.
+/// Replaces the unwanted characters outside quotes and comments. Returns the new text, with a problem for
+/// each kind of character on each line, or `None` if there are no such characters.
 pub(crate) fn clean(text: &str) -> Option<(String, Vec<TextProblem>)> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // Most texts are plain ASCII, and need no search for quotes and comments.
@@ -129,7 +130,7 @@ pub(crate) fn clean(text: &str) -> Option<(String, Vec<TextProblem>)> {
     }
     let mut cleaned = String::new();
     let mut copied = 0;
-    // The count is that of the same characters on the line.
+    // Each entry also counts the characters of the same kind on its line.
     let mut replaced: Vec<(Found, Replacement, usize)> = Vec::new();
     for found in unquoted(text) {
         let Some(replacement) = replacement(found.character) else { continue };

@@ -1,4 +1,5 @@
-//! Checks of a user's own: `log`, `metric`, `query` and `script`, as they are written and as they are judged.
+//! The user-defined checks `log`, `metric`, `query` and `script`, both as written and in their validated
+//! form.
 
 use std::{fmt, path::PathBuf, time::Duration};
 
@@ -14,36 +15,37 @@ use crate::tree::Node;
 use crate::units;
 use crate::valid::NodeIndex;
 
-/// The most bytes of a pattern, an expression or a command.
+/// The maximum size of a pattern, an expression or a command, in bytes.
 pub(crate) const MAX_SOURCE: usize = 8_192;
 
-/// The most transactions that `durability` keeps: 40 MB.
+/// The maximum number of transactions that `durability` tracks, which takes 40 MB.
 pub const MAX_DURABLE: usize = 1_000_000;
 
 fn bounded_source() -> Form<String> {
     source().with("minLength", 1).with("maxLength", MAX_SOURCE)
 }
 
-/// What the nodes log, line by line.
+/// A check of the nodes' logs, line by line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[field(schema = json!({ "oneOf": [{ "required": ["never"] }, { "required": ["seen", "within"] }] }))]
 pub struct LogCheck {
-    /// A regular expression that no line of the run matches.
+    /// A regular expression that no line may match during the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = bounded_source())]
     pub never: Option<String>,
-    /// A regular expression that a line of each node matches in time.
+    /// A regular expression that a line in each node's log must match before `within` has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = bounded_source())]
     pub seen: Option<String>,
-    /// The limit for `seen`, from the start of the run or the heal of `after`; up to 1h.
+    /// The time limit for `seen`, up to 1h. It counts from the start of the run, or from the heal of the
+    /// fault in `after`.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub within: Option<Duration>,
-    /// For `seen`: a fault's name. Only lines from its start on count.
+    /// With `seen`, the name of a fault. Only lines logged since the start of that fault count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a fault's name", MAX_NAME + "/100".len()))]
     pub after: Option<String>,
-    /// Nodes or groups; all honest nodes by default.
+    /// The nodes or groups to check. The default is all honest nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = selectors())]
     pub of: Option<Vec<String>>,
@@ -54,7 +56,8 @@ pub struct LogCheck {
 #[serde(rename_all = "camelCase")]
 #[field(schema = json!({ "anyOf": [{ "required": ["atLeast"] }, { "required": ["atMost"] }] }))]
 pub struct MetricCheck {
-    /// A name, with labels or without: `peers{direction="out"}`. Each series that has them is checked.
+    /// A metric name with optional labels, such as `peers{direction="out"}`. Every matching series is
+    /// checked.
     #[field(need = "series: peers", form = bounded_source())]
     pub series: String,
     /// The lowest value that is allowed.
@@ -63,17 +66,17 @@ pub struct MetricCheck {
     /// The highest value that is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Bound>,
-    /// `end`, the default, or `always`: from the baseline's end on.
+    /// When the bounds apply: at the `end` of the run (the default), or `always` after the baseline.
     #[serde(default)]
     #[field(form = words("time", &[When::End, When::Always], When::as_str), or = When::End)]
     pub when: When,
-    /// Nodes or groups; all honest nodes by default.
+    /// The nodes or groups to check. The default is all honest nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = selectors())]
     pub of: Option<Vec<String>>,
 }
 
-/// When a series has to be within its bounds.
+/// The time at which a series has to be within its bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum When {
@@ -96,7 +99,7 @@ impl When {
 #[serde(transparent)]
 pub struct Bound(pub f64);
 
-/// Neither the reader nor JSON has NaN.
+/// A bound is never NaN, because the reader refuses it and JSON cannot express it.
 impl Eq for Bound {}
 
 impl fmt::Display for Bound {
@@ -120,60 +123,60 @@ impl HasForm for Bound {
     }
 }
 
-/// An expression over the nodes' API, at the end of the run.
+/// An expression that calls the nodes' API at the end of the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[field(schema = json!({ "oneOf": [{ "required": ["holds"] }, { "required": ["equal"] }] }))]
 pub struct QueryCheck {
-    /// An expression that is true on each node.
+    /// An expression that must be true on every node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = bounded_source())]
     pub holds: Option<String>,
-    /// An expression that has one value on all nodes.
+    /// An expression that must have the same value on all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = bounded_source())]
     pub equal: Option<String>,
-    /// The time in which it must become so, 1s to 1h; 5s by default.
+    /// The time that the nodes have to satisfy the query, from 1s to 1h. The default is 5s.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub within: Option<Duration>,
-    /// Nodes or groups; all honest nodes by default.
+    /// The nodes or groups to check. The default is all honest nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = selectors())]
     pub of: Option<Vec<String>>,
 }
 
-/// A program of the user's. Its environment has the nodes' addresses.
+/// A user-supplied program. It gets the nodes' addresses in environment variables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Script {
-    /// The program and its arguments, with quotes as in a shell. No shell runs it.
+    /// The program and its arguments, quoted as in a shell. The command is run without a shell.
     #[field(need = "run: ./check.sh", form = bounded_source())]
     pub run: String,
-    /// On Kubernetes: the image of its pod, which has the program.
+    /// On Kubernetes, the container image that contains the program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = bounded_source())]
     pub image: Option<String>,
-    /// On Kubernetes: the number of the user that runs it; by default the image's own.
+    /// On Kubernetes, the ID of the user that runs the program. The default is the image's user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, i32::MAX.unsigned_abs()))]
     pub user: Option<u32>,
 }
 
 impl Script {
-    /// The program and its arguments; none if a quote is not closed.
+    /// Returns the program and its arguments, or an empty list if a quote is not closed.
     pub fn words(&self) -> Vec<String> {
         shlex::split(&self.run).unwrap_or_default()
     }
 }
 
-/// A program that has to end with code 0.
+/// A program that must exit with code 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct ScriptCheck {
     #[serde(flatten)]
     #[field(flatten)]
     pub script: Script,
-    /// Its deadline, from its start; up to 1h, 1m by default.
+    /// The time limit for the program, up to 1h. The default is 1m.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub within: Option<Duration>,
-    /// When it starts, as the `at` of a fault; by default at the end of the run.
+    /// When the program starts, measured like a fault's `at`. The default is the end of the run.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub at: Option<Duration>,
 }
@@ -193,11 +196,11 @@ pub enum ValidCheck {
 pub struct ValidLog {
     pub pattern: String,
     pub of: Vec<NodeIndex>,
-    /// Without it, no line may match.
+    /// When a matching line must appear. If this is `None`, no line may match.
     pub seen: Option<Seen>,
 }
 
-/// When a line has to be logged.
+/// The time by which a matching line has to be logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     #[serde(with = "units::serde_duration")]
@@ -220,18 +223,18 @@ pub struct ValidMetric {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidQuery {
     pub expression: String,
-    /// Its values are compared between nodes. Otherwise each has to be true.
+    /// Whether the values must be equal on all nodes. Otherwise each value has to be true.
     pub is_compared: bool,
     #[serde(with = "units::serde_duration")]
     pub within: Duration,
     pub of: Vec<NodeIndex>,
 }
 
-/// A `script` with its defaults.
+/// A `script` with its defaults filled in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidScript {
     pub script: Script,
-    /// That of the experiment's file, as it was named.
+    /// The folder of the experiment's file, as it was named.
     pub folder: Option<PathBuf>,
     #[serde(with = "units::serde_duration")]
     pub within: Duration,

@@ -1,4 +1,4 @@
-//! How the nodes agree on blocks.
+//! The consensus settings, which say how the nodes agree on blocks.
 
 use std::time::Duration;
 
@@ -12,29 +12,30 @@ const BLOCK_TIME: Duration = Duration::from_millis(500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub enum Consensus {
-    /// Byzantine fault tolerant: a block is final when more than 2/3 of the validators have signed it.
+    /// Byzantine fault tolerant consensus: a block is final when more than 2/3 of the validators have signed
+    /// it.
     #[serde(rename_all = "camelCase")]
     Bft {
         /// This field is an alternative to `spec.blockTime`. Set only one of the two.
         #[serde(with = "units::serde_duration")]
         #[field(or = BLOCK_TIME)]
         block_time: Duration,
-        /// Timeouts of a round's steps; the chain's own where absent.
+        /// The timeouts of a round's steps. An omitted timeout has the chain's own default.
         #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
         #[field(or = Timeouts::default())]
         timeouts: Timeouts,
     },
-    /// The same, among validators that are elected by stake.
+    /// Delegated proof of stake: `bft` among validators that are elected by stake.
     #[serde(rename_all = "camelCase")]
     Dpos {
-        /// So many of the nodes with `role: validator` are elected.
+        /// How many of the nodes with `role: validator` are elected.
         #[field(need = "validators: 4", form = between(1, 128), or = 1)]
         validators: u32,
-        /// From one election to the next; 30s by default.
+        /// The time from one election to the next. The default is 30s.
         #[serde(with = "units::serde_duration")]
         #[field(or = Duration::from_secs(30))]
         epoch: Duration,
-        /// Until stake that is taken back is free; two epochs by default.
+        /// The time until withdrawn stake becomes available again. The default is two epochs.
         #[serde(with = "units::serde_duration")]
         #[field(or = epoch.saturating_mul(2))]
         unbonding: Duration,
@@ -42,22 +43,22 @@ pub enum Consensus {
         #[serde(with = "units::serde_duration")]
         #[field(or = BLOCK_TIME)]
         block_time: Duration,
-        /// As for `bft`.
+        /// The timeouts of a round's steps. An omitted timeout has the chain's own default.
         #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
         #[field(or = Timeouts::default())]
         timeouts: Timeouts,
     },
-    /// Proof of work: the branch with most work counts.
+    /// Proof of work: the branch with the most work wins.
     #[serde(rename_all = "camelCase")]
     Pow {
         /// This field is an alternative to `spec.blockTime`. Set only one of the two.
         #[serde(with = "units::serde_duration")]
         #[field(or = BLOCK_TIME)]
         block_time: Duration,
-        /// A block with so many blocks above it is never replaced; 12 by default.
+        /// A block is never replaced once it has this many blocks on top of it. The default is 12.
         #[field(form = between(2, 100), or = 12)]
         final_depth: u32,
-        /// The reward halves after so many blocks; 1000 by default.
+        /// The number of blocks after which the mining reward is halved. The default is 1000.
         #[field(form = at_least(1), or = 1000)]
         halving_blocks: u32,
     },
@@ -104,17 +105,17 @@ impl Consensus {
     }
 }
 
-/// Timeouts of a round's steps; the chain's own default where absent.
+/// The timeouts of a round's steps. An omitted timeout has the chain's own default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Timeouts {
-    /// Wait for a proposal.
+    /// How long a round waits for a proposal.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub propose: Option<Duration>,
-    /// Wait for prevotes.
+    /// How long a round waits for prevotes.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub prevote: Option<Duration>,
-    /// Wait for precommits.
+    /// How long a round waits for precommits.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub precommit: Option<Duration>,
 }

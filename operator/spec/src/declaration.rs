@@ -1,6 +1,6 @@
-//! A chain that a user declares: how its nodes are started, and how their blocks are read.
+//! The `Chain` document, which declares how a chain's nodes are started and how their blocks are read.
 //!
-//! Templates and expressions are kept as text; `netsplit-declared` gives them their meaning.
+//! Templates and expressions are kept as text here. The crate `netsplit-declared` evaluates them.
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
@@ -11,82 +11,87 @@ use crate::problem::Origin;
 use crate::read::declaration::{named, source};
 use crate::software::{Sidecar, sidecars};
 
-/// The most files, variables, keys, ports and commands of each kind.
+/// The maximum number of entries in each list or map of files, variables, keys, ports or commands.
 pub(crate) const MAX_ITEMS: usize = 64;
 
-/// A `kind: Chain`. It serializes as it is written.
+/// A `kind: Chain` document. It is serialized in the form in which a user writes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Declaration {
     #[field(skip)]
     pub name: String,
-    /// One line, for `netsplit chain list`.
+    /// A one-line description, which `netsplit chain list` shows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub about: Option<String>,
-    /// How a user gets its programs; shown when one is missing.
+    /// Instructions for installing the chain's programs, which are shown when one is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub install: Option<String>,
-    /// The image of its pods. On one machine its programs come from the PATH.
+    /// The container image of the nodes' pods. On a single machine, the programs are taken from the PATH
+    /// instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source().with("maxLength", 512))]
     pub image: Option<String>,
-    /// The number of the user in its pods; by default the image's own user.
+    /// The user ID that the node runs as in its pod. The default is the image's user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, i32::MAX as u32))]
     pub user: Option<u32>,
     /// The ports that a node listens on.
     #[field(or = ChainPorts::default())]
     pub ports: ChainPorts,
-    /// `USER:PASSWORD` of the node's API.
+    /// The credentials for the node's API, as `USER:PASSWORD`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub auth: Option<String>,
-    /// The path that `rpc(...)` posts to; `/` by default.
+    /// The path that `rpc(...)` posts to. The default is `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a path such as `/rpc`", 128))]
     pub rpc_path: Option<String>,
-    /// The path of the node's own metrics; `/metrics` by default, if `ports` has `metrics`.
+    /// The path at which the node serves its metrics. The default is `/metrics` if `ports.metrics` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a path such as `/metrics`", 128))]
     pub metrics_path: Option<String>,
     /// When a block is final: `instant` (the default), `{depth: 12}`, or an expression for the final height.
     #[field(or = FinalityRule::Instant)]
     pub finality: FinalityRule,
-    /// Blocks need more than this share of the validators, such as `2/3`. By default the side with most goes on.
+    /// The chain needs more than this fraction of the validators to make blocks, such as `2/3`. By default,
+    /// the side of a partition with the most validators is expected to continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Quorum>,
-    /// Keys that each node gets from the testnet's seed, by name: `ed25519` or `secp256k1`.
+    /// A map from key names to `ed25519` or `secp256k1`. Each node gets these keys, derived from the
+    /// testnet's seed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(KeyKind::form), or = BTreeMap::new())]
     pub keys: BTreeMap<String, KeyKind>,
-    /// Variables of a node's commands; each a template.
+    /// The environment variables of a node's commands. Each value is a template.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(source), or = BTreeMap::new())]
     pub env: BTreeMap<String, String>,
-    /// Files in a node's folder, by path: a template, or a map with `template` or `text`, `secret` and `executable`.
+    /// The files to create in a node's folder, by path. Each value is a template, or a map with `template` or
+    /// `text` and optionally `secret` and `executable`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(ChainFile::in_any_form), or = BTreeMap::new())]
     pub files: BTreeMap<String, ChainFile>,
-    /// A ceremony over all nodes' folders, once for a testnet; on one machine only.
+    /// A ceremony that prepares the folders of all nodes, once for each testnet. It is not supported on
+    /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Setup>,
-    /// Commands that run in a node's folder before its first start, and again after `join`.
+    /// Commands that run in a node's folder before its first start, and again after a `join` fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = list("commands", MAX_ITEMS, source), or = Vec::new())]
     pub init: Vec<String>,
-    /// The node's command: a template, which is split into words without a shell.
+    /// A template for the command that runs the node. It is split into words and run without a shell.
     #[field(need = "command: my-node --port 26600", form = source(), or = String::new())]
     pub command: String,
-    /// Further processes of each node. They start in this order, before the node.
+    /// Additional processes of each node. They start in this order, before the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = sidecars(), or = Vec::new())]
     pub sidecars: Vec<Sidecar>,
-    /// The time that the node and each sidecar have from SIGTERM to SIGKILL; up to 10m, 5s by default.
+    /// How long the node and each sidecar have between SIGTERM and SIGKILL, up to 10m. The default is 5s.
     #[serde(default, with = "crate::units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub grace_period: Option<Duration>,
-    /// An expression that runs on each node after each of its starts. It may run twice.
+    /// An expression that runs on each node every time that node has started. It may run more than once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub after_start: Option<String>,
@@ -94,29 +99,31 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub prepare: Option<String>,
-    /// An expression that connects a node to `peer`: for each of `node.dials`, and again after a restart.
+    /// An expression that connects a node to `peer`. It runs for each of `node.dials`, and again after a
+    /// restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub connect: Option<String>,
-    /// An expression that makes a block: each block time, on a validator that the seed draws.
+    /// An expression that makes a block. It runs once per block time, on a validator that is chosen by the
+    /// seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub produce: Option<String>,
     /// An expression for the height of the node's newest block, final or not.
     #[field(need = "height: rpc('getblockcount')", form = source(), or = String::new())]
     pub height: String,
-    /// How the block at `height` is read.
+    /// Expressions that read the block at the height in the variable `height`.
     #[field(need = "block: {get: \"rpc('getblock', height)\", id: it.hash}", or = BlockFields::default())]
     pub block: BlockFields,
-    /// An expression for the name by which its peers know a node.
+    /// An expression for the name by which the node's peers know it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub identity: Option<String>,
-    /// What `identity` must be, by the node's keys: an expression without calls.
+    /// An expression that computes the expected `identity` from the node's keys. It cannot make calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub expected_identity: Option<String>,
-    /// An expression for the list of a node's peers, by their identities or names.
+    /// An expression for the list of the identities or names of the node's peers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub peers: Option<String>,
@@ -124,39 +131,42 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub version: Option<String>,
-    /// An expression for the number of transactions that wait at the node.
+    /// An expression for the number of pending transactions at the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub mempool: Option<String>,
-    /// An expression that sends one transaction of the load, and gives its id as `block.transactions` has it.
+    /// An expression that sends one transaction of the load and returns its ID, in the same form as in
+    /// `block.transactions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub send: Option<String>,
-    /// Whether a node gets load: an expression without calls. By default all do.
+    /// An expression that says whether a node receives load. It cannot make calls. By default, all nodes do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub senders: Option<String>,
-    /// Whether the chain checks a signature on what `send` sends; reports say so. False by default.
+    /// Whether the chain verifies a signature on the transactions of `send`, which reports mention. The
+    /// default is false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub signed: bool,
-    /// The folder of its file, from which a program such as `./my-node` is taken. It is not written.
+    /// The folder of the Chain's file, against which a program such as `./my-node` is resolved. Users cannot
+    /// set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub folder: Option<PathBuf>,
-    /// Where it was read, for the lines of later problems. Not part of its value.
+    /// The source of the document, which gives later problems their lines. It is ignored in comparisons.
     #[serde(skip)]
     #[field(skip)]
     pub origin: Origin,
 }
 
 impl Declaration {
-    /// The path of the node's metrics, if it has any.
+    /// Returns the path of the node's metrics, if it has any.
     pub fn metrics_path(&self) -> Option<&str> {
         self.metrics_path.as_deref().or(self.ports.metrics.map(|_| "/metrics"))
     }
 
-    /// Whether a command may begin with a relative path, which needs [`Self::folder`].
+    /// Returns whether any command may begin with a relative path, which needs [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
         let setup = self.setup.iter().flat_map(|setup| &setup.commands);
         let setup = setup.map(|(SetupCommand::Once(command) | SetupCommand::Each { each: command })| command);
@@ -170,7 +180,8 @@ impl Declaration {
         firsts.into_iter().any(|first| first.contains(['/', '{']))
     }
 
-    /// `chain.yaml:12: Chain/mine: spec.height`, as a problem of that field begins.
+    /// Returns the location that begins a message about `field`, such as
+    /// `chain.yaml:12: Chain/mine: spec.height`.
     pub fn place_of(&self, field: &str) -> String {
         let path = format!("spec.{field}");
         let line = self.origin.line(&path).filter(|line| *line > 0);
@@ -182,7 +193,7 @@ impl Declaration {
         format!("{file}Chain/{}: {path}", self.name)
     }
 
-    /// Changes with all that nodes and verdicts depend on.
+    /// Returns a short hash of all fields that affect nodes and verdicts.
     pub fn digest(&self) -> String {
         let meaning = Self { about: None, install: None, folder: None, ..self.clone() };
         let json = serde_json::to_vec(&meaning).expect("text, numbers and lists are JSON");
@@ -192,13 +203,14 @@ impl Declaration {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct ChainPorts {
-    /// Where nodes reach each other, such as `26600` (TCP and UDP) or `30303/udp`; by default 26600.
+    /// The ports on which nodes reach each other, such as `26600` (TCP and UDP) or `30303/udp`. The default
+    /// is 26600.
     #[field(form = list("ports", MAX_ITEMS, PeerPort::form).with("minItems", 1), or = Self::default().peer)]
     pub peer: Vec<PeerPort>,
-    /// Where expressions reach the node, by HTTP; by default 26601.
+    /// The HTTP port that expressions send their requests to. The default is 26601.
     #[field(or = Self::default().api)]
     pub api: u16,
-    /// Where the node serves its metrics, if it has any.
+    /// The port on which the node serves its metrics, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<u16>,
 }
@@ -213,7 +225,7 @@ impl Default for ChainPorts {
 #[serde(try_from = "String", into = "String")]
 pub struct PeerPort {
     pub number: u16,
-    /// `None` for both protocols.
+    /// The only protocol that the port uses, or `None` if it uses both.
     pub only: Option<Protocol>,
 }
 
@@ -259,27 +271,27 @@ impl From<PeerPort> for String {
     }
 }
 
-/// When a block is final.
+/// The rule that says when a block is final.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum FinalityRule {
-    /// As soon as a node has it.
+    /// A block is final as soon as a node has it.
     Instant,
-    /// With so many blocks above it.
+    /// A block is final once it has this many blocks on top of it.
     Depth(u32),
-    /// Up to the height that this expression gives.
+    /// Blocks are final up to the height that this expression returns.
     #[serde(untagged)]
     Told(String),
 }
 
 impl FinalityRule {
-    /// The blocks that are known to follow one before it is final.
+    /// Returns how many blocks must follow a block before it is final, or 0 if the rule has no fixed depth.
     pub fn depth(&self) -> u32 {
         if let Self::Depth(depth) = self { *depth } else { 0 }
     }
 }
 
-/// More than `part` of `whole` validators.
+/// A quorum of more than `part / whole` of the validators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Quorum {
@@ -290,7 +302,7 @@ pub struct Quorum {
 impl Quorum {
     pub const TWO_THIRDS: Self = Self { part: 2, whole: 3 };
 
-    /// The fewest of so many validators that are one.
+    /// Returns the size of the smallest quorum among this number of validators.
     pub fn of(self, validators: usize) -> usize {
         validators * usize::from(self.part) / usize::from(self.whole) + 1
     }
@@ -322,27 +334,27 @@ pub enum KeyKind {
     Secp256k1,
 }
 
-/// A file in a node's folder. A valid one has `template` or `text`.
+/// A file in a node's folder. A valid file has either `template` or `text`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct ChainFile {
-    /// Its contents, with values in `{{ }}`.
+    /// A template for the file's contents, with values in `{{ }}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub template: Option<String>,
-    /// Its contents as they are.
+    /// The file's literal contents.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub text: Option<String>,
-    /// A file beside the Chain's own, which is read into `text`.
+    /// The name of a file next to the Chain's file, whose contents are read into `text`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub from: Option<String>,
-    /// Only the node's user may read it, and it is never written over.
+    /// If true, only the node's user may read the file, and it is never overwritten.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub secret: bool,
-    /// It is a program.
+    /// Whether the file is executable.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub executable: bool,
@@ -350,10 +362,11 @@ pub struct ChainFile {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Setup {
-    /// Each runs in the folder that holds all nodes' folders; `{each: COMMAND}` runs in every node's folder.
+    /// The commands, which run in the folder that contains the folders of all nodes. `{each: COMMAND}` runs
+    /// in every node's folder instead.
     #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
     pub commands: Vec<SetupCommand>,
-    /// A template for the name of a node's folder; by default the node's name.
+    /// A template for the name of a node's folder. The default is the node's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub folder: Option<String>,
@@ -366,30 +379,31 @@ pub enum SetupCommand {
     Each { each: String },
 }
 
-/// Expressions about the block at `height`. In all but `get`, `it` is what `get` gave.
+/// The expressions that read the block at `height`. The others can use the result of `get` as `it`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct BlockFields {
-    /// Asks the node for the block.
+    /// An expression that fetches the block. The other fields can use its result as `it`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub get: Option<String>,
-    /// Its hash, or another text that only this block has. Nodes agree if theirs are equal.
+    /// An expression for the block's hash, or another string that is unique to the block. Nodes agree if
+    /// their IDs are equal.
     #[field(need = "id: it.hash", form = source(), or = String::new())]
     pub id: String,
-    /// The id of the block before it.
+    /// An expression for the ID of the previous block.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub parent: Option<String>,
-    /// The list of the ids of its transactions.
+    /// An expression for the list of the IDs of the block's transactions.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub transactions: Option<String>,
-    /// Their number, where that costs less than the list.
+    /// An expression for the number of transactions, for chains where that is cheaper to get than the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub count: Option<String>,
-    /// The hash of the state after it, which `validity` compares.
+    /// An expression for the hash of the state after the block, which `validity` compares.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub state: Option<String>,

@@ -1,4 +1,4 @@
-//! Nodes that find their peers themselves, in place of a topology.
+//! The settings for peer discovery, with which nodes find their peers themselves instead of using a topology.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,17 +12,18 @@ use crate::valid::NodeIndex;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Discovery {
-    /// The nodes or groups that every node knows at its start; by default the first node.
+    /// The nodes or groups that every node knows when it starts. The default is the first node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = some_nodes(), or = Vec::new())]
     pub seeds: Vec<String>,
-    /// How nodes are found; by default `list`, `gossip` and `udp`.
+    /// The methods by which nodes are found. The default is `list`, `gossip` and `udp`.
     #[field(form = list("methods", 4, DiscoveryMethod::form).with("minItems", 1), or = Self::default().by)]
     pub by: Vec<DiscoveryMethod>,
-    /// Sessions that each node opens; by default 8.
+    /// The number of sessions that each node opens. The default is 8.
     #[field(form = between(2, 32), or = Self::default().outbound)]
     pub outbound: u32,
-    /// A node dials one of the addresses that share so many leading bits; by default the whole address counts.
+    /// Addresses that share this many leading bits form a netgroup, and a node dials only one address in
+    /// each. By default, the whole address counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, 128))]
     pub netgroup_prefix: Option<u32>,
@@ -65,7 +66,7 @@ impl Discovery {
         self.by.iter().all(|method| *method == DiscoveryMethod::List)
     }
 
-    /// The nodes that `seeds` selects. A valid testnet gives no error.
+    /// Returns the nodes that `seeds` selects. This cannot fail for a valid testnet.
     pub fn seed_nodes(&self, testnet: &Testnet) -> Result<Vec<NodeIndex>, String> {
         self.seeds_in(&NodeTable::of(testnet))
     }

@@ -1,4 +1,4 @@
-//! Experiments: the faults of a testnet, and what is expected of its chain.
+//! The `Experiment` document, which lists the faults to inject and the expectations of the chain.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -15,7 +15,8 @@ use crate::read;
 use crate::software::{Upgrade, is_relative};
 use crate::units::{self, Offset, Share};
 
-/// Faults at set times, and what is expected of the chain. Without `expect` it is a plain fault.
+/// A list of timed faults, and of expectations that the chain must meet. Without `expect`, an experiment only
+/// injects its faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(schema = rules::experiment())]
@@ -25,49 +26,50 @@ pub struct Experiment {
     /// The name of the Testnet, in the same namespace.
     #[field(need = "testnet: quickstart", form = some_name("a testnet's name"), or = String::new())]
     pub testnet: String,
-    /// What is broken, and when; at most 100 faults.
+    /// The faults to inject, at most 100.
     #[serde(default)]
     #[field(form = list("faults", MAX_FAULTS, || Fault::form().or(read::stand_in)), or = Vec::new())]
     pub faults: Vec<Fault>,
-    /// What must be observed, else the run fails; at most 100 expectations.
+    /// The expectations that the chain must meet for the run to pass, at most 100.
     #[serde(default)]
     #[field(form = list("expectations", MAX_EXPECTATIONS, Expectation::form), or = Vec::new())]
     pub expect: Vec<Expectation>,
-    /// How long the chain is observed before the first fault, up to 1h; 5s by default, or until
-    /// the first fault if it starts sooner.
+    /// How long the chain is observed before the first fault, up to 1h. The default is 5s, or the time until
+    /// the first fault if that is shorter.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Duration>,
-    /// How long the chain is observed after the last heal, at least; up to 1h, 2s by default.
+    /// The minimum time for which the chain is observed after the last heal, up to 1h. The default is 2s.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub settle: Option<Duration>,
-    /// Limits that end the run early, as Aborted.
+    /// Limits that end the run early with the verdict Aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
-    /// Whether an honest node may exit without a fault; by default that fails the run.
+    /// Whether an honest node may exit without a fault as the cause. By default, such an exit fails the run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub allow_exits: bool,
-    /// Seconds from the end of the run until the object is deleted; never by default. Can be changed at any
-    /// time.
+    /// The object is deleted this many seconds after the run ends. By default, it is kept. This field can be
+    /// changed at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, MAX_TTL_SECONDS))]
     pub ttl_seconds_after_finished: Option<u32>,
-    /// The folder of its file, if [`Self::runs_a_path`]. It is not written.
+    /// The folder of the experiment's file, which is set if [`Self::runs_a_path`]. Users cannot set this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub folder: Option<PathBuf>,
-    /// Where it was read, for the lines of later problems. Not part of its value.
+    /// The source of the document, which gives later problems their lines. It is ignored in comparisons.
     #[serde(skip)]
     #[field(skip)]
     pub origin: Origin,
 }
 
-/// Beyond these limits the faults are healed, and the run is Aborted. A fork ends every run.
+/// The limits beyond which the faults are healed and the run ends as Aborted. A fork always ends a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(check = read::experiment::abort_has_limit, schema = json!({ "minProperties": 1 }))]
 pub struct Abort {
-    /// The longest time in which no node finalizes a block, such as 60s; 1s to 1h.
+    /// The run is aborted if no node finalizes a block for longer than this, from 1s to 1h.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub silent: Option<Duration>,
 }
@@ -78,7 +80,8 @@ impl Experiment {
     pub const DEFAULT_BASELINE: Duration = Duration::from_secs(5);
     pub const DEFAULT_SETTLE: Duration = Duration::from_secs(2);
 
-    /// As configured. By default 5 s, or until the first fault if it starts sooner; zero for a plain fault.
+    /// Returns the length of the baseline. The default is 5 s, or the time until the first fault if that is
+    /// shorter. For an experiment without expectations, the default is zero.
     pub fn baseline(&self) -> Duration {
         if let Some(given) = self.baseline {
             return given;
@@ -90,7 +93,7 @@ impl Experiment {
         first.map_or(Self::DEFAULT_BASELINE, |at| at.min(Self::DEFAULT_BASELINE))
     }
 
-    /// What its upgrades lead to, with the index of each fault.
+    /// Returns the target of each upgrade, with the index of its fault.
     pub fn upgrades(&self) -> impl Iterator<Item = (usize, &Upgrade)> {
         self.faults.iter().enumerate().filter_map(|(n, fault)| match &fault.kind {
             FaultKind::Upgrade { to, .. } => Some((n, &**to)),
@@ -98,13 +101,15 @@ impl Experiment {
         })
     }
 
-    /// Whether it has a script, or an upgrade names a program by a relative path. Both need [`Self::folder`].
+    /// Returns whether the experiment has a script, or an upgrade that names a program by a relative path.
+    /// Both need [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
         let has_script = self.expect.iter().any(|one| matches!(one, Expectation::Script(_)));
         has_script || self.upgrades().filter_map(|(_, to)| to.program.as_deref()).any(is_relative)
     }
 
-    /// As configured; by default 2 s, or zero for a plain fault. A new version needs the time to exit.
+    /// Returns the settle time. The default is 2 s, or zero if the experiment has neither expectations nor
+    /// upgrades. An upgrade needs this time, so that an exit of the new version is noticed.
     pub fn settle(&self) -> Duration {
         match self.settle {
             Some(given) => given,
@@ -114,35 +119,40 @@ impl Experiment {
     }
 }
 
-/// One fault: what, when and for how long.
+/// One fault: what it does, when it starts, and how long it lasts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(check = read::fault::has_times, schema = rules::fault())]
 pub struct Fault {
-    /// The name that `after` refers to; by default `fault-N`, N being its index from 0.
+    /// The name by which an expectation's `after` refers to the fault. The default is `fault-N`, with N
+    /// counted from 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = label())]
     pub name: Option<String>,
-    /// When it starts, up to 24h from the start of the run. The baseline is the first part of the run.
+    /// When the fault starts, up to 24h from the start of the run. The baseline counts as part of the run.
     #[serde(with = "units::serde_duration")]
     #[field(or = Duration::ZERO)]
     pub at: Duration,
-    /// In place of `at`: it starts when the block of this height is final on some node.
+    /// An alternative to `at`: the fault starts when the block at this height is final on any node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = at_least(1))]
     pub height: Option<u64>,
-    /// How long it lasts, 1s to 24h. An `upgrade` keeps its nodes down for so long; 1s by default.
+    /// How long the fault lasts, from 1s to 24h. For an `upgrade`, it is how long the nodes stay down, and
+    /// the default is 1s.
     #[serde(rename = "for", with = "units::serde_duration")]
     #[field(name = "for", or = Fault::SHORTEST)]
     pub lasts: Duration,
-    /// Time from one start to the next, at least 1s longer than `for`; needs `repeat`.
+    /// With `repeat`, the time from one start of the fault to the next. It must be at least 1s longer than
+    /// `for`.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub every: Option<Duration>,
-    /// The number of its occurrences, 1 to 100; they are called `name/1`, `name/2`, ...
+    /// How many times the fault occurs, from 1 to 100. The occurrences are called `name/1`, `name/2`, and so
+    /// on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, 100))]
     pub repeat: Option<u32>,
-    /// Only for a `link`: its latency and loss change from these values to its own, in equal steps.
+    /// Makes the latency and loss of a `link` fault change gradually, in equal steps from these starting
+    /// values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
     #[serde(flatten)]
@@ -151,37 +161,39 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// A shorter fault cannot be proven.
+    /// The shortest `for` of a fault. A shorter fault cannot be proven.
     pub const SHORTEST: Duration = Duration::from_secs(1);
 }
 
-/// The latency and loss of a `link` change from these values to its own, in equal steps.
+/// A gradual change of a `link` fault's latency and loss, in equal steps from these values to the fault's
+/// own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Ramp {
-    /// Duration of the change, from 1s; at least 2s less than `for`.
+    /// How long the change takes. It must be at least 1s, and at least 2s less than `for`.
     #[serde(with = "units::serde_duration")]
     #[field(need = "over: 10s")]
     pub over: Duration,
-    /// The latency at the start; 0 by default.
+    /// The latency at the start of the ramp. The default is 0.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub latency: Option<Duration>,
-    /// The loss at the start, such as 1%; 0 by default.
+    /// The loss at the start of the ramp, such as 1%. The default is 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
 }
 
-/// What a fault does. `N` is a selector as a user writes it, or a [`NodeIndex`](crate::NodeIndex) once it is
-/// checked.
+/// The action of a fault. `N` is a selector as a user writes it, or a [`NodeIndex`](crate::NodeIndex) after
+/// validation.
 ///
 /// A selector is a group (`validator`), one node (`validator-0`), `role:validator`, `region:NAME` or a random
-/// pick: `random:2` of all nodes, `validator/random:2` of another selector's nodes.
+/// pick. `random:2` picks from all nodes, and `validator/random:2` from another selector's nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum FaultKind<N = String> {
     Partition {
-        /// The sides. All links between two sides are cut.
+        /// The sides of the partition. All links between different sides are cut.
         partition: Vec<Vec<N>>,
-        /// The side of the nodes that no side names. When absent, every node must be named.
+        /// Where to put the nodes that `partition` does not name. If this is absent, every node must be
+        /// named.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         rest: Option<Rest>,
     },
@@ -191,21 +203,23 @@ pub enum FaultKind<N = String> {
     Link {
         link: LinkChange<N>,
     },
-    /// As `Kill`, for one process of each node. It stands first, since the first variant that fits is read.
+    /// Like `Kill`, but for one process of each node. It must come before `Kill`, because serde reads the
+    /// first variant that fits.
     KillOne {
         kill: Vec<N>,
         process: String,
     },
-    /// As `Pause`, for one process of each node.
+    /// Like `Pause`, but for one process of each node.
     PauseOne {
         pause: Vec<N>,
         process: String,
     },
     Upgrade {
-        /// These nodes are terminated, and started with their data and another program or image.
+        /// These nodes are shut down, and restarted with their data and another program or image.
         upgrade: Vec<N>,
         to: Box<Upgrade>,
-        /// One node after the other, with this pause. Always `None` once it is checked: each turn is a fault then.
+        /// The pause between the nodes of a rolling upgrade. It is always `None` after validation, which
+        /// makes each node's turn a separate fault.
         #[serde(
             rename = "inTurn",
             default,
@@ -215,47 +229,49 @@ pub enum FaultKind<N = String> {
         in_turn: Option<Duration>,
     },
     Kill {
-        /// These nodes are killed, and started again with their data after the fault.
+        /// These nodes are killed, and restarted with their data after the fault.
         kill: Vec<N>,
     },
     Pause {
-        /// These nodes are stopped, and continue after the fault.
+        /// These nodes are paused, and resumed after the fault.
         pause: Vec<N>,
     },
     Restart {
-        /// These nodes are terminated, and started again with their data after the fault.
+        /// These nodes are shut down gracefully, and restarted with their data after the fault.
         restart: Vec<N>,
     },
     Leave {
-        /// As `restart`, but each repeat picks anew.
+        /// These nodes are treated as in `restart`, but random selectors pick again for each occurrence.
         leave: Vec<N>,
     },
     Join {
-        /// These nodes are away during the fault, and then join without data. Each repeat picks anew.
+        /// These nodes are down during the fault, and then join without their data. Random selectors pick
+        /// again for each occurrence.
         join: Vec<N>,
     },
     Clock {
-        /// The wall clocks of these nodes are off by `offset` during the fault.
+        /// The wall clocks of these nodes are shifted by `offset` during the fault.
         clock: Vec<N>,
         offset: Offset,
     },
     SlowDisk {
-        /// Each write of these nodes' logs is delayed during the fault.
+        /// Each write to these nodes' consensus logs is delayed during the fault.
         disk: Vec<N>,
         #[serde(with = "units::serde_duration")]
         delay: Duration,
     },
     FullDisk {
-        /// Each write of these nodes' logs fails, so they exit. They are started again with their data after
-        /// the fault.
+        /// Each write to these nodes' consensus logs fails, so the nodes exit. They are restarted with their
+        /// data after the fault.
         disk: Vec<N>,
-        /// Always true.
+        /// This field is always true.
         full: bool,
     },
 }
 
 impl<N> FaultKind<N> {
-    /// The fault of the nodes' processes, and the nodes; `None` if their processes keep running.
+    /// Returns how the fault suspends nodes, and which nodes. Returns `None` if it suspends no node as a
+    /// whole.
     pub fn of_nodes(&self) -> Option<(NodeFault, &[N])> {
         match self {
             Self::Kill { kill } => Some((NodeFault::Kill, kill)),
@@ -276,28 +292,28 @@ impl<N> FaultKind<N> {
     }
 }
 
-/// A fault that stops or ends the process of a node.
+/// A fault that pauses or ends the process of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeFault {
-    /// It is stopped (SIGSTOP).
+    /// The node is paused (SIGSTOP).
     Pause,
-    /// It exits, since it cannot write.
+    /// The node exits because it cannot write.
     FullDisk,
-    /// It exits, and forgets its data.
+    /// The node is shut down, and loses its data.
     Join,
-    /// As `Restart`, into another program or image.
+    /// The node is shut down as for `Restart`, and restarts with another program or image.
     Upgrade,
-    /// As `Restart`.
+    /// The node is shut down as for `Restart`.
     Leave,
-    /// It is terminated (SIGTERM).
+    /// The node is shut down gracefully (SIGTERM).
     Restart,
-    /// It is killed (SIGKILL).
+    /// The node is killed (SIGKILL).
     Kill,
 }
 
 impl NodeFault {
-    /// The name that messages use.
+    /// Returns the name that messages use.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Pause => "pause",
@@ -310,7 +326,7 @@ impl NodeFault {
         }
     }
 
-    /// The state of the process during the fault, as `status` shows it.
+    /// Returns the state of the process during the fault, as `status` shows it.
     pub fn state(self) -> &'static str {
         match self {
             Self::Pause => "paused",
@@ -320,12 +336,13 @@ impl NodeFault {
         }
     }
 
-    /// Whether it asks the node to shut down. The `for` of such a fault counts from when the node is down.
+    /// Returns whether the fault asks the node to shut down. The `for` of such a fault counts from the moment
+    /// when the node is down.
     pub fn is_shutdown(self) -> bool {
         matches!(self, Self::Restart | Self::Upgrade | Self::Leave | Self::Join)
     }
 
-    /// Whether the process can take a while to end.
+    /// Returns whether the process can take a while to exit.
     pub fn is_gradual(self) -> bool {
         match self {
             Self::Pause | Self::Kill => false,
@@ -334,17 +351,17 @@ impl NodeFault {
     }
 }
 
-/// Links from one set of nodes to another, both ways unless `one_way`.
+/// The links to cut between two sets of nodes. Both directions are cut unless `one_way` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Cut<N = String> {
-    /// Nodes or groups.
+    /// The nodes or groups at one end of the links.
     #[field(need = "from: [validator-0]", form = selectors())]
     pub from: Vec<N>,
-    /// Nodes or groups.
+    /// The nodes or groups at the other end of the links.
     #[field(need = "to: [validator-1]", form = selectors())]
     pub to: Vec<N>,
-    /// Drops only packets from `from` to `to`; false by default.
+    /// If true, only the packets from `from` to `to` are dropped. The default is false.
     #[serde(default)]
     #[field(or = false)]
     pub one_way: bool,
@@ -353,9 +370,10 @@ pub struct Cut<N = String> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", untagged)]
 pub enum Rest {
-    /// The side with this index, from 0.
+    /// The remaining nodes join the side with this index, counted from 0.
     Side(usize),
-    /// `bridge`: the nodes reach every side, and may relay messages between sides. `isolate`: each node is a
-    /// side of its own. Else a group or node: they join its side.
+    /// With `bridge`, the remaining nodes reach every side, and may relay messages between sides. With
+    /// `isolate`, each of them is a side of its own. Any other word names a group or node whose side they
+    /// join.
     Word(String),
 }

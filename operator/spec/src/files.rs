@@ -1,4 +1,4 @@
-//! Files that a document names. The caller reads them, since this crate does no input or output.
+//! The files that a document refers to. The caller reads them, because this crate does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,22 +6,22 @@ use crate::read::document::{Item, field, found_items};
 use crate::tree::{self, Node, Value};
 use crate::{Overrides, characters};
 
-/// The most bytes that the caller should read of all files that one text names.
+/// The maximum number of bytes that the caller should read, summed over all files that one text refers to.
 pub const MAX_NAMED_BYTES: usize = 4 << 20;
 
-/// A file that a document names, with what the caller read.
+/// A file that a document refers to, as the caller has read it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedFile {
-    /// Where it was found, for problems in it.
+    /// The path at which the file was found, for reporting problems in it.
     pub path: String,
-    /// Its contents, or why it cannot be read.
+    /// The file's contents, or the reason why it cannot be read.
     pub text: Result<String, String>,
 }
 
-/// Keyed by the name in the document.
+/// The files that a text refers to, keyed by the name that the document uses.
 pub type Files = BTreeMap<String, NamedFile>;
 
-/// The files that the documents of `text` name, relative to the folder of that text.
+/// Returns the files that the documents of `text` refer to, relative to the folder of that text.
 pub fn named_files(text: &str) -> BTreeSet<String> {
     files_named(text, &Overrides::default())
 }
@@ -30,7 +30,7 @@ pub(crate) fn files_named(text: &str, overrides: &Overrides) -> BTreeSet<String>
     documents(text, overrides).iter().flat_map(files_of).collect()
 }
 
-/// The names of the chains that `text` declares, with or without mistakes.
+/// Returns the names of the chains that `text` declares, including those that have errors.
 pub fn declared_chains(text: &str) -> BTreeSet<String> {
     let is_chain =
         |document: &&Node| field(document, "kind").and_then(scalar).is_some_and(|kind| kind == "Chain");
@@ -38,7 +38,7 @@ pub fn declared_chains(text: &str) -> BTreeSet<String> {
     documents(text, &Overrides::default()).iter().filter(is_chain).filter_map(name).collect()
 }
 
-/// The chains that the testnets of `text` name, and that it does not declare itself.
+/// Returns the chains that the testnets of `text` use, but that `text` does not declare itself.
 pub fn named_chains(text: &str) -> BTreeSet<String> {
     chains_named(text, &Overrides::default())
 }
@@ -52,8 +52,9 @@ pub(crate) fn chains_named(text: &str, overrides: &Overrides) -> BTreeSet<String
     if named.is_empty() { named } else { &named - &declared_chains(text) }
 }
 
-/// Whether a text is meant for netsplit, with or without mistakes: one of its documents has a kind or an
-/// `apiVersion` of netsplit's. `None` if none has, and the text cannot be read to its end.
+/// Returns whether a text is meant for netsplit, even if it has errors. That is the case if one of its
+/// documents has a `kind` or an `apiVersion` of netsplit. Returns `None` if no such document was found, but
+/// the text cannot be read to its end.
 pub fn is_spec(text: &str) -> Option<bool> {
     let (roots, problems) = tree::read(text);
     let has_version = |node: &Node| {
@@ -79,7 +80,7 @@ fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
     roots.iter().flat_map(found_items).map(document).collect()
 }
 
-/// A testnet's matrix, and the files that a chain or a group takes `from` elsewhere.
+/// Returns the file of a testnet's matrix, and the files that a chain or a group names in `from`.
 fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));

@@ -1,8 +1,8 @@
-//! `Testnet`, `Experiment` and `Chain` as a user writes them.
+//! The `Testnet`, `Experiment` and `Chain` documents, as a user writes them.
 //!
-//! [`parse`] reads the YAML or JSON documents of a file and reports every problem at once, each with its
-//! line, its path, what is wrong and what to write instead. [`validate`] checks an experiment against its
-//! testnet: after that, planning cannot fail. This crate is pure: no clock, no files, no network.
+//! [`parse`] reads the YAML or JSON documents of a file and reports every problem at once. Each problem has a
+//! line and a path, and says what is wrong and what to write instead. [`validate`] checks an experiment
+//! against its testnet, after which planning cannot fail. This crate uses no clock, files or network.
 //!
 //! # Where to change what
 //!
@@ -15,7 +15,7 @@
 //! * `overrides/` defines what `--set` accepts and does.
 //! * `allowance.rs` limits how much work a file may cause.
 //! * `crd/` has the schema of the custom resources. Run `make gen` after a change, and check with
-//!   `ONLY='test(/^oldest::/)'` that Kubernetes 1.29 can afford each rule.
+//!   `ONLY='test(/^oldest::/)'` that each rule is within the cost limit of Kubernetes 1.29.
 //! * `crd/json_schema.rs` has the differences between that schema and the JSON Schema for editors.
 
 mod allowance;
@@ -99,15 +99,17 @@ pub enum Document {
     Chain(Arc<Declaration>),
 }
 
-/// Reads and checks all documents of `text`, up to 1 MiB; `file` only appears in problems. An experiment is
-/// also checked against its testnet if that is in the same text; otherwise call [`validate`]. Files that the
-/// text names are not read ([`Matrix::File`]), and chains that it does not declare stay unknown.
+/// Reads and checks all documents of `text`, which may be up to 1 MiB long. `file` is only used in problems.
+///
+/// An experiment is also checked against its testnet if that is in the same text. Otherwise, call
+/// [`validate`]. Files that the text refers to are not read (see [`Matrix::File`]), and chains that it does
+/// not declare stay unknown.
 pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, Problems> {
     parse::parse(text, file, None)
 }
 
-/// Like [`parse`], with the contents of the text's [`named_files`], and those of its [`named_chains`] that were
-/// found elsewhere. Any other chain must be [`bundled`].
+/// Works like [`parse`], but also takes the contents of the text's [`named_files`], and the declarations of
+/// any [`named_chains`] that the caller has found elsewhere. Every other chain must be [`bundled`].
 pub fn parse_with(
     text: &str,
     file: &str,
@@ -117,7 +119,7 @@ pub fn parse_with(
     Overrides::default().parse(text, file, files, chains)
 }
 
-/// The `spec` of a document as a user would write it.
+/// Returns the `spec` of a document as a user would write it.
 pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Value> {
     let mut value = serde_json::to_value(document)?;
     if let Some(fields) = value.as_object_mut() {
@@ -158,7 +160,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
     }
 }
 
-/// The nodes of a fault as the validators stand now.
+/// Resolves the nodes of a fault, given the current validators and their stakes.
 pub fn resolve(
     fault: &LiveFault,
     testnet: &Testnet,
@@ -177,7 +179,7 @@ pub fn validate_testnet(testnet: &Testnet) -> Result<(), Problems> {
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
 }
 
-/// The names of all nodes, by index.
+/// Returns the names of all nodes, in the order of their indices.
 pub fn node_names(testnet: &Testnet) -> Vec<String> {
     testnet.nodes.iter().flat_map(|group| (0..group.count).map(|n| format!("{}-{n}", group.name))).collect()
 }

@@ -8,31 +8,31 @@ use crate::form::{Written, bits, selectors, some_name};
 use crate::units::{self, Share};
 use crate::wan;
 
-/// The quality of a link. Where a field is absent, the link keeps the testnet's configured value; without
-/// one, packets are left alone.
+/// The quality of a link. If a field is absent, the link keeps the testnet's value. If the testnet has none
+/// either, that effect is not applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Links {
-    /// One way, such as 20ms.
+    /// The one-way delay, such as 20ms.
     #[serde(with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub latency: Option<Duration>,
-    /// Largest deviation from the latency.
+    /// The largest deviation from the latency.
     #[serde(with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Duration>,
-    /// Packets that are lost, such as 2%.
+    /// The share of packets that are lost, such as 2%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<Share>,
-    /// Bits per second, such as 10mbit.
+    /// The bandwidth limit in bits per second, such as 10mbit.
     #[serde(with = "units::serde_bits_option", skip_serializing_if = "Option::is_none")]
     #[field(form = bits("a rate such as `10mbit`"))]
     pub rate: Option<u64>,
-    /// Packets that arrive twice.
+    /// The share of packets that arrive twice.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duplicate: Option<Share>,
-    /// Packets that skip the latency, and so overtake others.
+    /// The share of packets that skip the latency, and so overtake others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reorder: Option<Share>,
-    /// Packets in which a bit is flipped.
+    /// The share of packets in which a bit is flipped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub corrupt: Option<Share>,
 }
@@ -42,7 +42,7 @@ impl Links {
         *self == Self::default()
     }
 
-    /// The fields that are given, each with its value as a user writes it.
+    /// Returns the name of each field that is set, with its value as a user writes it.
     pub fn fields(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let share = |value: Option<Share>| value.map(|share| share.to_string());
         let all = [
@@ -59,7 +59,8 @@ impl Links {
 }
 
 impl std::fmt::Display for Links {
-    /// `latency 80ms, loss 2%`, in the units that are read back; `as they are` when nothing is given.
+    /// Writes a text such as `latency 80ms, loss 2%`, in units that can be parsed again. If no field is set,
+    /// it writes `as they are`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let given: Vec<String> = self.fields().map(|(name, value)| format!("{name} {value}")).collect();
         f.write_str(if given.is_empty() { "as they are" } else { "" })?;
@@ -67,25 +68,26 @@ impl std::fmt::Display for Links {
     }
 }
 
-/// The quality of every link of a testnet without a fault.
+/// The quality of a testnet's links while no fault is active.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct BaseLinks {
-    /// A pack of measured wide-area links, such as aws-cometbft-e2e. Every group needs a region.
+    /// The name of a bundled table of measured latencies between regions, such as aws-cometbft-e2e. Every
+    /// group then needs a region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = some_name("a pack's name"))]
     pub regions: Option<String>,
-    /// In place of a pack: your own figures, a row for each direction between two regions.
+    /// An alternative to `regions` with your own figures: one row for each direction between two regions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub matrix: Option<Matrix>,
-    /// For every link, unless its row has another value.
+    /// The values that apply to every link, unless the link's row has its own.
     #[serde(flatten)]
     #[field(flatten)]
     pub links: Links,
 }
 
 impl BaseLinks {
-    /// The rows of the pack or of the matrix; none if links do not depend on regions.
+    /// Returns the rows of the pack or the matrix, or no rows if the links do not depend on regions.
     pub fn rows(&self) -> Vec<MatrixRow> {
         match (&self.regions, &self.matrix) {
             (Some(name), _) => wan::table(name).map(|table| table.rows.clone()).unwrap_or_default(),
@@ -95,16 +97,16 @@ impl BaseLinks {
     }
 }
 
-/// Links by region.
+/// The quality of the links between regions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Matrix {
-    /// The name of a file that has not been read; a valid testnet has none.
+    /// The name of a file that has not been read yet. This variant never occurs in a valid testnet.
     File(String),
     Rows(Vec<MatrixRow>),
 }
 
-/// Links from the nodes of one region to those of another one, or within a region.
+/// The quality of the links from one region to another, or within a region.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct MatrixRow {
@@ -119,17 +121,17 @@ pub struct MatrixRow {
     pub links: Links,
 }
 
-/// A change of every link from one set of nodes to another, both ways unless `one_way`.
+/// A change to every link between two sets of nodes. Both directions are changed unless `one_way` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkChange<N = String> {
-    /// Nodes or groups.
+    /// The nodes or groups at one end of the links.
     #[field(need = "from: [validator-0]", form = selectors())]
     pub from: Vec<N>,
-    /// Nodes or groups.
+    /// The nodes or groups at the other end of the links.
     #[field(need = "to: [validator-1]", form = selectors())]
     pub to: Vec<N>,
-    /// Changes only packets from `from` to `to`; false by default.
+    /// If true, only the packets from `from` to `to` are affected. The default is false.
     #[serde(default)]
     #[field(or = false)]
     pub one_way: bool,

@@ -18,10 +18,10 @@ use crate::testnet::Testnet;
 use crate::tree::{self, Node, Value};
 use crate::{API_VERSION, Chain, Declaration, Document, Overrides, bundled, characters, suggest};
 
-/// Most documents in one file.
+/// The maximum number of documents in one file.
 const MAX_DOCUMENTS: usize = 200;
 
-/// What a text names, as its reader has found it, and what is set in it from outside.
+/// The inputs from outside a text: the files and chains that the caller has found for it, and the overrides.
 #[derive(Clone, Copy)]
 pub(crate) struct Beside<'a> {
     pub files: &'a Files,
@@ -34,8 +34,8 @@ pub(crate) fn parse(text: &str, file: &str, beside: Option<Beside<'_>>) -> Resul
         Ok(documents) => return Ok(documents),
         Err(problems) => problems,
     };
-    // Invisible characters cause misleading problems: report these characters, and what is wrong without
-    // them.
+    // Invisible characters cause misleading problems. So report the characters themselves, together with the
+    // problems that remain without them.
     let Some((cleaned, removed)) = characters::clean(text) else { return Err(Problems::of(problems)) };
     let others = read(&cleaned, file, beside).err().unwrap_or_default();
     if others == problems {
@@ -74,7 +74,7 @@ pub(crate) fn experiment_object(name: &str, spec: &impl Serialize) -> Result<Exp
     }
 }
 
-/// Reads the `spec` of a Kubernetes object, which has no files beside it.
+/// Reads the `spec` of a Kubernetes object, which cannot refer to files.
 pub(crate) fn chain_object(name: &str, spec: &impl Serialize) -> Result<Arc<Declaration>, Problems> {
     let Document::Chain(chain) = object("Chain", name, spec)? else {
         unreachable!("it was read as the kind that was given");
@@ -100,7 +100,8 @@ fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Pro
     Ok(documents.into_iter().next().expect("one document without a problem is read"))
 }
 
-/// `report` is that of the file, with the problems of its text.
+/// Reads and checks the documents in `nodes`. `report` is the file's report, and already contains the
+/// problems of its text.
 fn documents_of(
     mut report: Report,
     nodes: Vec<Node>,
@@ -160,10 +161,11 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
     }
 }
 
-/// Gives each testnet its copy of the chain that it names: from the same file, from beside it, or a bundled one.
+/// Gives each testnet a copy of the chain that it names. The chain comes from the same file, from a sibling
+/// file, or from the bundled chains.
 fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
     let mut known = Vec::new();
-    // Against one with mistakes, a testnet would get mistakes that it does not have.
+    // Checking a testnet against a chain with errors would report problems that the testnet does not have.
     let mut broken = Vec::new();
     for (report, draft) in drafts.iter_mut() {
         let Draft::Chain(chain) = draft else { continue };
@@ -197,10 +199,10 @@ fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
     }
 }
 
-/// What experiments in the same file are checked against.
+/// A testnet against which the experiments in the same file are checked.
 struct KnownTestnet {
     name: String,
-    /// `None` if its nodes could not be read.
+    /// The testnet's nodes, or `None` if they could not be read.
     table: Option<NodeTable>,
     block_time: std::time::Duration,
     chain: crate::Capabilities,
@@ -279,7 +281,7 @@ fn finish(
     documents
 }
 
-/// The problems of a testnet that was not read from text.
+/// Returns the problems of a testnet that was not read from text.
 pub(crate) fn testnet_problems(testnet: &Testnet) -> Vec<Problem> {
     let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
     if testnet.name.is_empty() {

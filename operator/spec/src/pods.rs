@@ -12,24 +12,24 @@ use serde::{Deserialize, Serialize};
 use crate::form::{Written, names_of};
 use crate::read::pods::{class, object, objects, texts};
 
-/// Pod settings of all nodes or of one group, with the names and types of Kubernetes' own fields.
+/// The pod settings of all nodes or of one group, with the names and types of Kubernetes' own fields.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFields {
-    /// What each node's container requests (`requests`), and the most that it gets (`limits`). By default it
-    /// requests 25m of cpu and 64Mi of memory.
+    /// The resource `requests` and `limits` of each node's container. By default, it requests 25m of cpu and
+    /// 64Mi of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = object())]
     pub resources: Option<ResourceRequirements>,
-    /// Labels of the machines that pods may run on.
+    /// The labels that a machine must have for the pods to run on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = texts())]
     pub node_selector: Option<BTreeMap<String, String>>,
-    /// Taints of machines on which pods may run nevertheless.
+    /// The taints that the pods tolerate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = objects())]
     pub tolerations: Option<Vec<Toleration>>,
-    /// Which machines and pods the pods must or should be near to, or away from.
+    /// The affinity and anti-affinity rules for scheduling the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = object())]
     pub affinity: Option<Affinity>,
@@ -38,23 +38,23 @@ pub struct PodFields {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = objects())]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
-    /// Class that decides which pods are scheduled first, and which are evicted for others.
+    /// The priority class, which decides which pods are scheduled first and which are evicted for others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = class())]
     pub priority_class_name: Option<String>,
-    /// Class of the volumes that `storage` configures; by default that of the cluster.
+    /// The storage class of the volumes that `storage` requests. The default is the cluster's default class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = class())]
     pub storage_class_name: Option<String>,
-    /// Labels of the pods, besides netsplit's own.
+    /// Additional labels for the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = texts())]
     pub labels: Option<BTreeMap<String, String>>,
-    /// Annotations of the pods, besides netsplit's own.
+    /// Additional annotations for the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = texts())]
     pub annotations: Option<BTreeMap<String, String>>,
-    /// Secrets to pull images with, each as `{name: NAME}`, besides those of the operator.
+    /// Secrets for pulling images, each as `{name: NAME}`, in addition to those of the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = objects())]
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
@@ -64,13 +64,13 @@ pub struct PodFields {
 impl Eq for PodFields {}
 
 impl PodFields {
-    /// The fields' names in YAML.
+    /// Returns the names of the fields in YAML.
     pub fn names() -> Vec<&'static str> {
         names_of::<Self>()
     }
 
-    /// Lays a group's settings over those of all nodes: maps are merged key by key, any other value replaces
-    /// that of `all`.
+    /// Merges a group's settings with `all`, the settings of all nodes. Maps are merged key by key. For any
+    /// other field, the group's value wins.
     #[must_use]
     pub fn over(&self, all: &Self) -> Self {
         let spread = self.topology_spread_constraints.as_ref().or(all.topology_spread_constraints.as_ref());
@@ -103,7 +103,8 @@ impl PodFields {
         }
     }
 
-    /// A pod template without containers (`resources`) and volumes (`storageClassName`).
+    /// Returns a pod template without containers and volumes, so `resources` and `storageClassName` are not
+    /// applied.
     pub fn template(&self) -> PodTemplateSpec {
         PodTemplateSpec {
             metadata: Some(ObjectMeta {

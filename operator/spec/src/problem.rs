@@ -1,4 +1,4 @@
-//! Problems in a spec: where, what is wrong, what to write instead.
+//! Problems in a spec. Each says where it is, what is wrong, and what to write instead.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,17 +10,20 @@ use crate::overrides::{self, Applied};
 /// One problem of a file or a document.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Problem {
-    /// The file given to [`crate::parse`], or one that a document names; empty for specs that were not read
-    /// from a file. For the value of an [override](crate::Override) it is the option, such as `--set`.
+    /// The file that was passed to [`crate::parse`], or a file that a document refers to. It is empty for
+    /// specs that were not read from a file. For the value of an [override](crate::Override), it is the
+    /// option, such as `--set`.
     pub file: String,
-    /// From 1; absent for specs that were not read from a file.
+    /// The line, counted from 1. It is absent for specs that were not read from a file.
     pub line: Option<u32>,
-    /// From 1, in characters; absent where a whole line or field is meant.
+    /// The column in characters, counted from 1. It is absent if the problem concerns a whole line or field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub column: Option<u32>,
-    /// `kind/name`, once known: paths repeat between the documents of a file.
+    /// The document as `kind/name`, once that is known. A path alone would be ambiguous in a file with
+    /// several documents.
     pub document: String,
-    /// `spec.nodes[1].count`, with `items[0].` before it in a list; empty for a whole document or file.
+    /// The path of the field, such as `spec.nodes[1].count`. In a list of documents, it has a prefix such as
+    /// `items[0].`. It is empty if the problem concerns a whole document or file.
     pub path: String,
     /// What is wrong, and what to write instead.
     pub message: String,
@@ -48,18 +51,18 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Every problem found, in the order of each file; never empty.
+/// All problems that were found, sorted by file and line. The list is never empty.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize)]
 #[serde(transparent)]
 pub struct Problems(Vec<Problem>);
 
 impl Problems {
-    /// At most this many are listed; the rest is counted.
+    /// The maximum number of problems that are listed. Any others are only counted.
     pub const MAX: usize = 100;
-    /// Where each character of a text can be a problem, the search ends after this many.
+    /// The number of problems after which a search stops, in places where every character could be a problem.
     pub(crate) const MOST_COUNTED: usize = 1_000;
 
-    /// `found` must not be empty.
+    /// Sorts the problems, removes duplicates, and truncates the list. `found` must not be empty.
     pub(crate) fn of(mut found: Vec<Problem>) -> Self {
         // A document can name other files, which may have problems, too.
         found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
@@ -108,14 +111,15 @@ impl fmt::Display for Problems {
     }
 }
 
-/// Where the fields of a document stand in its file. Two documents that differ only in it are equal.
+/// The positions of a document's fields in its file. All origins compare as equal, so two documents that
+/// differ only in their origin are equal.
 #[derive(Clone, Default)]
 pub struct Origin {
     file: Arc<str>,
-    /// Prefix of each path, for a document in a list.
+    /// The prefix of every path, if the document is an item of a list.
     within: Arc<str>,
     lines: Arc<BTreeMap<String, u32>>,
-    /// The texts of the overrides that have reached the document.
+    /// The texts of the overrides that were applied to the document.
     overrides: Arc<[Arc<str>]>,
 }
 
@@ -136,7 +140,7 @@ impl Origin {
         &self.overrides
     }
 
-    /// The path in the file, for a path in the document.
+    /// Converts a path in the document to a path in the file.
     pub(crate) fn path_in_file(&self, path: &str) -> String {
         match (&*self.within, path) {
             ("", path) => path.to_owned(),
@@ -145,13 +149,14 @@ impl Origin {
         }
     }
 
-    /// Empty for a document that was made by a program.
+    /// Returns the name of the file, which is empty for a document that a program has created.
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// The line of a path, or of the nearest enclosing one: a missing field has no line. The line may stand for
-    /// an option, so messages use [`Self::problem`] instead.
+    /// Returns the line of a path. If the field is missing, it returns the line of the nearest enclosing
+    /// path. The result may be a pseudo-line that stands for an option, so messages should use
+    /// [`Self::problem`] instead.
     pub fn line(&self, path: &str) -> Option<u32> {
         line_of(&self.lines, path)
     }

@@ -10,30 +10,30 @@ use crate::units::clip;
 
 pub(crate) struct Report {
     origin: Origin,
-    /// The line of each path, while the document is read; afterwards `origin` has them.
+    /// The line of each path while the document is being read. Afterwards the lines move to `origin`.
     lines: BTreeMap<String, u32>,
     /// The paths whose values could not be read.
     unread: BTreeSet<String>,
     document: String,
-    /// Their paths are relative to the document until [`Self::take_problems`] makes them relative to the
-    /// file.
+    /// The problems found so far. Their paths are relative to the document until [`Self::take_problems`]
+    /// makes them relative to the file.
     pub problems: Vec<Problem>,
-    /// Shared by all documents of a file.
+    /// The work budget, which all documents of a file share.
     pub allowance: Allowance,
 }
 
 impl Report {
-    /// For a whole file that is being read.
+    /// Creates the report for a whole file that is being read.
     pub fn reading(file: &str) -> Self {
         Self::of(Origin::new(file, ""), Allowance::of_a_file())
     }
 
-    /// For a document of this file. `within` is its path in a list.
+    /// Creates the report for one document of this file. `within` is the document's path if it is in a list.
     pub fn of_document(&self, within: &str) -> Self {
         Self::of(Origin::new(self.origin.file(), within), self.allowance.clone())
     }
 
-    /// For a document that was read before, or made by a program.
+    /// Creates the report for a document that was read earlier, or that a program has created.
     pub fn checking(origin: &Origin, kind: &str, name: &str) -> Self {
         let mut report = Self::of(origin.clone(), Allowance::of_a_file());
         report.set_document(kind, name);
@@ -71,13 +71,14 @@ impl Report {
         self.unread.insert(path.to_owned());
     }
 
-    /// False if the value at this path is a stand-in, since it or a value around it could not be read.
+    /// Returns false if the value at this path is a placeholder, because it or an enclosing value could not
+    /// be read.
     pub fn was_read(&self, path: &str) -> bool {
         let mut around = path.match_indices(['.', '[']).map(|(end, _)| &path[..end]).chain([path]);
         !around.any(|path| self.unread.contains(path))
     }
 
-    /// Returns the recorded lines. Later problems find theirs in it.
+    /// Moves the recorded lines into the origin, where later problems look them up, and returns that origin.
     pub fn finish_reading(&mut self) -> Origin {
         let origin = self.origin.with(std::mem::take(&mut self.lines));
         self.origin = origin.clone();
@@ -119,7 +120,7 @@ impl Report {
         }
     }
 
-    /// Removes all problems from the report, with their paths in the file.
+    /// Removes and returns all problems, with their paths made relative to the file.
     pub fn take_problems(&mut self) -> Vec<Problem> {
         let mut problems = std::mem::take(&mut self.problems);
         for problem in &mut problems {

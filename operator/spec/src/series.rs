@@ -1,33 +1,34 @@
-//! Series in the text format of Prometheus: how a user names them, and their values in a scrape.
+//! Parses series in the text format of Prometheus, both as a user names them and as they appear in a scrape.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// A name and some labels. It means each series of that name that has those labels, in any order.
+/// A metric name with optional labels. It matches every series of that name that has those labels, in any
+/// order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Series {
     name: String,
-    /// Values keep their escapes.
+    /// The labels, whose values are not unescaped.
     labels: BTreeMap<String, String>,
 }
 
 /// One line of a scrape.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct SeriesValue {
-    /// With all its labels.
+    /// The name of the series, with all its labels.
     pub series: String,
-    /// NaN also if the line has no number.
+    /// The value, which is also NaN if the line has no valid number.
     pub value: f64,
 }
 
 impl Series {
-    /// All that it means in a scrape.
+    /// Returns all matching series in a scrape, with their values.
     pub fn values(&self, scrape: &str) -> Vec<SeriesValue> {
         let value = |line: &str| {
             let mut rest = line;
             let found = Self::take(&mut rest);
-            // A line of this name that cannot be read may be one that is meant.
+            // An unparsable line with this name counts as a match, because its labels might match.
             let is_meant = match &found {
                 Some(found) => {
                     found.name == self.name
@@ -48,12 +49,12 @@ impl Series {
             .collect()
     }
 
-    /// To Prometheus a missing label is an empty one.
+    /// Returns the value of a label. Prometheus treats a missing label as an empty one.
     fn label(&self, name: &str) -> &str {
         self.labels.get(name).map_or("", String::as_str)
     }
 
-    /// Takes a series from the front of a text.
+    /// Parses a series at the start of `text`, and advances `text` past it.
     fn take(text: &mut &str) -> Option<Self> {
         let name = take_name(text)?;
         let mut labels = BTreeMap::new();

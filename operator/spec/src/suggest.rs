@@ -48,14 +48,15 @@ fn fewest_edits<'a>(
         .map(|(_, candidate)| candidate)
 }
 
-/// ``unknown WHAT `word`, did you mean `near`?`` or the list of what is valid.
+/// Returns a message such as ``unknown WHAT `word`, did you mean `near`?``. If no candidate is similar, the
+/// message lists the valid ones instead.
 pub(crate) fn unknown(what: &str, word: &str, candidates: &[&str]) -> String {
     unknown_near(what, word, nearest(word, candidates.iter().copied()), candidates)
 }
 
-/// The same, if the nearest candidate has been looked for.
+/// Works like [`unknown`], for a caller that has already searched for the nearest candidate.
 pub(crate) fn unknown_near(what: &str, word: &str, near: Option<&str>, candidates: &[&str]) -> String {
-    /// Enough for all kinds of expectation.
+    /// The maximum number of names in a message, which is enough for all kinds of expectation.
     const LISTED: usize = 18;
     let shown = clip(word);
     if let Some(near) = near {

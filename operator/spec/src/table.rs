@@ -1,5 +1,5 @@
-//! The rows of a pack or a matrix, by their regions. Many testnets of a file may share one table, and each
-//! pays only for the regions that it names.
+//! An index of the rows of a pack or a matrix, by region. Many testnets of a file may share one table, and
+//! the work for each testnet depends only on the regions that it uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ pub(crate) struct Table {
     regions: BTreeMap<String, Region>,
 }
 
-/// Its rows, by their places in the table.
+/// The indices of the rows that mention one region.
 struct Region {
-    /// The first one with this region at either end.
+    /// The first row that has this region at either end.
     first: usize,
-    /// Those from it, by the region that they lead to.
+    /// The rows that start in this region, keyed by their destination.
     to: BTreeMap<String, usize>,
 }
 
@@ -29,7 +29,7 @@ impl Table {
         Self { rows, regions }
     }
 
-    /// Sorted.
+    /// Returns the names of all regions, sorted.
     pub fn regions(&self) -> Vec<&str> {
         self.regions.keys().map(String::as_str).collect()
     }
@@ -42,8 +42,8 @@ impl Table {
         self.regions.get(from).is_some_and(|region| region.to.contains_key(to))
     }
 
-    /// The rows between these regions, in their order. A region without such a row keeps its first one, so
-    /// that it stays a known region.
+    /// Returns the rows between the `named` regions, in their original order. A region without such a row
+    /// keeps its first row, so that it remains a known region.
     pub fn rows_among(&self, named: &BTreeSet<&str>) -> Vec<&MatrixRow> {
         let regions = || named.iter().filter_map(|name| Some((*name, self.regions.get(*name)?)));
         let leaving = regions().flat_map(|(_, region)| &region.to);

@@ -26,14 +26,14 @@ use crate::units::Share;
 #[serde(rename_all = "camelCase")]
 #[field(schema = rules::testnet())]
 pub struct Testnet {
-    /// A DNS label of at most 40 characters: it becomes part of host, namespace and object names.
+    /// The name, a DNS label of at most 40 characters. It becomes part of host, namespace and object names.
     #[field(skip)]
     pub name: String,
-    /// The chain whose nodes run: `netsplit` by default, or `{name: NAME}` of a Chain.
+    /// The chain that the nodes run: the built-in `netsplit` (the default), or `{name: NAME}` for a Chain.
     #[serde(default)]
     #[field(or = Chain::default())]
     pub chain: Chain,
-    /// Its own copy of the Chain that it names; see [`Self::declared`]. It is not written.
+    /// The testnet's own copy of its Chain (see [`Self::declared`]). Users cannot set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub declaration: Option<Arc<Declaration>>,
@@ -41,54 +41,56 @@ pub struct Testnet {
     /// testnet is compared and serialized in the same way wherever its file sets the block time.
     #[field(flatten = ConsensusFields, with = consensus_of, or = Consensus::default())]
     pub consensus: Consensus,
-    /// The revision of the built-in chain's rules, 1 or 2. A new testnet gets the newest, and keeps what it got.
+    /// The revision of the built-in chain's rules, 1 or 2. By default, a new testnet gets the newest revision
+    /// and then keeps it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(Testnet::FIRST_RULES, Testnet::NEWEST_RULES))]
     pub rules: Option<u32>,
-    /// Groups of nodes with the same configuration. The pod settings of a group are laid over those of `spec`:
-    /// maps are merged key by key, any other value replaces that of `spec`.
+    /// The groups of nodes, each with one configuration. A group's pod settings override those of `spec`:
+    /// maps are merged key by key, and any other value is replaced.
     #[field(need = "nodes: [{name: validator, count: 4}]", form = read::groups(), or = Vec::new())]
     pub nodes: Vec<NodeGroup>,
     /// Which nodes are neighbours: `mesh` (the default up to 16 nodes), `ring`, `star`, a layer such as
     /// `{regular: {degree: 4}}`, or a list of layers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology: Option<Topology>,
-    /// Nodes find their peers themselves, in place of a topology.
+    /// Makes the nodes find their peers themselves, instead of using a topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
-    /// Transfers pass along a stem of single peers before they are announced, which hides their origin.
+    /// Hides the origin of transfers by passing each along a chain of single peers before it is announced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(form = switch(), or = false)]
     pub dandelion: bool,
-    /// Family of the nodes' addresses; by default that of a pod's first address.
+    /// The IP family of the nodes' addresses. The default is the family of a pod's first address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = words("family of addresses", &IpFamily::ALL, IpFamily::as_str))]
     pub ip_family: Option<IpFamily>,
-    /// The quality of every link without a fault.
+    /// The quality of every link while no fault is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = BaseLinks::by_regions())]
     pub links: Option<BaseLinks>,
-    /// Signed transfers sent while the testnet runs.
+    /// The transactions that netsplit sends to the nodes while the testnet runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
-    /// A program of your own that sends load while the testnet runs. It is started again when it ends.
+    /// A program of your own that sends load while the testnet runs. It is restarted when it exits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_script: Option<crate::checks::Script>,
-    /// Seeds all randomness, keys included. Derived from the name when absent.
+    /// The seed that determines all randomness, including the keys. By default, it is derived from the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     /// How much history a node keeps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// A node that is more blocks behind fetches a snapshot; by default as many as nodes keep.
+    /// A node that is more than this many blocks behind fetches a snapshot. The default is the number of
+    /// blocks that nodes keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = at_least(20))]
     pub snapshot_lag: Option<u64>,
     /// Each node's limits for shared files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<crate::FileLimits>,
-    /// `off` leaves out the link agents beside the nodes. Then pods are admitted where Pod Security is
-    /// restricted, but an Experiment cannot have faults.
+    /// With `off`, the pods have no link agents. They then satisfy the restricted Pod Security Standard, but
+    /// an Experiment cannot have faults.
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     #[field(form = switch(), or = true)]
     pub faults: bool,
@@ -97,62 +99,65 @@ pub struct Testnet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a size such as `1Gi`", 20).with("pattern", "^[1-9][0-9]*(Mi|Gi|Ti)$"))]
     pub storage: Option<String>,
-    /// Pod settings of all nodes; see [`Self::pods_of`].
+    /// The pod settings of all nodes (see [`Self::pods_of`]).
     #[serde(flatten)]
     #[field(flatten)]
     pub pods: Box<PodFields>,
-    /// The folder of its file, if [`Self::runs_a_path`]. It is not written.
+    /// The folder of the testnet's file, which is set if [`Self::runs_a_path`]. Users cannot set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub folder: Option<PathBuf>,
-    /// Where it was read, for the lines of later problems. Not part of its value.
+    /// The source of the document, which gives later problems their lines. It is ignored in comparisons.
     #[serde(skip)]
     #[field(skip)]
     pub origin: Origin,
 }
 
 impl Testnet {
-    /// The rules of each testnet that was made before rules were recorded.
+    /// The rules of every testnet that was created before rules were recorded.
     pub const FIRST_RULES: u32 = 1;
     /// The rules of a new testnet.
     pub const NEWEST_RULES: u32 = 2;
 
-    /// With these rules, unless it names some or its chain has no revisions.
+    /// Sets the rules, unless the testnet already has some or its chain has no revisions.
     #[must_use]
     pub fn or_rules(self, rules: Option<u32>) -> Self {
         let rules = self.rules.or(rules.filter(|_| self.capabilities().has(crate::Feature::Rules)));
         Self { rules, ..self }
     }
 
-    /// Reads the JSON that the folder of a testnet holds.
+    /// Reads the JSON that is stored in a testnet's folder.
     pub fn from_stored(json: &[u8]) -> serde_json::Result<Self> {
         Ok(serde_json::from_slice::<Self>(json)?.or_rules(Some(Self::FIRST_RULES)))
     }
 
-    /// The given seed, else one that follows from the name, so that a rerun creates the same network.
+    /// Returns the configured seed, or else one derived from the name, so that a rerun creates the same
+    /// network.
     pub fn seed(&self) -> u64 {
         self.seed.unwrap_or_else(|| seed_of(&self.name))
     }
 
-    /// `None` for the built-in chain, and for one that was not looked up yet.
+    /// Returns the chain's declaration. Returns `None` for the built-in chain, and for a chain that has not
+    /// been looked up yet.
     pub fn declared(&self) -> Option<Arc<Declaration>> {
         // Testnets of earlier releases have no copy.
         let bundled = || bundled::find(self.chain.as_str()).filter(|_| self.chain == Chain::Cometbft {});
         self.declaration.clone().or_else(|| bundled().map(Bundled::declaration))
     }
 
-    /// Whether it has a script, or a group names a program by a relative path. Both need [`Self::folder`].
+    /// Returns whether the testnet has a load script, or a group that names a program by a relative path.
+    /// Both need [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
         self.load_script.is_some()
             || self.nodes.iter().flat_map(|group| group.software.programs()).any(is_relative)
     }
 
-    /// It names a chain whose declaration it lacks.
+    /// Returns whether the testnet names a chain whose declaration it does not have.
     pub fn lacks_declaration(&self) -> bool {
         self.chain != Chain::Netsplit && self.declared().is_none()
     }
 
-    /// The blocks that must follow one before it is final.
+    /// Returns how many blocks must follow a block before it is final.
     pub fn final_depth(&self) -> u32 {
         match self.consensus {
             Consensus::Pow { final_depth, .. } => final_depth,
@@ -160,12 +165,14 @@ impl Testnet {
         }
     }
 
-    /// How much longer than a vote the first final block may take: twice the mean.
+    /// Returns the extra time to allow for the first final block, compared with a chain that has instant
+    /// finality. It is twice the mean time for making the blocks that must follow it.
     pub fn first_final(&self) -> Duration {
         2 * self.consensus.block_time() * self.final_depth()
     }
 
-    /// How much longer the shutdown of a node may take than that of a single process with the default grace period.
+    /// Returns how much longer the shutdown of a node may take than that of a single process with the default
+    /// grace period.
     pub fn extra_shutdown_time(&self) -> Duration {
         const DEFAULT_GRACE: Duration = Duration::from_secs(5);
         let chain = self.declared();
@@ -175,12 +182,13 @@ impl Testnet {
         grace.saturating_mul((1 + of_chain + of_group) as u32).saturating_sub(DEFAULT_GRACE)
     }
 
-    /// The given topology, else one that suits the number of nodes.
+    /// Returns the configured topology, or else one that suits the number of nodes.
     pub fn topology(&self) -> Topology {
         self.topology.clone().unwrap_or_else(|| Topology::default_for(self))
     }
 
-    /// The millionths of the hash rate that groups name, and the miners that share the rest.
+    /// Returns the total hash rate that groups set explicitly, in millionths, and the number of miners that
+    /// share the rest.
     pub(crate) fn named_hash_rate(&self) -> (u64, u64) {
         let miners = self.nodes.iter().filter(|group| group.role == Role::Miner);
         miners.fold((0, 0), |(named, others), group| match group.hash_rate {
@@ -189,20 +197,20 @@ impl Testnet {
         })
     }
 
-    /// Of each node of a group of miners, in millionths.
+    /// Returns the hash rate of each node of `group` in millionths, or `None` if its nodes are not miners.
     pub fn hash_rate_of(&self, group: &NodeGroup) -> Option<u32> {
         let (named, others) = self.named_hash_rate();
         let rest = u64::from(Share::ALL.as_millionths()).saturating_sub(named) / others.max(1);
         (group.role == Role::Miner).then(|| group.hash_rate.map_or(rest as u32, Share::as_millionths))
     }
 
-    /// A group's pod settings, laid over those of all nodes.
+    /// Returns a group's pod settings, merged with those of all nodes.
     pub fn pods_of(&self, group: &NodeGroup) -> PodFields {
         group.pods.over(&self.pods)
     }
 }
 
-/// The seed of a testnet without `seed`: a hash of its name.
+/// Returns the seed of a testnet without `seed`, which is a hash of its name.
 pub fn seed_of(name: &str) -> u64 {
     let hash = blake3::derive_key("netsplit testnet seed v1", name.as_bytes());
     let (head, _) = hash.split_first_chunk::<8>().expect("a BLAKE3 hash has 32 bytes");
@@ -218,15 +226,15 @@ fn is_yes(value: &bool) -> bool {
     *value
 }
 
-/// Which chain's node is run.
+/// The chain that a testnet's nodes run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Chain {
     #[default]
     Netsplit,
-    /// The same as the name `cometbft`.
+    /// An alias for the name `cometbft`.
     Cometbft {},
-    /// That of a [`Declaration`].
+    /// The name of a [`Declaration`].
     Name(String),
 }
 
@@ -240,41 +248,42 @@ impl Chain {
     }
 }
 
-/// `count` nodes with the same configuration, called `name-0`, `name-1`, ...
+/// A group of `count` nodes with the same configuration, called `name-0`, `name-1`, and so on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(schema = rules::group())]
 pub struct NodeGroup {
-    /// Its nodes are called name-0, name-1, ...
+    /// The name of the group. Its nodes are called name-0, name-1, and so on.
     #[field(need = "name: validator", form = label(), or = String::new())]
     pub name: String,
-    /// `validator` signs votes; `full` follows and relays; `light` verifies headers; `miner` mines. The
-    /// default is `validator`, or `miner` with `pow`.
+    /// A `validator` signs votes, a `full` node follows and relays, a `light` node verifies headers, and a
+    /// `miner` mines. The default is `validator`, or `miner` with `pow`.
     #[field(form = words("role", &Role::ALL, Role::as_str), or = Role::Validator)]
     pub role: Role,
-    /// The number of nodes; 1 by default.
+    /// The number of nodes. The default is 1.
     #[serde(default = "one")]
     #[field(form = between(0, 200), or = 1)]
     pub count: u32,
-    /// The regions of its nodes; see [`Self::region`].
+    /// The regions of the group's nodes (see [`Self::region`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(flatten = read::Regions, with = read::regions, or = Vec::new())]
     pub regions: Vec<String>,
     #[serde(flatten)]
     #[field(flatten)]
     pub conduct: Conduct,
-    /// With `dpos`: the stake of each of its validators at the genesis; 1000000 by default.
+    /// With `dpos`, the stake of each of the group's validators at genesis. The default is 1000000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = at_least(1))]
     pub stake: Option<u32>,
-    /// The share of each of its miners, such as 30%. Miners without one share the rest.
+    /// The share of the total hash rate that each of the group's miners has, such as 30%. Miners without this
+    /// field share the rest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = share("a share such as `30%`"))]
     pub hash_rate: Option<Share>,
     #[serde(flatten)]
     #[field(flatten)]
     pub software: Software,
-    /// Pod settings of this group; see [`Testnet::pods_of`].
+    /// The pod settings of this group (see [`Testnet::pods_of`]).
     #[serde(flatten)]
     #[field(flatten)]
     pub pods: PodFields,
@@ -283,7 +292,7 @@ pub struct NodeGroup {
 impl NodeGroup {
     pub const DEFAULT_STAKE: u32 = 1_000_000;
 
-    /// The region of the node with this ordinal: nodes take the regions in turn.
+    /// Returns the region of the node with this ordinal. The nodes are assigned to the regions round-robin.
     pub fn region(&self, ordinal: u32) -> Option<&str> {
         let index = (ordinal as usize).checked_rem(self.regions.len())?;
         Some(&self.regions[index])
@@ -297,11 +306,11 @@ fn one() -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Signs votes.
+    /// A validator signs votes.
     Validator,
-    /// Follows and relays, never signs.
+    /// A full node follows the chain and relays, but never signs.
     Full,
-    /// Verifies headers, and relays nothing.
+    /// A light node verifies headers, and relays nothing.
     Light,
     Miner,
 }
@@ -339,23 +348,23 @@ impl IpFamily {
     }
 }
 
-/// Signed transfers sent while the testnet runs.
+/// The transactions that netsplit sends to the nodes while the testnet runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 #[field(check = read::rate_or_mix, schema = json!({ "anyOf": [{ "required": ["transfersPerSecond"] }, { "required": ["mix"] }] }))]
 pub struct Load {
-    /// Over all nodes together, such as 100/s, which is the default with a mix.
+    /// The total rate over all nodes, such as 100/s. With a `mix`, the default is 100/s.
     #[field(form = rate(), or = Self::RATE_OF_A_MIX)]
     pub transfers_per_second: u32,
-    /// How many accounts send them; 1000 by default.
+    /// The number of accounts that send the transfers. The default is 1000.
     #[serde(default = "Load::default_accounts")]
     #[field(form = between(1, 100_000), or = Self::DEFAULT_ACCOUNTS)]
     pub accounts: u32,
-    /// The weight of each kind of transaction; only transfers without it.
+    /// The relative weight of each kind of transaction. By default, only transfers are sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = Mix::form().whole())]
     pub mix: Option<Mix>,
-    /// Open offers in the market of the trades; 10 by default.
+    /// The number of open offers, if the mix has trades. The default is 10.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, 100_000))]
     pub offers: Option<u32>,
@@ -364,13 +373,13 @@ pub struct Load {
 /// The weight of each kind of transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 pub struct Mix {
-    /// Of coins.
+    /// The weight of coin transfers.
     #[field(or = 0)]
     pub transfers: u32,
-    /// Of a contract that counts.
+    /// The weight of calls to a counter contract.
     #[field(or = 0)]
     pub calls: u32,
-    /// Partial fills of offers.
+    /// The weight of trades, each of which partly fills an offer.
     #[field(or = 0)]
     pub trades: u32,
 }
@@ -397,7 +406,7 @@ impl Load {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Retention {
-    /// How many blocks.
+    /// The number of blocks that a node keeps.
     #[field(need = "blocks: 10000", form = at_least(100))]
     pub blocks: u64,
 }

@@ -6,7 +6,7 @@ use encoding_rs::{Encoding, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use crate::tree::MAX_BYTES;
 
-/// Why bytes are not text. Each message follows `cannot read FILE: `.
+/// The reason why bytes cannot be decoded as text. Each message is meant to follow `cannot read FILE: `.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     #[error("it is a spreadsheet's workbook or another archive, not text: save the sheet as CSV")]
@@ -23,10 +23,11 @@ pub enum DecodeError {
     Binary { line: usize },
 }
 
-/// Decodes UTF-8 or UTF-16, with or without a byte-order mark, which is left out; else Windows-1252.
+/// Decodes UTF-8 or UTF-16, and strips the byte-order mark if there is one. Any other input is decoded as
+/// Windows-1252.
 ///
-/// Windows-1252 is a guess among many code pages. They differ only outside ASCII, so only comments and titles
-/// can be wrong: fields refuse other characters in names and numbers.
+/// Windows-1252 is a guess among many code pages. They differ only outside ASCII, and names and numbers must
+/// be ASCII, so a wrong guess only affects comments and titles.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     match bytes {
         [b'P', b'K', 3, 4, ..] | [0xd0, 0xcf, 0x11, 0xe0, ..] => return Err(DecodeError::Archive),
@@ -47,14 +48,15 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
             }
         }
     };
-    // Some parsers end at a zero byte, and would drop the rest without an error.
+    // Some parsers stop at a zero byte, and would drop the rest without an error.
     match text.find('\0') {
         Some(at) => Err(DecodeError::Binary { line: text[..at].matches('\n').count() + 1 }),
         None => Ok(text),
     }
 }
 
-/// The caller may have stopped reading at the limit, so that longer text looks damaged or complete.
+/// Decodes UTF-16. The size is checked first, because the caller may have stopped reading at the limit, and a
+/// truncated text would look damaged or complete.
 fn utf16<'a>(encoding: &'static Encoding, bytes: &'a [u8]) -> Result<Cow<'a, str>, DecodeError> {
     if bytes.len() > MAX_BYTES {
         return Err(DecodeError::TooLarge);

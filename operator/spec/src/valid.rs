@@ -8,7 +8,7 @@ use crate::expectation::LatencyLimits;
 use crate::experiment::{Abort, FaultKind, Ramp};
 use crate::units;
 
-/// A node's place in the testnet: groups in the order of the spec, ordinals in order within each.
+/// The index of a node in its testnet. Nodes are ordered by group, as in the spec, and then by ordinal.
 pub type NodeIndex = usize;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ pub struct ValidExperiment {
     pub testnet: String,
     /// All nodes of the testnet, by index.
     pub nodes: Vec<String>,
-    /// The testnet's pause between blocks: a stall is only visible after several of them.
+    /// The testnet's block time. A stall only becomes visible after several block times.
     #[serde(with = "units::serde_duration")]
     pub block_time: Duration,
     #[serde(with = "units::serde_duration")]
@@ -29,13 +29,13 @@ pub struct ValidExperiment {
     #[serde(default)]
     pub picks: Vec<Pick>,
     pub expect: Vec<ValidExpectation>,
-    /// The places in `expect` of each `stall`, `recover` and `converge` that names no fault. These also cover the
-    /// earlier turns of their fault.
+    /// The indices in `expect` of each `stall`, `recover` and `converge` that has no `after`. These
+    /// expectations also cover the earlier turns of their fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_after: Vec<usize>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abort: Option<Abort>,
-    /// An honest node may exit without a fault.
+    /// Whether an honest node may exit without a fault as the cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_exits: bool,
     #[serde(default)]
@@ -43,67 +43,69 @@ pub struct ValidExperiment {
     /// See [`Testnet::extra_shutdown_time`](crate::Testnet::extra_shutdown_time).
     #[serde(default, with = "units::serde_duration", skip_serializing_if = "Duration::is_zero")]
     pub extra_shutdown_time: Duration,
-    /// The testnet was started for this run, so all that its nodes have done belongs to the run. Only the caller knows
-    /// that: the check leaves it false.
+    /// Whether the testnet was started for this run, in which case everything that its nodes have done
+    /// belongs to the run. Only the caller knows this, so validation leaves it false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub begins_with_testnet: bool,
 }
 
-/// What it takes for a block of a testnet to become final.
+/// The conditions under which a testnet's blocks become final.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finality {
-    /// Its validators or miners, ascending.
+    /// The validators or miners, in ascending order.
     pub makers: Vec<NodeIndex>,
-    /// How many of them have to take part; `None` where stake or work decides.
+    /// How many of `makers` have to take part, or `None` if stake or work decides.
     pub quorum: Option<usize>,
-    /// The blocks that must follow a mined one; 0 if a block is final at once.
+    /// The number of blocks that must follow a mined block. It is 0 if blocks are final immediately.
     pub depth: u32,
 }
 
-/// A random selector of a fault, and its nodes.
+/// A random selector of a fault, and the nodes that it picked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pick {
     /// The fault's id.
     pub fault: String,
-    /// `validator/random:2`.
+    /// The selector as it was written, such as `validator/random:2`.
     pub selector: String,
-    /// Ascending.
+    /// The picked nodes, in ascending order.
     pub nodes: Vec<NodeIndex>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidFault {
-    /// Unique in its experiment: its name or `fault-N`, followed by `/1`, `/2`, ... if the fault repeats.
+    /// The ID, which is unique within the experiment. It is the fault's name or `fault-N`, followed by `/1`,
+    /// `/2` and so on if the fault repeats.
     pub id: String,
-    /// With a `trigger` it is a guess, for previews.
+    /// The start time. If the fault has a `trigger`, this is only an estimate for previews.
     #[serde(with = "units::serde_duration")]
     pub at: Duration,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
     #[serde(with = "units::serde_duration")]
     pub lasts: Duration,
-    /// For a `link` only.
+    /// The ramp, which only a `link` fault can have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
-    /// Its lists of nodes are sorted and have no duplicates. The `rest` of a `partition` is resolved and
-    /// always `None`: a node on no side keeps all its links.
+    /// The action, whose lists of nodes are sorted and have no duplicates. The `rest` of a `partition` is
+    /// already resolved and always `None`. A node that is on no side keeps all its links.
     pub kind: FaultKind<NodeIndex>,
-    /// With it, `kind` is an assumption until the fault begins.
+    /// This is set if the fault's nodes are only known when it begins. Until then, `kind` is an assumption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live: Option<LiveFault>,
 }
 
-/// What starts a fault whose time is not known beforehand.
+/// The event that starts a fault whose time is not known in advance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Trigger {
-    /// This height is final on some node, and the run is at least `earliest_ms` old.
+    /// The fault starts when this height is final on any node, and the run is at least `earliest_ms` old.
     Height { height: u64, earliest_ms: u64 },
-    /// The fault before it in the list has been healed for so long, and is seen to be over.
+    /// The fault starts when the previous fault in the list has been healed for this long, and is observed to
+    /// be over.
     AfterPrevious { pause_ms: u64 },
 }
 
-/// What [`resolve`](crate::resolve) needs.
+/// The unresolved form of a fault, from which [`resolve`](crate::resolve) selects its nodes when it begins.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveFault {
     pub(crate) scope: String,
@@ -112,7 +114,7 @@ pub struct LiveFault {
 }
 
 impl LiveFault {
-    /// Replaces what an upgrade leads to.
+    /// Replaces the target if the fault is an upgrade.
     pub fn upgrade_to(&mut self, located: &crate::Upgrade) {
         if let FaultKind::Upgrade { to, .. } = &mut self.kind {
             located.clone_into(to);
@@ -121,13 +123,13 @@ impl LiveFault {
 }
 
 impl ValidFault {
-    /// When it heals, from the start of the run.
+    /// Returns when the fault is healed, measured from the start of the run.
     pub fn heals_at(&self) -> Duration {
         self.at.saturating_add(self.lasts)
     }
 }
 
-/// `fault` is an index into [`ValidExperiment::faults`].
+/// An expectation whose names are resolved. Each `fault` is an index into [`ValidExperiment::faults`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ValidExpectation {
     Stall {
@@ -153,7 +155,7 @@ pub enum ValidExpectation {
     Forks(crate::ForkLimits),
     Validity,
     Latency(LatencyLimits),
-    /// Transfers a second.
+    /// A minimum number of transfers per second.
     Throughput {
         at_least: u32,
     },

@@ -13,18 +13,18 @@ const PACKS: [(&str, &str); 5] = [
     ("simblock-2019", include_str!("../wan/simblock-2019.csv")),
 ];
 
-/// The names of all packs.
+/// Returns the names of all packs.
 pub fn names() -> Vec<&'static str> {
     PACKS.iter().map(|(name, _)| *name).collect()
 }
 
-/// A pack's CSV text: the columns `from,to,rtt_ms`, in some packs also `rate`, below a line with their names.
-/// Times are round trips, in milliseconds.
+/// Returns a pack's CSV text. Its header line names the columns `from,to,rtt_ms`, and in some packs also
+/// `rate`. The times are round trips in milliseconds.
 pub fn text(name: &str) -> Option<&'static str> {
     PACKS.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
 }
 
-/// The rows of a pack, which are read once.
+/// Returns the rows of a pack. Each pack is parsed only once.
 pub(crate) fn table(name: &str) -> Option<&'static Table> {
     static READ: [OnceLock<Table>; PACKS.len()] = [const { OnceLock::new() }; PACKS.len()];
     let place = PACKS.iter().position(|(other, _)| *other == name)?;

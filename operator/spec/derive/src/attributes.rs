@@ -1,4 +1,4 @@
-//! What `#[field(...)]` and doc comments say.
+//! Parses the `#[field(...)]` attributes and the doc comments of a type.
 
 use syn::{
     Attribute, Error, Expr, ExprLit, GenericArgument, Ident, Lit, LitStr, Meta, PathArguments, Result, Token,
@@ -13,7 +13,7 @@ pub struct Attributes {
     pub form: Option<Expr>,
     pub need: Option<LitStr>,
     pub or: Option<Expr>,
-    /// With the section that is read, unless that is the field's own type.
+    /// The `flatten` attribute, with the type of the section to read if that is not the field's own type.
     #[expect(clippy::option_option, reason = "an attribute with an optional value")]
     pub flatten: Option<Option<Type>>,
     pub with: Option<Expr>,
@@ -58,10 +58,10 @@ fn doc_line(attribute: &Attribute) -> Option<String> {
 
 pub struct Field {
     pub ident: Ident,
-    /// In YAML.
+    /// The field's name in YAML.
     pub name: String,
     pub ty: Type,
-    /// `T` of an `Option<T>`.
+    /// The type `T` if the field is an `Option<T>`.
     pub optional: Option<Type>,
     pub attributes: Attributes,
 }
@@ -89,7 +89,7 @@ fn within_option(ty: &Type) -> Option<Type> {
     Some(inner.clone())
 }
 
-/// `blockTime` of `block_time` and of `BlockTime`.
+/// Converts a name such as `block_time` or `BlockTime` to `blockTime`.
 pub fn camel_case(name: &str) -> String {
     let mut joined = String::new();
     for word in name.split('_') {

@@ -1,5 +1,5 @@
-//! Derives the reader and the schema of a part of a spec from its type. For `netsplit-spec` only, whose module
-//! `form` has the traits and describes the attributes.
+//! Derives the reader and the schema of a part of a spec from its type. This crate is only for
+//! `netsplit-spec`, whose module `form` defines the traits and describes the attributes.
 
 mod attributes;
 
@@ -9,7 +9,7 @@ use syn::{Data, DataEnum, DeriveInput, Error, Fields, Result, parse_macro_input}
 
 use self::attributes::{Attributes, Field};
 
-/// A struct becomes a `Section`, an enum `Kinds`.
+/// Implements `Section` and `HasForm` for a struct, and `Kinds` for an enum.
 #[proc_macro_derive(Written, attributes(field))]
 pub fn written(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     let input = parse_macro_input!(input as DeriveInput);
@@ -21,7 +21,7 @@ pub fn written(input: proc_macro::TokenStream) -> proc_macro::TokenStream {
     derived.unwrap_or_else(Error::into_compile_error).into()
 }
 
-/// A type with parameters is written with their defaults.
+/// Generates the implementations for a struct. If it is generic, they are for its default type parameters.
 fn section(input: &DeriveInput, fields: &Fields) -> Result<TokenStream> {
     let name = &input.ident;
     let own = Attributes::of(&input.attrs)?;
@@ -92,7 +92,8 @@ struct Parts {
     read: TokenStream,
 }
 
-/// Every field is read before one that is missing gives up the whole, so that all problems are reported.
+/// Generates the function bodies for these fields. The reader reads every field before it fails because of a
+/// missing one, so that all problems are reported.
 fn parts(fields: &Fields, constructor: &TokenStream) -> Result<Parts> {
     let mut parts = Parts::default();
     let mut values = Vec::new();
@@ -109,11 +110,11 @@ fn parts(fields: &Fields, constructor: &TokenStream) -> Result<Parts> {
 
 struct Reading {
     value: TokenStream,
-    /// `value` is an option, without whose content the section cannot be made.
+    /// Whether `value` is an `Option` that must be `Some` for the section to be constructed.
     may_lack: bool,
 }
 
-/// Also adds the field's name and schema to `parts`.
+/// Generates the expression that reads a field, and adds the field's name and schema to `parts`.
 fn reading(field: &Field, parts: &mut Parts) -> Reading {
     let Field { ident, name, ty, optional, attributes } = field;
     let Attributes { about, need, or, .. } = attributes;

@@ -1,4 +1,4 @@
-//! Rules of a consensus, and of the nodes that go with it.
+//! Checks the consensus settings, and that the node groups fit them.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::units::{Share, format_duration};
 
 const TIMES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_mins(10));
 const DAY: Duration = Duration::from_hours(24);
-/// A tenth of a per cent, in millionths.
+/// The minimum hash rate of a miner, which is 0.1%, in millionths.
 const LEAST_HASH_RATE: u32 = 1000;
 
 pub(super) fn check(report: &mut Report, testnet: &Testnet) {
@@ -48,7 +48,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
         Consensus::Bft { .. } => return,
         Consensus::Dpos { block_time, validators, epoch, unbonding, .. } => {
             time("epoch", Some(epoch), (block_time, DAY));
-            // Stake still votes until its epoch ends.
+            // Withdrawn stake keeps its voting power until its epoch ends.
             time("unbonding", Some(unbonding), (epoch, 30 * DAY));
             between(report, &path("validators"), validators.into(), 1, MAX_VALIDATORS);
         }
@@ -71,7 +71,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-/// The size of the testnet must have been checked.
+/// Checks that each group fits the consensus. The size of the testnet must already have been checked.
 pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     let (is_mined, is_staked) =
         (testnet.consensus.is_pow(), matches!(testnet.consensus, Consensus::Dpos { .. }));

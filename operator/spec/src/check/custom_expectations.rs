@@ -1,5 +1,5 @@
-//! Rules of `log`, `metric`, `query`, `script` and `durability`. An expression is checked by its chain, and a
-//! program where it is to run.
+//! Checks `log`, `metric`, `query`, `script` and `durability`. Expressions are checked later by their chain,
+//! and programs in the place where they will run.
 
 use std::time::Duration;
 
@@ -18,12 +18,12 @@ use crate::valid::NodeIndex;
 
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
 const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
-/// Of a compiled pattern. An experiment has up to a hundred.
+/// The maximum size of a compiled pattern. An experiment can have up to a hundred patterns.
 const PATTERN_BYTES: usize = 2 << 20;
 
-/// Where a check stands.
+/// A check's position in its experiment, with the context that is needed to validate it.
 pub(super) struct Place<'a> {
-    /// `spec.expect[0].log`.
+    /// The path of the check, such as `spec.expect[0].log`.
     pub path: &'a str,
     pub draft: &'a ExpectDraft,
     pub experiment: &'a Draft,
@@ -32,7 +32,7 @@ pub(super) struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// One for each occurrence of a fault that it names.
+    /// Validates the check. If it names a fault, the result has a check for each occurrence of that fault.
     pub fn check(&self, report: &mut Report) -> Option<Vec<ValidCheck>> {
         let one = match self.draft.check.as_ref()? {
             Expectation::Log(log) => return self.log(report, log),
@@ -49,12 +49,14 @@ impl Place<'_> {
         format!("{}.{name}", self.path)
     }
 
-    /// A field that could not be read has been reported, and is not missing.
+    /// Returns whether a field was omitted. An unreadable field does not count, because it has already been
+    /// reported.
     fn is_absent<T>(&self, report: &Report, name: &str, value: Option<&T>) -> bool {
         value.is_none() && report.was_read(&self.field(name))
     }
 
-    /// The text of the one that is given.
+    /// Returns the text of whichever of two alternative fields is set. Reports a problem unless exactly one
+    /// is set.
     fn either<'t>(
         &self,
         report: &mut Report,
@@ -137,7 +139,7 @@ impl Place<'_> {
         let of = of?;
         let turn_of = |seen: &Option<Seen>| self.occurrences[seen.as_ref()?.after?].node;
         let in_turn: Vec<NodeIndex> = all.iter().filter_map(turn_of).collect();
-        // A node that is upgraded in turn owes the line in its own turn only.
+        // In a rolling upgrade, a node only has to log the line in its own turn.
         let valid = |seen: Option<Seen>| {
             let owes = |node: &NodeIndex| turn_of(&seen) == Some(*node) || !in_turn.contains(node);
             let of: Vec<NodeIndex> = of.iter().copied().filter(owes).collect();
@@ -231,7 +233,7 @@ fn is_source(report: &mut Report, path: &str, text: &str) -> bool {
     false
 }
 
-/// `path` is that of the map with its fields.
+/// Checks a script. `path` is the path of the map that contains the script's fields.
 pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
     if let Some(image) = &script.image {
         is_source(report, &format!("{path}.image"), image);
@@ -260,7 +262,7 @@ pub(super) fn script(report: &mut Report, path: &str, script: &Script) {
     }
 }
 
-/// Whether it has `\n` outside of a class: `[^\n]` is fine.
+/// Returns whether the pattern contains `\n` outside a character class. `[^\n]` does not count.
 fn escapes_line_break(pattern: &str) -> bool {
     let mut is_in_class = false;
     let mut rest = pattern.chars();

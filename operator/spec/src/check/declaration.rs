@@ -1,4 +1,5 @@
-//! Rules of a declared chain. Those of its templates and expressions need their language, and are not here.
+//! Checks a declared chain. Its templates and expressions are checked elsewhere, because that needs the
+//! template language.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use super::{experiment::bounded, label, software, testnet::between};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
 
-/// Those of the link agent's probes, and of its answer to the kubelet.
+/// The ports that the link agent uses for its probes and for answering the kubelet.
 const RESERVED_PORTS: std::ops::RangeInclusive<u16> = 26_603..=26_605;
 const GRACE_PERIODS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(10));
 

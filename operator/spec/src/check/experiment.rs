@@ -1,4 +1,4 @@
-//! Rules of an experiment, by itself and on its testnet.
+//! Checks an experiment, both by itself and against its testnet.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::report::Report;
 use crate::units::{clip, format_duration};
 use crate::valid::{ValidExpectation, ValidExperiment};
 
-/// Each occurrence of a repeated fault counts.
+/// The maximum number of faults. Each occurrence of a repeated fault counts.
 pub(crate) const MAX_FAULTS: usize = 100;
 pub(crate) const MAX_EXPECTATIONS: usize = 100;
 pub(crate) const MAX_SIDES: usize = 1_000;
@@ -23,9 +23,9 @@ pub(crate) const MAX_SELECTORS: usize = 1_000;
 /// A fault must last long enough to be proven, and end within a day.
 pub(crate) const LASTS: (Duration, Duration) = (Fault::SHORTEST, Experiment::LONGEST_FAULT);
 pub(super) const LATEST_START: Duration = Duration::from_hours(24);
-/// The limit of the same field of a Job.
+/// The maximum of `ttlSecondsAfterFinished`, which is the same as for a Job.
 pub(crate) const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
-/// From the end of a ramp to the heal: the full change must be proven.
+/// The minimum time from the end of a ramp to the heal, in which the full change must be proven.
 const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
 const STALL_BLOCKS: u32 = 4;
@@ -36,15 +36,17 @@ pub(crate) struct TestnetContext<'a> {
     pub table: &'a NodeTable,
     pub block_time: Duration,
     pub chain: &'a Capabilities,
-    /// Whether links can be broken.
+    /// Whether the testnet allows faults.
     pub faults: bool,
-    /// The transfers a second of its load, if it has one.
+    /// The load in transfers per second, if the testnet has one.
     pub load: Option<u32>,
-    /// Only problems are wanted. A file has many experiments, of which one is run.
+    /// Whether the caller only needs the problems. This saves work, because a file may have many experiments
+    /// of which only one is run.
     pub is_check_only: bool,
 }
 
-/// `None` if there was a problem, if `context` is `None`, or if only problems are wanted.
+/// Checks an experiment and returns its validated form. Returns `None` if there was a problem, if `context`
+/// is `None`, or if the caller only needs the problems.
 pub(crate) fn check(
     report: &mut Report,
     draft: &Draft,
@@ -150,7 +152,8 @@ fn ramp_of(report: &mut Report, path: &str, ramp: &Ramp, fault: &FaultDraft) {
     bounded(report, &format!("{path}.latency"), ramp.latency, (Duration::ZERO, super::links::LONGEST));
 }
 
-/// By index in the spec. A name must not equal another fault's default name.
+/// Returns the ID of each fault, in the order of the spec. A name must not equal another fault's name,
+/// including a default one.
 fn fault_ids(report: &mut Report, draft: &Draft) -> Vec<String> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     let mut ids = Vec::new();
@@ -403,8 +406,9 @@ fn check_longer_than_block_time(
     }
 }
 
-/// Every occurrence of the fault that `after` names; without `after` the fault that starts last for `stall`,
-/// and the one that heals last for `recover`. All returned occurrences last equally long.
+/// Returns every occurrence of the fault that `after` names. Without `after`, it returns the occurrence that
+/// starts last for `stall`, and otherwise the one that is healed last. All returned occurrences have the same
+/// duration.
 pub(super) fn faults_of(
     report: &mut Report,
     path: &str,

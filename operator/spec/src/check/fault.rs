@@ -1,4 +1,4 @@
-//! Rules of a fault: its nodes, its limits, the sides of a partition.
+//! Checks a fault: its nodes, its limits, and the sides of a partition.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,16 +15,17 @@ use crate::testnet::Role;
 use crate::units::{Offset, clip, format_duration};
 use crate::valid::NodeIndex;
 
-/// How far a clock is off, ahead or behind: less cannot be proven, more is probably a mistake.
+/// The range of a clock's offset in either direction. A smaller offset cannot be proven, and a larger one is
+/// probably an error.
 const OFFSETS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_hours(1));
 
-/// The delay of each write of a node's log.
+/// The range of the delay that a slow disk adds to each write.
 const DELAYS: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(10));
 
-/// What it costs to put a node on a side, in steps of the [allowance](crate::allowance).
+/// The cost of putting a node on a side, in steps of the [allowance](crate::allowance).
 const STEPS_TO_PLACE: usize = 6;
 
-/// By node, its side of a partition.
+/// The side of a partition that each node is on, indexed by node.
 type Placed<'a> = [Option<Place<'a>>];
 
 #[derive(Clone, Copy)]
@@ -34,7 +35,7 @@ struct Place<'a> {
     by: &'a str,
 }
 
-/// `None` if there was a problem.
+/// Checks a fault and resolves its nodes. Returns `None` if there was a problem.
 pub(crate) fn check(
     report: &mut Report,
     path: &str,
@@ -69,7 +70,8 @@ pub(crate) fn check(
             {
                 report.problem(&format!("{path}.to.args"), super::shell::DROPPED);
             }
-            // A value that the nodes have already would count as a change, and prove the upgrade.
+            // Drop variables that all nodes already have with the same value. They would otherwise count as a
+            // change, and so prove the upgrade.
             to.env
                 .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
             Some(FaultKind::Upgrade { upgrade, to, in_turn: None })
@@ -236,8 +238,8 @@ fn cut_of(
 
 type Nodes = Option<Vec<NodeIndex>>;
 
-/// The nodes at both ends of links. A random pick for one end skips the nodes that the other end names one
-/// by one or has picked.
+/// Returns the nodes at both ends of the links. A random pick for one end skips the nodes that the other end
+/// names individually or has picked.
 fn ends(
     report: &mut Report,
     path: &str,
@@ -250,7 +252,8 @@ fn ends(
     (from, selected(report, &format!("{path}.to"), to, selection))
 }
 
-/// Sorted and without duplicates: a node may be named by itself and by its group.
+/// Returns the nodes of `selectors`, sorted. Duplicates are removed, because a node may be named both
+/// individually and through its group.
 pub(super) fn selected(
     report: &mut Report,
     path: &str,
@@ -413,7 +416,7 @@ fn join(
     sides[side].sort_unstable();
 }
 
-/// The side that all nodes of a selector are on.
+/// Returns the side that all nodes of a selector are on.
 fn side_of(word: &str, placed: &Placed<'_>, table: &NodeTable) -> Result<usize, String> {
     let nodes = table.find(word).map_err(|message| {
         let near = suggest::nearest(word, ["bridge", "isolate"]);

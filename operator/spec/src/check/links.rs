@@ -1,4 +1,4 @@
-//! Rules of the quality of links.
+//! Checks the quality of links.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use crate::report::Report;
 use crate::units::{Share, format_bits, format_duration};
 
 pub(super) const LONGEST: Duration = Duration::from_secs(10);
-/// For a testnet's own links: a healed link must be measured at this latency within the time limit of a
-/// proof.
+/// The maximum latency of a testnet's own links. A healed link must be measured at this latency within the
+/// time limit of a proof.
 const LONGEST_BASE: Duration = Duration::from_secs(2);
-/// Below, one packet takes seconds; above, the machine is the limit.
+/// The range of rates, in bits per second. Below it, one packet takes seconds. Above it, the machine is the
+/// bottleneck.
 const RATES: (u64, u64) = (10_000, 100_000_000_000);
 
 /// Checks the links of a fault.
@@ -29,7 +30,7 @@ pub(crate) fn check_beside_rows(report: &mut Report, path: &str, links: &Links) 
     report_all(report, path, links.problems_above(LONGEST_BASE));
 }
 
-/// The problems of a row of a matrix.
+/// Returns the problems of one row of a matrix.
 pub(crate) fn row_problems(links: &Links) -> Vec<(&'static str, String)> {
     let mut problems = base_problems(links);
     if links.latency.is_none() {
@@ -54,7 +55,8 @@ fn report_all(report: &mut Report, path: &str, problems: Vec<(&'static str, Stri
 }
 
 impl Links {
-    /// Each invalid field, with a message. Whether `jitter` fits `latency` depends on the testnet's links.
+    /// Returns each invalid field with a message. It does not compare `jitter` with `latency`, because that
+    /// depends on the testnet's links.
     pub fn problems(&self) -> Vec<(&'static str, String)> {
         self.problems_above(LONGEST)
     }

@@ -30,10 +30,12 @@ pub(crate) use testnet::region_name;
 use crate::report::Report;
 use crate::units::clip;
 
-/// Longest name that a user can choose; netsplit adds ordinals and prefixes.
+/// The maximum length of a name that a user chooses. It leaves room for the ordinals and prefixes that
+/// netsplit adds.
 pub(crate) const MAX_NAME: usize = 40;
 
-/// Whether `name` is a DNS label, as host names, file names and object names need.
+/// Checks that `name` is a DNS label, as host names, file names and object names require. Returns whether it
+/// is.
 pub(crate) fn label(report: &mut Report, path: &str, name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let shown = clip(name);

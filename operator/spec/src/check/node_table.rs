@@ -15,33 +15,34 @@ pub(crate) struct NodeTable {
     nodes: Vec<String>,
     by_name: BTreeMap<String, NodeIndex>,
     groups: BTreeMap<String, std::ops::Range<NodeIndex>>,
-    /// By index.
+    /// The role of each node, by index.
     roles: Vec<Role>,
     attacks: Vec<Option<Attack>>,
-    /// By group.
+    /// The software of each group, in the order of the spec.
     software: Vec<GroupSoftware>,
-    /// Includes regions without a node.
+    /// The nodes of each region, including regions that have no nodes.
     regions: BTreeMap<String, Vec<NodeIndex>>,
-    /// The testnet's.
+    /// The testnet's seed.
     pub seed: u64,
     pub standing: Standing,
     pub finality: Finality,
     pub extra_shutdown_time: Duration,
-    /// Whatever lists nodes pays for them here.
+    /// The work budget, which any code that lists nodes must charge.
     pub allowance: Allowance,
 }
 
-/// What faults must know of what a group runs.
+/// The facts about a group's software that are needed to check faults.
 struct GroupSoftware {
-    /// The index after its last node.
+    /// The index after the group's last node.
     end: NodeIndex,
-    /// Their names, with those of the chain.
+    /// The names of the sidecars, including those of the chain.
     sidecars: Vec<String>,
     env: BTreeMap<String, String>,
     drops_args: bool,
 }
 
-/// The words before the `:` of a selector. Names have no `:`, so the two cannot be confused.
+/// The words that can come before the `:` of a selector. A name cannot contain `:`, so it is never confused
+/// with such a selector.
 const WORDS: [&str; 3] = ["role", "region", "random"];
 
 fn finality(testnet: &Testnet, roles: &[Role]) -> Finality {
@@ -64,12 +65,12 @@ impl NodeTable {
         self.finality.depth > 0
     }
 
-    /// Of a valid testnet.
+    /// Builds the table of a valid testnet, without a limit on work.
     pub fn of(testnet: &Testnet) -> Self {
         Self::within(testnet, Allowance::unlimited())
     }
 
-    /// The size of the testnet must have been checked.
+    /// Builds the table with a work budget. The size of the testnet must already have been checked.
     pub fn within(testnet: &Testnet, allowance: Allowance) -> Self {
         let nodes = crate::node_names(testnet);
         let by_name = nodes.iter().enumerate().map(|(index, name)| (name.clone(), index)).collect();
@@ -134,12 +135,12 @@ impl NodeTable {
         &self.software_of(index).sidecars
     }
 
-    /// The value that the node's chain or group gives to a variable, as it is written.
+    /// Returns the value that the node's chain or group gives to an environment variable, as it is written.
     pub fn variable(&self, index: NodeIndex, name: &str) -> Option<&String> {
         self.software_of(index).env.get(name)
     }
 
-    /// Whether further `args` would not reach the node.
+    /// Returns whether additional `args` would fail to reach the node.
     pub fn drops_args(&self, index: NodeIndex) -> bool {
         self.software_of(index).drops_args
     }
@@ -148,16 +149,17 @@ impl NodeTable {
         &self.software[self.software.partition_point(|group| group.end <= index)]
     }
 
-    /// A node by its name.
+    /// Looks up a node by its name.
     pub fn node(&self, name: &str) -> Option<NodeIndex> {
         self.by_name.get(name).copied()
     }
 
-    /// The nodes of a group, a role or a region, or one node; ascending and at least one.
+    /// Returns the nodes of a group, a role or a region, or a single node. The result is sorted and never
+    /// empty.
     pub fn find(&self, selector: &str) -> Result<Vec<NodeIndex>, String> {
         self.allowance.spend(1)?;
         let found = self.look_up(selector);
-        // A role and the message for a wrong name take a look at all nodes.
+        // Looking up a role scans all nodes, and so does building the message for a wrong name.
         let looks = found.as_ref().ok().filter(|_| !selector.starts_with("role:"));
         self.allowance.spend(2 * looks.map_or(self.nodes.len(), Vec::len))?;
         found

@@ -1,4 +1,4 @@
-//! Rules of how a testnet's nodes get their peers.
+//! Checks a testnet's topology and discovery settings.
 
 use super::NodeTable;
 use super::testnet::between;
@@ -8,7 +8,7 @@ use crate::report::Report;
 use crate::testnet::{Role, Testnet};
 use crate::topology::{Reach, Topology};
 
-/// Each node asks all of them.
+/// The maximum number of seeds. It is small because each node queries all of them.
 const MAX_SEEDS: usize = 16;
 
 pub(super) fn topology(report: &mut Report, testnet: &Testnet, table: &NodeTable) {

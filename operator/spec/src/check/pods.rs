@@ -1,4 +1,4 @@
-//! Rules of pod settings. The API server checks most of them only when a pod is created, long after it
+//! Checks pod settings. The API server checks most of them only when a pod is created, long after it has
 //! accepted the testnet.
 
 use std::collections::BTreeMap;
@@ -14,11 +14,11 @@ use crate::units::clip;
 /// netsplit finds a testnet's pods by these labels.
 const OUR_DOMAIN: &str = "netsplit.dev/";
 const OUR_LABELS: [&str; 2] = ["app.kubernetes.io/name", "app.kubernetes.io/managed-by"];
-/// Longest name and longest value of a label.
+/// The maximum length of a label's name, and of its value.
 const MAX_LABEL: usize = 63;
-/// Longest name of an object, and longest domain in a label's name.
+/// The maximum length of an object's name, and of the domain in a label's name.
 const MAX_DOMAIN: usize = 253;
-/// What it costs to compare a request with its limit, in steps of the [allowance](crate::allowance).
+/// The cost of comparing a request with its limit, in steps of the [allowance](crate::allowance).
 const STEPS_OF_AN_AMOUNT: usize = 100;
 const OPERATORS: [&str; 4] = ["Exists", "Equal", "Lt", "Gt"];
 const EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];
@@ -77,7 +77,7 @@ fn fields(report: &mut Report, path: &str, pods: &PodFields) {
     for (n, secret) in pods.image_pull_secrets.iter().flatten().enumerate() {
         object_name(report, &format!("{path}.imagePullSecrets[{n}].name"), &secret.name);
     }
-    // Kubernetes takes an empty name for no class, or for volumes without a class.
+    // In Kubernetes, an empty name means no priority class, or volumes without a storage class.
     for (field, name) in
         [("priorityClassName", &pods.priority_class_name), ("storageClassName", &pods.storage_class_name)]
     {
@@ -123,9 +123,10 @@ fn within_limits(report: &mut Report, path: &str, resources: &ResourceRequiremen
     }
 }
 
-/// `500m`, `1.5`, `256Mi`, `129e6`: rounded up, as Kubernetes does.
+/// Parses a quantity such as `500m`, `1.5`, `256Mi` or `129e6` into thousandths, rounding up as Kubernetes
+/// does.
 fn thousandths(quantity: &str) -> Option<u128> {
-    // More would overflow with the largest unit.
+    // More digits would overflow with the largest unit.
     const MAX_DIGITS: usize = 15;
     let end = quantity.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(quantity.len());
     let (number, unit) = quantity.split_at(end);
@@ -201,7 +202,7 @@ fn spread(report: &mut Report, path: &str, spread: &TopologySpreadConstraint) {
     word(report, &path, "value", &spread.when_unsatisfiable, &UNSATISFIABLE);
 }
 
-/// `found` must be one of `known`, or empty.
+/// Checks that `found` is either empty or one of `known`.
 fn word(report: &mut Report, path: &str, what: &str, found: &str, known: &[&str]) {
     if !found.is_empty() && !known.contains(&found) {
         report.problem(path, suggest::unknown(what, found, known));
@@ -214,7 +215,7 @@ fn not_ours(report: &mut Report, path: &str, key: &str) {
     }
 }
 
-/// `team`, `example.com/team`.
+/// Checks the name of a label, such as `team` or `example.com/team`.
 fn label_name(report: &mut Report, path: &str, key: &str) {
     let (domain, name) = key.split_once('/').map_or((None, key), |(domain, name)| (Some(domain), name));
     if name.is_empty() || !is_label(name) || !domain.is_none_or(is_domain) {
@@ -248,7 +249,7 @@ fn object_name(report: &mut Report, path: &str, name: &str) {
     }
 }
 
-/// An empty text is a valid label value.
+/// Returns whether `text` is a valid label value. An empty text is valid.
 fn is_label(text: &str) -> bool {
     let is_end = |end: Option<char>| end.is_none_or(|c| c.is_ascii_alphanumeric());
     text.len() <= MAX_LABEL

@@ -1,4 +1,4 @@
-//! Rules of links whose latency depends on the regions of nodes.
+//! Checks links whose latency depends on the regions of their nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,14 +10,14 @@ use crate::table::Table;
 use crate::testnet::Testnet;
 use crate::wan;
 
-/// Most missing pairs that a message lists.
+/// The maximum number of missing pairs that a message lists.
 const LISTED: usize = 4;
-/// What it costs to look a row up, and to keep a copy of it, in steps of the [allowance](crate::allowance).
+/// The costs of looking up a row and of copying it, in steps of the [allowance](crate::allowance).
 const STEPS_TO_FIND: usize = 10;
 const STEPS_TO_KEEP: usize = 80;
 
-/// `with_nodes` is false if the nodes could not be read, which was reported. `file` is the table that the
-/// testnet names, if it was read.
+/// Checks a testnet's `links`. `with_nodes` is false if the nodes could not be read, which has already been
+/// reported. `file` is the table from the testnet's matrix file, if that was read.
 pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool, file: Option<&Table>) {
     let Some(base) = &testnet.links else { return };
     let field = match (&base.regions, &base.matrix) {
@@ -82,7 +82,7 @@ fn check_rows(report: &mut Report, rows: &[MatrixRow]) {
     }
 }
 
-/// Every node must have a region, and every two regions with nodes a latency.
+/// Checks that every node has a region, and that every pair of regions with nodes has a latency.
 fn nodes(report: &mut Report, testnet: &Testnet, field: &str, table: &Table) {
     let listed = table.regions();
     let mut used: BTreeSet<&str> = BTreeSet::new();
@@ -136,8 +136,8 @@ fn nodes(report: &mut Report, testnet: &Testnet, field: &str, table: &Table) {
     }
 }
 
-/// Leaves the testnet with the rows of the regions that its groups name, so that it stays small when it is
-/// stored. `file` is the table that it names, if that was read.
+/// Keeps only the matrix rows of the regions that the testnet's groups use, so that the stored testnet stays
+/// small. `file` is the table from the testnet's matrix file, if that was read.
 pub(crate) fn keep_named(report: &mut Report, testnet: &mut Testnet, file: Option<&Table>) {
     let Some(BaseLinks { matrix: Some(matrix), .. }) = &mut testnet.links else { return };
     let written = match matrix {

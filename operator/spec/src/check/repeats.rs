@@ -1,4 +1,4 @@
-//! The occurrences of an experiment's faults, and the nodes of each.
+//! Expands an experiment's faults into their occurrences, and resolves the nodes of each.
 
 use std::time::Duration;
 
@@ -10,33 +10,33 @@ use crate::report::Report;
 use crate::units::format_duration;
 use crate::valid::{LiveFault, NodeIndex, Pick, Trigger, ValidFault};
 
-/// From the heal of a fault to its next start: the heal must be observed.
+/// The minimum time from the heal of a fault to its next start, in which the heal must be observed.
 const HEAL_TIME: Duration = Duration::from_secs(1);
-/// The repeats of a fault with no more selectors than this are well within the allowance.
+/// If a fault has at most this many selectors, resolving all its repeats stays well within the allowance.
 const FEW_SELECTORS: usize = 16;
 
-/// One run of a fault. A repeated fault has several.
+/// One occurrence of a fault. A repeated fault has several.
 pub(super) struct Occurrence {
-    /// Index in the spec.
+    /// The index of the fault in the spec.
     pub fault: usize,
     pub id: String,
-    /// With a trigger it is a guess.
+    /// The start time, which is only an estimate if there is a trigger.
     pub at: Option<Duration>,
     pub trigger: Option<Trigger>,
-    /// Whose turn it is, in an upgrade that takes turns.
+    /// The node that this occurrence upgrades, in a rolling upgrade.
     pub node: Option<NodeIndex>,
 }
 
-/// How often a fault runs.
+/// The schedule of a fault that occurs several times.
 struct Series {
-    /// For each time, whose turn it is.
+    /// One entry for each occurrence, which in a rolling upgrade names the node to upgrade.
     nodes: Vec<Option<NodeIndex>>,
-    /// From the heal of one occurrence to the next.
+    /// The time from the heal of one occurrence to the start of the next.
     pause: Duration,
 }
 
 impl FaultDraft {
-    /// The pause between the turns of an upgrade.
+    /// Returns the pause between the turns of a rolling upgrade.
     pub(super) fn in_turn(&self) -> Option<Duration> {
         match &self.kind {
             Some(FaultKind::Upgrade { in_turn, .. }) => *in_turn,
@@ -45,7 +45,8 @@ impl FaultDraft {
     }
 }
 
-/// One for each node, if an upgrade takes turns. A problem of its selectors is reported when it is resolved.
+/// Returns a series with one turn for each node if the fault is a rolling upgrade. Problems in its selectors
+/// are reported later, when the fault is resolved.
 fn turns(
     path: &str,
     fault: &FaultDraft,
@@ -60,7 +61,8 @@ fn turns(
     Some(Series { nodes: nodes.into_iter().map(Some).collect(), pause: *pause })
 }
 
-/// The occurrences of a fault whose times are not known beforehand: each begins after the one before.
+/// Returns the occurrences of a fault whose times may not be known in advance. Each occurrence begins after
+/// the previous one has been healed.
 fn chained(
     n: usize,
     id: &str,
@@ -90,7 +92,8 @@ fn chained(
     (0..).zip(nodes).map(occurrence).collect()
 }
 
-/// In the order of the spec. Expectations refer to a fault by its index in this list.
+/// Returns all occurrences, in the order of the spec. Expectations refer to a fault by its index in this
+/// list.
 pub(super) fn occurrences(
     report: &mut Report,
     draft: &Draft,
@@ -99,7 +102,7 @@ pub(super) fn occurrences(
 ) -> Vec<Occurrence> {
     let block_time = context.map_or(Duration::ZERO, |context| context.block_time);
     let mut all = Vec::new();
-    // Too many are counted, not listed.
+    // Once there are too many occurrences, further repeats are only counted.
     let mut unlisted = 0;
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
@@ -168,7 +171,7 @@ pub(super) struct Resolver<'a> {
 struct Resolved {
     kind: FaultKind<NodeIndex>,
     live: Option<LiveFault>,
-    /// Its next occurrence has to be resolved, too.
+    /// Whether the next occurrence has to be resolved again.
     differs_next: bool,
 }
 

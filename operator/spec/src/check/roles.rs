@@ -1,4 +1,4 @@
-//! Rules of light and Byzantine nodes, and of what else only the built-in chain has.
+//! Checks light and Byzantine nodes, and other features that only the built-in chain has.
 
 use super::NodeTable;
 use super::testnet::between;
@@ -8,7 +8,7 @@ use crate::report::Report;
 use crate::testnet::{NodeGroup, Role, Testnet};
 
 const MAX_IDENTITIES: u64 = 100;
-/// A snapshot is a few blocks old when it arrives.
+/// The minimum `snapshotLag`. A snapshot is already a few blocks old when it arrives.
 const MIN_SNAPSHOT_LAG: u64 = 20;
 
 pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {

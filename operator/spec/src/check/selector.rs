@@ -1,4 +1,5 @@
-//! Resolves the selectors of a fault to nodes: names through [`NodeTable`], and random picks.
+//! Resolves the selectors of a fault to nodes. It looks up names in the [`NodeTable`], and makes the random
+//! picks.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +8,21 @@ use crate::testnet::{Role, Testnet};
 use crate::units::clip;
 use crate::valid::NodeIndex;
 
-/// What it costs to rank a node, in steps of the [allowance](crate::allowance).
+/// The cost of ranking a node, in steps of the [allowance](crate::allowance).
 const STEPS_TO_RANK: usize = 8;
 
 /// Resolves the selectors of one fault, one after the other.
 pub(crate) struct NodeSelector<'a> {
     pub table: &'a NodeTable,
-    /// The experiment's name: the same selector picks other nodes in another experiment.
+    /// An input of the random picks, such as the experiment's name, so that the same selector picks other
+    /// nodes in another experiment.
     scope: String,
-    /// By node, whether random selectors skip it.
+    /// Whether random selectors skip a node, indexed by node.
     reserved: Vec<bool>,
     standing: Option<&'a Standing>,
-    /// A selector has used the standing.
+    /// Whether a selector depends on the current validators, as `stake:` and `leader:` do.
     pub is_live: bool,
-    /// A random selector could have picked a validator.
+    /// Whether a random selector could have picked a validator.
     pub could_pick_validator: bool,
     /// Each random selector, with the nodes that it picked.
     pub picks: Vec<(String, Vec<NodeIndex>)>,
@@ -43,14 +45,13 @@ impl<'a> NodeSelector<'a> {
         Self { standing: Some(standing), ..self }
     }
 
-    /// Excludes nodes that `selectors` name one by one from random picks.
+    /// Excludes the nodes that `selectors` name individually from random picks.
     pub fn reserve_single(&mut self, selectors: &[String]) {
         let table = self.table;
         self.reserve(selectors.iter().filter_map(|selector| table.node(selector)));
     }
 
-    /// Excludes all nodes of `selectors` from random picks, except those that are picked at random
-    /// themselves.
+    /// Excludes all nodes of `selectors` from random picks. Selectors that are random themselves are ignored.
     pub fn reserve_all(&mut self, selectors: &[String]) {
         let table = self.table;
         let named = selectors.iter().filter(|selector| !is_random(selector));
@@ -63,7 +64,8 @@ impl<'a> NodeSelector<'a> {
         }
     }
 
-    /// The nodes of the selector at `path`, ascending and at least one. Random selectors pick no node twice.
+    /// Returns the nodes of the selector at `path`. The result is sorted and never empty. Random selectors
+    /// never pick a node twice.
     pub fn find(&mut self, path: &str, selector: &str) -> Result<Vec<NodeIndex>, String> {
         if Standing::is_needed_by(selector) {
             self.is_live = true;
@@ -93,7 +95,8 @@ impl<'a> NodeSelector<'a> {
         Ok(picked)
     }
 
-    /// The nodes with the lowest ranks, ascending. A node's rank does not depend on the other nodes.
+    /// Returns the `count` nodes with the lowest ranks, sorted by index. A node's rank is a hash that does
+    /// not depend on the other nodes.
     fn lowest(&self, path: &str, nodes: &[NodeIndex], count: usize) -> Vec<NodeIndex> {
         let add = |hasher: &mut blake3::Hasher, part: &str| {
             hasher.update(&(part.len() as u64).to_le_bytes());
@@ -116,13 +119,13 @@ impl<'a> NodeSelector<'a> {
     }
 }
 
-/// Whether the selector gives other nodes each time that it is written.
+/// Returns whether the selector is a random pick, which selects other nodes each time that it is written.
 pub(super) fn is_random(selector: &str) -> bool {
     matches!(random(selector), Ok(Some(_)))
 }
 
-/// Parses `random:2` (of all nodes) and `OTHER/random:2` (of that selector's nodes); `None` for other
-/// selectors.
+/// Parses `random:2`, which picks from all nodes, and `OTHER/random:2`, which picks from the nodes of
+/// `OTHER`. Returns `None` for any other selector.
 fn random(selector: &str) -> Result<Option<(Option<&str>, usize)>, String> {
     let (of, pick) = match selector.split_once('/') {
         None if selector.starts_with("random:") => (None, selector),
@@ -140,9 +143,9 @@ fn random(selector: &str) -> Result<Option<(Option<&str>, usize)>, String> {
     count.map(|count| Some((of, count))).ok_or_else(wrong)
 }
 
-/// The nodes of each list of selectors, sorted and without duplicates, for a fault that a user starts from
-/// the command line. The testnet must be valid. The same lists always give the same nodes, random picks
-/// included. The error is a sentence.
+/// Resolves the selectors of a manual fault. Returns the node names for each list, sorted and without
+/// duplicates, or a sentence that describes the error. The testnet must be valid. The same lists always give
+/// the same nodes, even with random picks.
 pub fn select(testnet: &Testnet, lists: &[Vec<String>]) -> Result<Vec<Vec<String>>, String> {
     let table = NodeTable::of(testnet);
     let mut selection = NodeSelector::new(&table, "by hand");

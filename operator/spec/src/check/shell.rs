@@ -1,10 +1,11 @@
-//! Commands that would not do what they seem to: no shell runs them, or one does that drops their arguments.
+//! Finds commands that would not do what they appear to do. Either they use shell syntax although no shell
+//! runs them, or they run a shell that drops additional arguments.
 
 /// Words that only a shell would understand.
 const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "2>&1"];
 const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
 
-/// What to say of `args` for a command that [drops them](drops_arguments).
+/// The message for `args` that the chain's command [would drop](drops_arguments).
 pub(super) const DROPPED: &str =
     "would not reach the node, since the chain's `command` is a shell: write it as `sh -c '... \"$@\"' sh`";
 
@@ -37,7 +38,7 @@ pub(super) fn syntax_in(command: &str) -> Option<String> {
         // The caller reports an unclosed quote.
         Err(CommandError::UnclosedQuote) => return None,
     };
-    // As in `sh -c "echo $HOME"`.
+    // A command such as `sh -c "echo $HOME"` expands variables itself.
     let has_interpreter = words.iter().any(|word| takes_script(word) || word == "-e");
     let command = command.trim();
     let mut quote = None;
@@ -58,7 +59,8 @@ pub(super) fn syntax_in(command: &str) -> Option<String> {
                 characters.next();
                 false
             }
-            // Only a line that begins with an option cannot be a command.
+            // A line that begins with an option continues the command. Any other line could be a second
+            // command.
             (None, '\n') if !rest.trim_start().starts_with('-') => {
                 return Some("its second line".to_owned());
             }
@@ -75,7 +77,8 @@ pub(super) fn syntax_in(command: &str) -> Option<String> {
     None
 }
 
-/// Whether it is `sh -c SCRIPT`, and words that follow it would be lost: the first of them becomes `$0`.
+/// Returns whether the command has the form `sh -c SCRIPT` and would lose arguments that are appended to it.
+/// The first word after the script becomes `$0`.
 pub(super) fn drops_arguments(command: &str) -> bool {
     let words = shlex::split(command).unwrap_or_default();
     let program = words.first().and_then(|path| path.rsplit('/').next()).unwrap_or_default();
@@ -89,7 +92,7 @@ pub(super) fn drops_arguments(command: &str) -> bool {
     is_shell && !reads(if rest.is_empty() { "0" } else { "@*123456789" })
 }
 
-/// `-c`, or such as `-ec`.
+/// Returns whether `word` is the option `-c`, alone or in a combination such as `-ec`.
 fn takes_script(word: &str) -> bool {
     word.starts_with('-') && !word.starts_with("--") && word.ends_with('c')
 }

@@ -1,4 +1,4 @@
-//! Rules of what nodes run: the variables, files and sidecars of a chain or a group, and an upgrade.
+//! Checks the software that nodes run: the variables, files and sidecars of a chain or a group, and upgrades.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,13 +43,13 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-/// Whether further `args` would not reach the nodes of this group.
+/// Returns whether additional `args` would fail to reach the nodes of this group.
 pub(super) fn drops_args(testnet: &Testnet, group: &NodeGroup) -> bool {
     group.software.program.is_none()
         && testnet.declared().is_some_and(|chain| shell::drops_arguments(&chain.command))
 }
 
-/// `path` is that of its `to`.
+/// Checks the target of an upgrade. `path` is the path of the fault's `to`.
 pub(super) fn upgrade(report: &mut Report, path: &str, to: &Upgrade) {
     runs(report, path, to.program.as_deref(), to.image.as_deref());
     identifiers(report, &format!("{path}.env"), to.env.keys());
@@ -84,7 +84,7 @@ fn plain<'a>(report: &mut Report, path: &str, texts: impl IntoIterator<Item = &'
     }
 }
 
-/// The names of variables or keys.
+/// Checks the names of variables or keys.
 pub(super) fn identifiers<'a>(report: &mut Report, path: &str, names: impl Iterator<Item = &'a String>) {
     let is_identifier = |name: &str| {
         name.starts_with(|first: char| !first.is_ascii_digit())
@@ -111,7 +111,7 @@ pub(super) fn files(report: &mut Report, place: &str, files: &BTreeMap<String, C
     }
 }
 
-/// `earlier` are the node's sidecars from elsewhere.
+/// Checks the names of sidecars. `earlier` lists the sidecars that the node already gets from its chain.
 pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], earlier: &[Sidecar]) {
     for (n, sidecar) in sidecars.iter().enumerate() {
         let path = format!("{place}[{n}].name");
@@ -125,14 +125,15 @@ pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], e
     }
 }
 
-/// Where a testnet runs.
+/// The environment in which a testnet runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     OneMachine,
     Pods,
 }
 
-/// Refuses programs and images that cannot run in this place: nodes would run something else than is written.
+/// Refuses programs and images that cannot run in this environment, because the nodes would run something
+/// other than what the spec says.
 pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
     let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
     let groups = || testnet.nodes.iter().enumerate().filter(|(_, group)| group.count > 0);

@@ -8,7 +8,7 @@ use crate::testnet::{NodeGroup, Role, Testnet};
 use crate::units::clip;
 use crate::valid::NodeIndex;
 
-/// The validators of one height.
+/// The validators at one height, with their voting power and the next proposer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     pub powers: Vec<(NodeIndex, u64)>,
@@ -16,7 +16,8 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// For checks and previews: the stakes of the genesis, with the first validator as leader.
+    /// Returns the standing that checks and previews assume: the stakes at genesis, led by the first
+    /// validator with the highest stake.
     pub(crate) fn assumed(testnet: &Testnet) -> Self {
         let nodes = testnet
             .nodes

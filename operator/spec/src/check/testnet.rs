@@ -1,4 +1,4 @@
-//! Rules of a testnet.
+//! Checks a testnet.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +10,26 @@ use crate::testnet::{Role, Testnet};
 use crate::units::clip;
 
 pub(crate) const MAX_GROUPS: usize = 100;
-/// Nodes in one group.
+/// The maximum number of nodes in one group.
 const MAX_COUNT: u32 = 200;
-/// Regions of one group.
+/// The maximum number of regions of one group.
 pub(crate) const MAX_REGIONS: usize = 64;
-/// Nodes in a testnet.
+/// The maximum number of nodes in a testnet.
 const MAX_NODES: u64 = 1_000;
-/// Validators of the built-in chain, whose node has the same limit.
+/// The maximum number of validators of the built-in chain, whose node has the same limit.
 pub const MAX_VALIDATORS: u64 = 128;
-/// `<testnet>-<group>` names a StatefulSet. Kubernetes appends to it, and allows 63 characters in total.
+/// The maximum length of `<testnet>-<group>`, which names a StatefulSet. Kubernetes appends a suffix to it,
+/// and allows 63 characters in total.
 const MAX_SET_NAME: usize = 52;
 const MAX_RATE: u32 = 1_000_000;
 const MAX_ACCOUNTS: u32 = 100_000;
-/// With fewer, blocks would be pruned before a node that was cut off for seconds has fetched them.
+/// The minimum retention. If nodes kept fewer blocks, they would prune them before a node that was cut off
+/// for a few seconds has fetched them.
 const MIN_RETAINED_BLOCKS: u64 = 100;
 
-/// `with_nodes` is false if the nodes could not be read, which was reported. `file` is the table that the
-/// testnet names, if it was read. Returns the nodes, unless they are too many to list.
+/// Checks a testnet, and returns the table of its nodes unless there are too many to list. `with_nodes` is
+/// false if the nodes could not be read, which has already been reported. `file` is the table from the
+/// testnet's matrix file, if that was read.
 pub(crate) fn check(
     report: &mut Report,
     testnet: &Testnet,
@@ -82,7 +85,8 @@ pub(crate) fn check(
     table
 }
 
-/// Excludes the characters that selectors and rows of a matrix file use.
+/// Checks the name of a region. It must not contain characters that have a meaning in selectors or in a
+/// matrix file.
 pub(crate) fn region_name(name: &str) -> Result<(), String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     if name.is_empty() || name.len() > MAX_NAME {
@@ -204,7 +208,7 @@ fn nodes(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-/// Whether there are few enough nodes to list them.
+/// Returns whether the testnet has few enough nodes to list them.
 pub(crate) fn is_bounded(testnet: &Testnet) -> bool {
     testnet.nodes.iter().map(|group| u64::from(group.count)).sum::<u64>() <= MAX_NODES
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::schema::schema_of;
 use crate::{Declaration, Problems};
 
-/// As it was written: [`Chain::read`] gives it its meaning.
+/// The raw spec of a `Chain` object. [`Chain::read`] parses and checks it.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "netsplit.dev",
@@ -17,8 +17,9 @@ use crate::{Declaration, Problems};
     category = "netsplit",
     namespaced,
     derive = "PartialEq",
-    doc = "How the nodes of a chain are started, and how their blocks are read. A Testnet of the same namespace names it, \
-           and keeps a copy. To write one is to run any image in that namespace.",
+    doc = "How the nodes of a chain are started, and how their blocks are read. A Testnet in the same \
+           namespace refers to it by name, and keeps a copy. Anyone who can write a Chain can run any image \
+           in that namespace.",
     crates(kube_core = "kube_core"),
     printcolumn(name = "Image", type_ = "string", json_path = ".spec.image"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -26,15 +27,15 @@ use crate::{Declaration, Problems};
 #[serde(transparent)]
 pub struct ChainSpec(Value);
 
-schema_of!(ChainSpec, Declaration, "Templates and expressions are MiniJinja.");
+schema_of!(ChainSpec, Declaration, "Templates and expressions use the MiniJinja language.");
 
 impl Chain {
-    /// The object of a chain that was read from a file; [`Self::read`] reverses it.
+    /// Converts a chain that was read from a file into an object. [`Self::read`] does the reverse.
     pub fn of(declaration: &Declaration) -> serde_json::Result<Self> {
         Ok(Self::new(&declaration.name, ChainSpec(super::spec_of(declaration)?)))
     }
 
-    /// Reads the object with the reader of files, and reports every problem at once.
+    /// Reads the object with the same reader as for files, and reports every problem at once.
     pub fn read(&self) -> Result<std::sync::Arc<Declaration>, Problems> {
         crate::parse::chain_object(self.metadata.name.as_deref().unwrap_or_default(), &self.spec)
     }

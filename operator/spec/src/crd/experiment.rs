@@ -9,7 +9,7 @@ use super::schema::schema_of;
 use super::status::Condition;
 use crate::problem::Problems;
 
-/// As it was written: [`Experiment::read`] gives it its meaning.
+/// The raw spec of an `Experiment` object. [`Experiment::read`] parses and checks it.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "netsplit.dev",
@@ -21,8 +21,8 @@ use crate::problem::Problems;
     namespaced,
     derive = "PartialEq",
     status = "ExperimentStatus",
-    doc = "Applies faults to a Testnet at set times, and judges what its chain does. Without `expect` it is a plain \
-           fault.",
+    doc = "Applies faults to a Testnet at set times, and judges what its chain does. Without `expect`, it \
+           only injects the faults.",
     crates(kube_core = "kube_core"),
     printcolumn(name = "Testnet", type_ = "string", json_path = ".spec.testnet"),
     printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
@@ -33,11 +33,11 @@ use crate::problem::Problems;
 #[serde(transparent)]
 pub struct ExperimentSpec(Value);
 
-schema_of!(ExperimentSpec, crate::Experiment, "Faults at set times, and what is expected of the chain.");
+schema_of!(ExperimentSpec, crate::Experiment, "The faults to inject, and the expectations to check.");
 
-/// What is needed also of an experiment that is not valid.
+/// These accessors also work for an experiment that is not valid.
 impl ExperimentSpec {
-    /// The name of its testnet.
+    /// Returns the name of the experiment's testnet.
     pub fn testnet(&self) -> &str {
         self.0["testnet"].as_str().unwrap_or_default()
     }
@@ -55,14 +55,14 @@ impl ExperimentSpec {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExperimentStatus {
-    /// Waiting (for the testnet or another experiment), Pending, Baseline, Running or Recovering; then
-    /// Passed, Failed, Invalid or Aborted.
+    /// The phase: Waiting (for the testnet or another experiment), Pending, Baseline, Running or Recovering.
+    /// At the end it is the verdict: Passed, Failed, Invalid or Aborted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
-    /// The code of the first of `reasons`, if the run did not pass.
+    /// The reason code of the first entry of `reasons`, if the run did not pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Why the run waits or did not pass, one sentence each.
+    /// The reasons why the run is waiting or did not pass, one sentence each.
     #[serde(default)]
     pub reasons: Vec<String>,
     /// The generation of the spec that this status describes.
@@ -79,7 +79,7 @@ pub struct ExperimentStatus {
     /// The expectations and their results.
     #[serde(default)]
     pub expectations: Vec<ExpectationStatus>,
-    /// Each requested fault.
+    /// The state of each requested fault.
     #[serde(default)]
     pub faults: Vec<FaultStatus>,
     /// The state of the faults, in a few words.
@@ -91,24 +91,24 @@ pub struct ExperimentStatus {
     /// The outcome with its timeline, as the JSON that `netsplit run --json` prints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<String>,
-    /// Accepted, Complete, Passed, Ready, Reconciling, Stalled.
+    /// The conditions Accepted, Complete, Passed, Ready, Reconciling and Stalled.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
-    /// The state from which another operator can continue the run; removed at the end.
+    /// The state from which another operator can continue the run. It is removed when the run ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
 }
 
-/// One expectation.
+/// The result of one expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpectationStatus {
     /// What was expected.
     pub text: String,
-    /// Passed, Failed, Invalid or NotJudged.
+    /// The result: Passed, Failed, Invalid or NotJudged.
     pub outcome: String,
-    /// The reason code, if it was not met.
+    /// The reason code, if the expectation was not met.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// What was observed.
@@ -122,34 +122,34 @@ pub struct ExpectationStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultStatus {
-    /// The fault's name; for a repeated fault `name/1`, `name/2`, ...
+    /// The fault's name. The occurrences of a repeated fault are called `name/1`, `name/2`, and so on.
     pub id: String,
-    /// applying, proven, violated, healing or open.
+    /// The state: applying, proven, violated, healing or open.
     pub state: String,
-    /// The number of directed links that it cuts or changes.
+    /// The number of directed links that the fault cuts or changes.
     pub links: i64,
-    /// The number of packets that its rules have dropped.
+    /// The number of packets that the fault's rules have dropped.
     pub dropped: i64,
-    /// What proves it, or what is missing.
+    /// The evidence that proves the fault, or what is still missing.
     pub evidence: String,
-    /// When its last rule was applied.
+    /// When the fault's last rule was applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub applied_at: Option<String>,
-    /// When its last rule was removed.
+    /// When the fault's last rule was removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub healed_at: Option<String>,
 }
 
 impl Experiment {
-    /// The object of an experiment that was read from a file; [`Self::read`] reverses it.
+    /// Converts an experiment that was read from a file into an object. [`Self::read`] does the reverse.
     pub fn of(experiment: &crate::Experiment) -> serde_json::Result<Self> {
         Ok(Self::new(&experiment.name, ExperimentSpec(super::spec_of(experiment)?)))
     }
 
-    /// Reads the object with the reader of files, and reports every problem at once. [`crate::validate`]
-    /// checks whether it fits its testnet.
+    /// Reads the object with the same reader as for files, and reports every problem at once. Use
+    /// [`crate::validate`] to check the result against its testnet.
     pub fn read(&self) -> Result<crate::Experiment, Problems> {
         let name = self.metadata.name.as_deref().unwrap_or_default();
         crate::parse::experiment_object(name, &self.spec)

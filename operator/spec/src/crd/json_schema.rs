@@ -1,5 +1,6 @@
-//! The JSON Schema of a document in a file, for editors. It is made from the schema of the custom resources,
-//! so a new field is in both. The reader checks more: what depends on other fields, and most limits.
+//! The JSON Schema of a document in a file, for editors. It is derived from the schema of the custom
+//! resources, so a new field appears in both. The reader checks more than this schema does: rules that
+//! involve several fields, and most limits.
 
 use serde_json::{Map, Value, json};
 
@@ -7,7 +8,7 @@ use crate::API_VERSION;
 use crate::form::{TEXT, TEXT_OR_ZERO};
 use crate::read::{document::SERVED, fault::FAULT_KINDS, topology::KINDS};
 
-/// The schema of one document, by draft 7, which most editors know.
+/// Returns the schema of one document. It uses draft 7, which most editors support.
 pub fn json_schema() -> Value {
     let [mut testnet, mut experiment, chain] = super::definitions().map(|(_, definition)| {
         let definition = serde_json::to_value(definition).expect("a definition is JSON");
@@ -16,7 +17,7 @@ pub fn json_schema() -> Value {
         translate(&mut spec);
         spec
     });
-    // What only a file may say, or what a structural schema cannot.
+    // Add what is only allowed in a file, and what a structural schema cannot express.
     testnet["properties"]["links"]["properties"]["matrix"]["type"] = json!(["array", "string", "null"]);
     let by_name = json!({ "name": { "type": "string" }, "cometbft": { "const": {} } });
     testnet["properties"]["chain"]["anyOf"] = json!([
@@ -68,12 +69,12 @@ fn metadata() -> Value {
             "annotations": { "type": "object" },
         },
     });
-    // As a pattern, so that editors do not suggest them.
+    // The server's fields are given as a pattern, so that editors do not suggest them.
     metadata["patternProperties"][format!("^({})$", SERVED.join("|"))] = json!({});
     metadata
 }
 
-/// A word, a layer, or a list of layers.
+/// Returns the schema of `topology`, which is a word, a layer, or a list of layers.
 fn topology(description: &Value) -> Value {
     let names = json!({ "type": "array", "items": { "type": "string" } });
     let option = |name: &&str| {
@@ -99,7 +100,8 @@ fn topology(description: &Value) -> Value {
     })
 }
 
-/// From the dialect of Kubernetes to plain JSON Schema. An API server refuses unknown fields by itself.
+/// Translates a schema from the dialect of Kubernetes to plain JSON Schema. This includes forbidding unknown
+/// fields, which an API server does implicitly.
 fn translate(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else { return };
     let mut types: Vec<Value> = schema.remove("type").into_iter().collect();
@@ -110,12 +112,12 @@ fn translate(schema: &mut Value) {
             types.push(json!("integer"));
         }
         if rule == Some(TEXT_OR_ZERO) {
-            // As a type, so that editors ask for text, and not for a smaller number.
+            // Express the rule as a type, so that editors ask for text rather than for a smaller number.
             schema.insert("if".to_owned(), json!({ "const": 0 }));
             schema.insert("else".to_owned(), json!({ "type": ["string", "null"] }));
         }
     } else if types == ["string"] && !schema.contains_key("enum") && !has_unit(schema) {
-        // The reader takes `region: 1` as text.
+        // The reader accepts `region: 1` as text.
         types.push(json!("integer"));
     }
     if types == ["object"] && !schema.contains_key("x-kubernetes-preserve-unknown-fields") {
@@ -137,7 +139,7 @@ fn translate(schema: &mut Value) {
             ("properties", Value::Object(fields)) => {
                 for (name, field) in fields {
                     translate(field);
-                    // The reader takes `field:` without a value as absent.
+                    // The reader treats `field:` without a value as absent.
                     if let Some(Value::Array(types)) = field.get_mut("type")
                         && !required.contains(&json!(name))
                     {
@@ -151,13 +153,13 @@ fn translate(schema: &mut Value) {
     }
 }
 
-/// Only the patterns of values with units ignore case.
+/// Returns whether the schema describes a value with a unit. Only such values have case-insensitive patterns.
 fn has_unit(schema: &Map<String, Value>) -> bool {
     schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| pattern.starts_with("(?i)"))
 }
 
-/// A pattern of [`crate::form`] for JavaScript, which knows neither `(?i)` nor `\x{..}`, and whose `\s` has
-/// the no-break spaces.
+/// Converts a pattern of [`crate::form`] to JavaScript's syntax, which supports neither `(?i)` nor `\x{..}`,
+/// and whose `\s` already includes the no-break spaces.
 fn portable(pattern: &str) -> String {
     let Some(pattern) = pattern.strip_prefix("(?i)") else { return pattern.to_owned() };
     let pattern = pattern.replace(r"[\s\p{Z}]", r"\s");

@@ -1,9 +1,9 @@
-//! `Testnet`, `Experiment` and `Chain` as custom resources of Kubernetes: their schema, its validation rules, and
-//! their status.
+//! `Testnet`, `Experiment` and `Chain` as Kubernetes custom resources, with their schemas, validation rules
+//! and status.
 //!
-//! The spec of an object has the same fields as the `spec` of a document in a file, and the same reader gives
-//! both their meaning ([`Testnet::read`], [`Experiment::read`]). The schema lets the API server refuse at
-//! admission what is wrong regardless of other objects.
+//! The spec of an object has the same fields as the `spec` of a document in a file, and the same reader
+//! parses both (see [`Testnet::read`] and [`Experiment::read`]). The schema lets the API server reject errors
+//! at admission if they do not depend on other objects.
 
 mod chain;
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
@@ -32,7 +32,7 @@ use crate::spec_of;
 /// The API group of all kinds.
 pub const GROUP: &str = "netsplit.dev";
 
-/// All definitions, with their file names in the chart.
+/// Returns all custom resource definitions, each with its file name in the chart.
 pub fn definitions() -> [(&'static str, CustomResourceDefinition); 3] {
     let testnet = schema::with_rules(Testnet::crd(), rules::TESTNET);
     let experiment = schema::with_rules(Experiment::crd(), rules::EXPERIMENT);

@@ -1,4 +1,4 @@
-//! What the API server refuses beyond the form of each field, in CEL.
+//! The CEL validation rules, with which the API server checks more than the form of each field.
 
 use serde_json::{Value, json};
 
@@ -92,9 +92,12 @@ fn same_of_validators(value: &str) -> String {
     format!("{} == {}", values("self"), values("oldSelf"))
 }
 
-/// API servers before 1.34 know no size of a list that `map` or `filter` has made, and refuse a rule whose cost
-/// depends on one. So one `map` filters, too; its results are compared inside lists of one item; and the sums
-/// of nodes and of validators are left to the reader.
+/// Returns the rules for a testnet's spec.
+///
+/// API servers before 1.34 cannot estimate the size of a list that `map` or `filter` has produced, and refuse
+/// a rule whose cost depends on that size. The rules therefore filter and map in a single `map` call, and
+/// wrap the results in one-item lists to compare them. The total numbers of nodes and validators are left to
+/// the reader.
 pub(crate) fn testnet() -> Value {
     json!({ "x-kubernetes-validations": [
         {

@@ -7,7 +7,7 @@ use schemars::Schema;
 
 use crate::form::HasForm;
 
-/// The schema of a type that a user writes.
+/// Returns the schema of a type that a user writes.
 pub(super) fn of<T: HasForm + 'static>(about: &str) -> Schema {
     let schema = T::form().with("description", about).schema();
     Schema::try_from(schema).expect("the schema of a form is a map")
@@ -29,7 +29,8 @@ macro_rules! schema_of {
 }
 pub(super) use schema_of;
 
-/// A rule for the whole object: the expression that must hold, and the message if it does not.
+/// A rule for the whole object: an expression that must be true, and the message that is shown if it is
+/// false.
 pub(super) type Rule = (&'static str, &'static str);
 
 /// Adds rules for the whole object. Only such rules can read its name.
@@ -43,8 +44,8 @@ pub(super) fn with_rules(mut crd: CustomResourceDefinition, rules: &[Rule]) -> C
         let schema = version.schema.get_or_insert_default();
         let root: &mut JSONSchemaProps = schema.open_api_v3_schema.get_or_insert_default();
         root.x_kubernetes_validations.get_or_insert_default().extend(rules.iter().map(rule));
-        // The status of an object until the operator observes it. Without it, kstatus, and so Flux, takes a
-        // new object for ready.
+        // This is the status of an object until the operator observes it. Without it, kstatus, and therefore
+        // Flux, would treat a new object as ready.
         if let Some(status) = root.properties.get_or_insert_default().get_mut("status") {
             status.default = Some(JSON(serde_json::json!({ "observedGeneration": -1 })));
         }

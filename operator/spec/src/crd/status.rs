@@ -1,19 +1,19 @@
-//! Conditions, as other controllers and `kubectl wait` read them.
+//! Status conditions, in the form that other controllers and `kubectl wait` expect.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One fact about an object, and since when it holds.
+/// One fact about an object, with the time when it last changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
-    /// Its name, such as `Ready`.
+    /// The name of the condition, such as `Ready`.
     #[serde(rename = "type")]
     pub type_: String,
     pub status: ConditionStatus,
-    /// One word for programs.
+    /// A one-word reason that programs can match.
     pub reason: String,
-    /// A sentence for people: the state, and what to do about it.
+    /// A human-readable sentence that describes the state and what to do about it.
     pub message: String,
     /// When the status last changed.
     #[schemars(extend("format" = "date-time"))]
@@ -49,8 +49,8 @@ pub fn set_condition(conditions: &mut Vec<Condition>, mut new: Condition) {
     }
 }
 
-/// How far an object has reached its spec, in the terms of kstatus, by which Flux and others wait for objects
-/// of any kind.
+/// An object's progress towards its spec, in the terms of kstatus. Flux and other tools use kstatus to wait
+/// for objects of any kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// The object matches its spec.

@@ -12,7 +12,7 @@ use super::status::{Condition, ConditionStatus};
 use super::testnet_status::{AcceptedSpec, TestnetStatus};
 use crate::{Declaration, Problems};
 
-/// As it was written: [`Testnet::read`] gives it its meaning.
+/// The raw spec of a `Testnet` object. [`Testnet::read`] parses and checks it.
 #[derive(CustomResource, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "netsplit.dev",
@@ -40,8 +40,8 @@ pub struct TestnetSpec(Value);
 schema_of!(TestnetSpec, crate::Testnet, "A test network of a blockchain.");
 
 impl Testnet {
-    /// The object of a testnet that was read from a file; [`Self::read`] reverses it. Fails for a seed above
-    /// the largest signed number, which only a file can have.
+    /// Converts a testnet that was read from a file into an object. [`Self::read`] does the reverse. Fails if
+    /// the seed is larger than `i64::MAX`, which only a file allows.
     pub fn of(testnet: &crate::Testnet) -> serde_json::Result<Self> {
         testnet.seed.map(|seed| serde_json::from_value::<i64>(seed.into())).transpose()?;
         Ok(Self::new(&testnet.name, TestnetSpec(super::spec_of(testnet)?)))
@@ -63,14 +63,14 @@ impl Testnet {
         Ok(())
     }
 
-    /// Reads the object with the reader of files, and reports every problem at once. A declared chain is the
-    /// one that the operator has kept, if it has.
+    /// Reads the object with the same reader as for files, and reports every problem at once. For a declared
+    /// chain, it uses the copy that the operator has stored in the status, if there is one.
     pub fn read(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.status.as_ref().and_then(|status| status.accepted.as_ref());
         self.read_with(accepted.and_then(AcceptedSpec::declaration))
     }
 
-    /// The same with this declaration, if it is of the testnet's chain.
+    /// Works like [`Self::read`], but uses this declaration if its name matches the testnet's chain.
     pub fn read_with(&self, declaration: Option<Arc<Declaration>>) -> Result<crate::Testnet, Problems> {
         let name = self.metadata.name.as_deref().unwrap_or_default();
         let mut testnet = crate::parse::testnet_object(name, &self.spec)?;
@@ -81,7 +81,8 @@ impl Testnet {
         Ok(testnet)
     }
 
-    /// The testnet that runs: while the operator refuses the object's spec, the one that it accepted before.
+    /// Returns the testnet that is actually running. While the operator refuses the object's spec, this is
+    /// the spec that it last accepted.
     pub fn running(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.refusal().and(self.status.as_ref()).and_then(|status| status.accepted.as_ref());
         let earlier = accepted.and_then(|accepted| Self::earlier(&self.metadata, accepted));
@@ -89,8 +90,9 @@ impl Testnet {
         Ok(earlier.as_ref().unwrap_or(self).read()?.or_rules(rules))
     }
 
-    /// The object with a spec that it had before, and no other status. None if that spec is not of an earlier
-    /// generation, as in a status that was restored from a backup, or if this release cannot read it.
+    /// Returns the object with an earlier, accepted spec, and with nothing else in its status. Returns `None`
+    /// if this release cannot read that spec, or if the spec is not from an earlier generation, as happens
+    /// when a status is restored from a backup.
     pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec) -> Option<Self> {
         meta.generation.filter(|newest| accepted.generation < *newest)?;
         Some(Self {
@@ -100,7 +102,7 @@ impl Testnet {
         })
     }
 
-    /// Why the operator refuses the object's newest spec.
+    /// Returns the reason why the operator refuses the object's newest spec, if it does.
     pub fn refusal(&self) -> Option<&str> {
         let refuses = |condition: &&Condition| {
             condition.type_ == "Accepted"

@@ -10,54 +10,54 @@ use crate::Links;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TestnetStatus {
-    /// Pending, Starting, Running, Degraded or Invalid.
+    /// The phase: Pending, Starting, Running, Degraded or Invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The generation of the newest observed spec. The condition `Ready` names the generation that runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Nodes that the spec configures.
+    /// The number of nodes in the spec.
     #[serde(default)]
     pub nodes: i32,
-    /// Nodes that run and whose blocks are observed.
+    /// The number of nodes that are running and whose blocks are observed.
     #[serde(default)]
     pub ready: i32,
-    /// The highest final block of any node, at most 20 seconds ago.
+    /// The highest final height of any node. The value is at most 20 seconds old.
     #[serde(default)]
     pub final_height: i64,
-    /// The experiment that runs.
+    /// The name of the experiment that is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub experiment: Option<String>,
     /// What is wrong, as one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Links that are shaped or cut; absent while there are none.
+    /// The links that are shaped or cut. This field is absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub links: Option<LinksStatus>,
-    /// What the nodes run; one entry for all that run the same.
+    /// The software that the nodes run. Nodes that run the same software share an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub software: Vec<SoftwareStatus>,
-    /// Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay.
+    /// The conditions Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused and LoadMadeWay.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
-    /// The spec that the testnet goes on with if a later one is refused; absent if it is very large.
+    /// The spec that the testnet keeps running if a later one is refused. It is absent if it is very large.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedSpec>,
 }
 
-/// What some nodes run. A text is empty if it is not known.
+/// The software that some nodes run. A field is empty if its value is not known.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SoftwareStatus {
-    /// Their names.
+    /// The names of the nodes.
     pub nodes: Vec<String>,
-    /// As the nodes tell it.
+    /// The version that the nodes report.
     pub version: String,
-    /// The first word of their command.
+    /// The first word of the nodes' command.
     pub program: String,
-    /// As their pods name it.
+    /// The container image, as the nodes' pods name it.
     pub image: String,
-    /// Of the image, as the kubelet reports it.
+    /// The digest of the image, as the kubelet reports it.
     pub digest: String,
 }
 
@@ -66,7 +66,7 @@ pub struct SoftwareStatus {
 pub struct AcceptedSpec {
     /// The generation that had this spec.
     pub generation: i64,
-    /// As JSON, with the testnet's `rules` unless they are the first.
+    /// The spec as JSON. It includes the testnet's `rules`, unless they are revision 1.
     pub spec: String,
     /// The testnet's own copy of its Chain, as JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,7 +74,7 @@ pub struct AcceptedSpec {
 }
 
 impl AcceptedSpec {
-    /// The rules that the testnet runs with, if its chain is the built-in one.
+    /// Returns the revision of the rules that the testnet runs with, if it uses the built-in chain.
     pub fn rules(&self) -> u32 {
         #[derive(Deserialize)]
         struct Named {
@@ -83,26 +83,27 @@ impl AcceptedSpec {
         serde_json::from_str(&self.spec).map_or(crate::Testnet::FIRST_RULES, |named: Named| named.rules)
     }
 
-    /// `None` also if this release cannot read it.
+    /// Returns the stored Chain, or `None` if there is none or this release cannot read it.
     pub fn declaration(&self) -> Option<std::sync::Arc<crate::Declaration>> {
         serde_json::from_str(self.chain.as_ref()?).ok()
     }
 }
 
-/// Links as configured and as measured: counts, and the worst ones.
+/// A summary of the configured and measured links, with counts and the worst links.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LinksStatus {
-    /// Directed links of the testnet.
+    /// The number of directed links in the testnet.
     pub total: i64,
-    /// Links that are shaped or measured, and not cut.
+    /// The number of links that are shaped or measured, and not cut.
     pub measured: i64,
-    /// Measured links that are as configured.
+    /// The number of measured links that match their configuration.
     pub as_asked: i64,
-    /// Links that faults cut.
+    /// The number of links that are cut by faults.
     #[serde(default)]
     pub cut: i64,
-    /// At most ten: first links that are not as configured, then those that faults cut or change.
+    /// Up to ten links: first those that do not match their configuration, then those that faults cut or
+    /// change.
     #[schemars(length(max = 10))]
     pub worst: Vec<LinkStatus>,
 }
@@ -118,15 +119,15 @@ pub struct LinkStatus {
     /// The configured quality, with the changes of active faults.
     #[schemars(schema_with = "links")]
     pub asked: Links,
-    /// Whether a fault cuts it, so that it carries no packets.
+    /// Whether a fault cuts the link, so that it carries no packets.
     #[serde(default)]
     pub cut: bool,
-    /// One way, without jitter, in microseconds; absent until enough probes have arrived.
+    /// The one-way latency without jitter, in microseconds. It is absent until enough probes have arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_us: Option<i64>,
-    /// Recent probes that must have arrived by now, unless they were lost.
+    /// The number of recent probes that should have arrived by now.
     pub sent: i64,
-    /// How many of these arrived.
+    /// How many of the probes in `sent` have arrived.
     pub received: i64,
     /// How the measurement differs from `asked`, or why there is none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]

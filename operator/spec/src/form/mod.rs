@@ -1,19 +1,22 @@
-//! How values are written. A field of a spec is declared once, in its type: `#[derive(Written)]` makes its
-//! reader and its schema, and its doc comment becomes the schema's description.
+//! Describes how values are written in YAML. Each field of a spec is declared once, in its type.
+//! `#[derive(Written)]` generates its reader and its schema, and its doc comment becomes the description in
+//! the schema.
 //!
 //! | `#[field(...)]` | meaning |
 //! |---|---|
-//! | `form = time()` | how the value is written, unless its type [has a form](HasForm) |
-//! | `need = "at: 5s"` | it must be given; the problem shows this example |
-//! | `or = 1` | its value if it is absent or cannot be read. It may use the fields before it |
-//! | `name = "for"` | its name, unless that is the field's own in camel case |
-//! | `flatten` | the fields of its section stand among these |
-//! | `flatten = S, with = f` | those of the section `S` do, from which `f` makes the value |
-//! | `skip` | it is not written |
-//! | on a struct: `check = f`, `schema = json` | a rule about which fields are given; further keys of the schema |
+//! | `form = time()` | Says how the value is written. The default is [its type's form](HasForm). |
+//! | `need = "at: 5s"` | The field is required. If it is missing, the problem shows this example. |
+//! | `or = 1` | Gives the value of an absent or unreadable field, and may use earlier fields. |
+//! | `name = "for"` | Sets the name in YAML. The default is the Rust name in camel case. |
+//! | `flatten` | Inlines the fields of the field's type into this section. |
+//! | `flatten = S, with = f` | Inlines the fields of the section `S`, from which `f` computes the value. |
+//! | `skip` | The field does not appear in YAML. |
+//! | `check = f`, on a struct | `f` checks which fields are set. |
+//! | `schema = json`, on a struct | Adds these keys to the schema. |
 //!
-//! An `Option` is `None` if it is absent or cannot be read. Any other field without `or` gives up its whole
-//! section then. With `or` the rest can still be checked: [`Report::was_read`] tells a stand-in from a value.
+//! If a field is absent or cannot be read, an `Option` becomes `None`, and any other field without `or` makes
+//! its whole section fail. With `or`, the rest of the section can still be checked, and [`Report::was_read`]
+//! distinguishes the placeholder from a real value.
 
 mod units;
 mod values;
@@ -28,15 +31,16 @@ use crate::tree::Node;
 
 type Read<T> = dyn Fn(&mut Report, &Node, &str) -> Option<T>;
 
-/// One way to write a value.
+/// One way to write a value, which consists of a reader and a schema.
 pub(crate) struct Form<T> {
     read: Box<Read<T>>,
-    /// Not made in advance: a form is made for each value that is read.
+    /// The schema is built lazily, because a form is created for each value that is read.
     schema: Box<dyn Fn() -> Json>,
 }
 
 impl<T: 'static> Form<T> {
-    /// `read` reports why it has no value. `schema` is in the dialect of Kubernetes.
+    /// Creates a form. If `read` returns `None`, it must have reported why. `schema` is in the dialect of
+    /// Kubernetes.
     pub fn new(
         read: impl Fn(&mut Report, &Node, &str) -> Option<T> + 'static,
         schema: impl Fn() -> Json + 'static,
@@ -68,7 +72,7 @@ impl<T: 'static> Form<T> {
         Self { read, schema: Box::new(extended) }
     }
 
-    /// Takes this value in place of one that cannot be read.
+    /// Substitutes a placeholder for a value that cannot be read.
     pub fn or(self, stand_in: fn() -> T) -> Self {
         let Self { read, schema } = self;
         let read = move |report: &mut Report, node: &Node, path: &str| {
@@ -80,7 +84,7 @@ impl<T: 'static> Form<T> {
         Self { read: Box::new(read), schema }
     }
 
-    /// Refuses a value of which any part has a problem.
+    /// Makes the whole value unreadable if any part of it has a problem.
     pub fn whole(self) -> Self {
         let Self { read, schema } = self;
         let read = move |report: &mut Report, node: &Node, path: &str| {
@@ -117,7 +121,7 @@ impl<T: Section> Section for Box<T> {
     }
 }
 
-/// The names of a section's fields, in their order.
+/// Returns the names of a section's fields, in the order of their declaration.
 pub(crate) fn names_of<T: Section>() -> Vec<&'static str> {
     let mut names = Vec::new();
     T::names(&mut names);
@@ -132,7 +136,7 @@ pub(crate) fn section<T: Section + 'static>() -> Form<T> {
     Form::new(read, || Object::of(T::describe))
 }
 
-/// A map with one field, whose name says which of several sections its value is.
+/// A map with exactly one field, whose name selects one of several sections as the type of its value.
 pub(crate) trait Kinds: Sized + 'static {
     const KINDS: &'static [Kind<Self>];
 
@@ -154,7 +158,7 @@ pub(crate) trait Kinds: Sized + 'static {
 pub(crate) struct Kind<T> {
     pub word: &'static str,
     pub about: &'static str,
-    /// Of its fields, unless it needs none.
+    /// An example of the variant's fields, or `None` if it has no required fields.
     pub example: Option<&'static str>,
     pub names: fn(&mut Vec<&'static str>),
     pub describe: fn(&mut Object),
@@ -174,7 +178,7 @@ impl<T> Kind<T> {
     }
 }
 
-/// The schema of a section, while it is made.
+/// A builder for the schema of a section.
 #[derive(Default)]
 pub(crate) struct Object {
     properties: Map<String, Json>,
@@ -206,7 +210,7 @@ impl Object {
         if is_needed {
             self.required.push(name);
         } else if schema.get("type").is_some() {
-            // The reader takes `field:` without a value as absent.
+            // The reader treats `field:` without a value as absent.
             schema["nullable"] = true.into();
             if let Some(Json::Array(words)) = schema.get_mut("enum") {
                 words.push(Json::Null);
@@ -215,7 +219,7 @@ impl Object {
         self.properties.insert(name.to_owned(), schema);
     }
 
-    /// Adds the keys of a map.
+    /// Adds the entries of a JSON object to the schema.
     pub fn add(&mut self, keys: Json) {
         if let Json::Object(keys) = keys {
             self.further.extend(keys);
@@ -247,7 +251,8 @@ impl Fields<'_> {
         self.optional(report, name, form)
     }
 
-    /// A value that follows from the fields of `S`. [`Report::was_read`] knows it as `name`.
+    /// Reads the fields of `S`, and computes a value from them. If that fails, [`Report::was_read`] returns
+    /// false for `name`.
     pub fn flattened<S: Section, T>(
         &self,
         report: &mut Report,

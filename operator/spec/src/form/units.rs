@@ -1,4 +1,5 @@
-//! The forms of values with units. A schema's pattern is wider than the reader: it knows no ranges.
+//! The forms of values with units. A schema's pattern accepts more than the reader, because it cannot check
+//! ranges.
 
 use std::time::Duration;
 
@@ -8,17 +9,19 @@ use super::{Form, HasForm};
 use crate::read::unit;
 use crate::units::{self, MAX_TEXT, Offset, Share, Size};
 
-/// Rules for a value with a unit. API servers before 1.34 refuse `type(self) != int`: they know no size of a
-/// type, and so estimate no bound for the cost of comparing two.
+/// The CEL rules that require a unit. API servers before 1.34 refuse `type(self) != int`, because they do not
+/// know the size of a type, and so cannot estimate the cost of comparing two types.
 pub(crate) const TEXT: &str = "!(type(self) in [int])";
 pub(crate) const TEXT_OR_ZERO: &str = "!(type(self) in [int]) || self == 0";
 
-/// Spaces, the no-break ones included.
+/// A pattern for optional spaces, including no-break spaces.
 const SPACE: &str = r"[\s\p{Z}]*";
-/// With a decimal dot or comma. The reader decides which one it is, and refuses ambiguous numbers.
+/// A pattern for a number with a decimal dot or comma. The reader decides which is the decimal mark, and
+/// refuses ambiguous numbers.
 const NUMBER: &str = "[0-9.,]*[0-9]";
 
-/// `pattern` is matched in any case, and with spaces around it.
+/// Returns the form of a value with a unit. `pattern` is matched case-insensitively, and may have spaces
+/// around it.
 fn with_unit<T: 'static>(
     expected: &'static str,
     parse: fn(&str) -> Result<T, String>,
@@ -30,7 +33,8 @@ fn with_unit<T: 'static>(
 }
 
 impl<T: 'static> Form<T> {
-    /// A number is taken in, so that the API server can say what it lacks.
+    /// Makes the schema's type allow a bare number, so that `rule` can refuse it with a message about the
+    /// missing unit.
     fn without_unit(self, rule: &'static str, message: &'static str) -> Self {
         let Self { read, schema } = self;
         let schema = move || {
@@ -43,13 +47,13 @@ impl<T: 'static> Form<T> {
     }
 }
 
-/// Numbers with their units.
+/// Returns the pattern of a duration, which is a sequence of numbers with units.
 fn time() -> String {
     let units = r"d|days?|h|hrs?|hours?|m|mins?|minutes?|s|secs?|seconds?|ms|msecs?|milliseconds?|[u\x{b5}\x{3bc}]s|usecs?|microseconds?";
     format!("({NUMBER}{SPACE}({units}){SPACE})+")
 }
 
-/// `500ms`, `1m30s`; a bare zero needs no unit.
+/// A duration is written like `500ms` or `1m30s`. Zero needs no unit.
 impl HasForm for Duration {
     fn form() -> Form<Self> {
         with_unit("a duration such as `20s`", units::parse_duration, || format!("0|{}", time()))
@@ -57,7 +61,7 @@ impl HasForm for Duration {
     }
 }
 
-/// `2s`, `-500ms`.
+/// An offset is written like `2s` or `-500ms`.
 impl HasForm for Offset {
     fn form() -> Form<Self> {
         let pattern = || format!(r"[+\x{{2212}}-]?{SPACE}{}", time());
@@ -65,7 +69,7 @@ impl HasForm for Offset {
     }
 }
 
-/// `100MB`, `1GiB`.
+/// A size is written like `100MB` or `1GiB`.
 impl HasForm for Size {
     fn form() -> Form<Self> {
         let pattern = || format!("{NUMBER}{SPACE}([kmg]?b|[kmg]ib?)");
@@ -79,13 +83,13 @@ impl HasForm for Share {
     }
 }
 
-/// `2%`, `0.05%`; a bare zero needs no unit.
+/// Returns the form of a share, such as `2%` or `0.05%`. Zero needs no unit.
 pub(crate) fn share(expected: &'static str) -> Form<Share> {
     with_unit(expected, units::parse_share, || format!("0|{NUMBER}{SPACE}(%|percent|pct)"))
         .without_unit(TEXT_OR_ZERO, "a share needs its sign: write for example 2%")
 }
 
-/// `10mbit`, `10 Mbit/s`.
+/// Returns the form of a bit rate, such as `10mbit` or `10 Mbit/s`.
 pub(crate) fn bits(expected: &'static str) -> Form<u64> {
     let pattern = || {
         let a_second = format!("(ps|{SPACE}(/s|/sec|/second|per second))");
@@ -95,7 +99,7 @@ pub(crate) fn bits(expected: &'static str) -> Form<u64> {
         .without_unit(TEXT, "a rate needs a unit: write for example 10mbit")
 }
 
-/// `500/s`, `500`, `30/m`.
+/// Returns the form of a rate, such as `500/s`, `500` or `120/m`.
 pub(crate) fn rate() -> Form<u32> {
     let parse = |text: &str| {
         let rate = units::parse_rate(text)?;

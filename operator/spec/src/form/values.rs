@@ -1,4 +1,5 @@
-//! The forms of numbers, words, names and lists. Limits that only a schema gets here are rules of `check`, too.
+//! The forms of numbers, words, names and lists. Some limits here only go into the schema, so the module
+//! `check` has to enforce them as well.
 
 use serde_json::json;
 
@@ -36,12 +37,12 @@ impl HasForm for bool {
     }
 }
 
-/// `on` or `off`.
+/// Returns the form of a boolean that is written as `on` or `off`.
 pub(crate) fn switch() -> Form<bool> {
     Form::new(read::switch, || json!({ "type": "boolean" }))
 }
 
-/// One of a few words; `what` is what each of them is.
+/// Returns the form of a choice among a few words. `what` names the kind of word in messages.
 pub(crate) fn words<T: Copy>(what: &'static str, all: &'static [T], word: fn(T) -> &'static str) -> Form<T> {
     let read = move |report: &mut Report, node: &Node, path: &str| {
         let choices: Vec<_> = all.iter().map(|one| (word(*one), *one)).collect();
@@ -52,7 +53,8 @@ pub(crate) fn words<T: Copy>(what: &'static str, all: &'static [T], word: fn(T) 
     Form::new(read, schema)
 }
 
-/// A short text; `what` begins with its article.
+/// Returns the form of a short text. `what` describes it in messages, and includes the article, as in "a
+/// name".
 pub(crate) fn text(what: &'static str, longest: usize) -> Form<String> {
     let schema = move || json!({ "type": "string", "maxLength": longest });
     Form::new(move |report, node, path| read::text(report, node, path, what), schema)
@@ -62,12 +64,12 @@ pub(crate) fn some_name(what: &'static str) -> Form<String> {
     text(what, MAX_NAME).with("minLength", 1)
 }
 
-/// A name that is a DNS label.
+/// Returns the form of a name that must be a DNS label.
 pub(crate) fn label() -> Form<String> {
     some_name("a name").with("pattern", "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$")
 }
 
-/// It has no value unless each item has one.
+/// Returns the form of a list. If any item cannot be read, the whole list is unreadable.
 pub(crate) fn list<T: 'static>(what: &'static str, most: usize, item: fn() -> Form<T>) -> Form<Vec<T>> {
     let read = move |report: &mut Report, node: &Node, path: &str| {
         let form = item();
@@ -78,14 +80,14 @@ pub(crate) fn list<T: 'static>(what: &'static str, most: usize, item: fn() -> Fo
     Form::new(read, move || json!({ "type": "array", "maxItems": most, "items": item().schema() }))
 }
 
-/// Names of nodes or groups, `role:R`, `region:R`, `random:N`.
+/// Returns the form of a list of selectors: names of nodes or groups, `role:R`, `region:R` or `random:N`.
 pub(crate) fn selectors() -> Form<Vec<String>> {
     let item = || Form::new(selector, || json!({ "type": "string", "maxLength": 64 }));
     list("node or group names", MAX_SELECTORS, item).with("minItems", 1)
 }
 
 fn selector(report: &mut Report, node: &Node, path: &str) -> Option<String> {
-    // YAML takes `region: x` for a map, and `region:x` for text.
+    // YAML parses `region: x` as a map, and `region:x` as text.
     if let Value::Map(entries) = &node.value
         && let [entry] = &entries[..]
         && let Value::Scalar { text, .. } = &entry.value.value

@@ -6,7 +6,7 @@ use crate::{
     tree::{Entry, Node, Value},
 };
 
-/// Gives all parts of a value the line that stands for its option.
+/// Sets the line of every part of a value to the pseudo-line that stands for its option.
 pub(super) fn mark(node: &mut Node, line: u32) {
     node.line = line;
     match &mut node.value {
@@ -21,8 +21,8 @@ pub(super) fn mark(node: &mut Node, line: u32) {
     }
 }
 
-/// Returns the paths of the fields that were removed and of the lists that were emptied. Returns `None`, and
-/// changes nothing, if the path leads nowhere.
+/// Sets the value at `steps`, and returns the paths of the fields that were removed and of the lists that
+/// were emptied. If the path leads nowhere, it returns `None` and changes nothing.
 pub(super) fn set(document: &mut Node, steps: &[Step], value: &Node) -> Option<Vec<String>> {
     let mut setter = Setter { value, removed: Vec::new() };
     setter.set(document, "", steps).then_some(setter.removed)
@@ -78,7 +78,7 @@ impl Setter<'_> {
             // What was to be removed is not there.
             _ if self.removes() => {}
             Value::Map(entries) => entries.push(entry(added)),
-            // Nothing, or a word such as `topology: mesh`, which the longer form replaces.
+            // The node is null, or a word such as `topology: mesh`, which the longer form replaces.
             _ => *node = Node { line, value: Value::Map(vec![entry(added)]) },
         }
         true
@@ -87,7 +87,7 @@ impl Setter<'_> {
     fn set_items(&mut self, node: &mut Node, path: &str, wanted: &Items, rest: &[Step]) -> bool {
         let Value::List(items) = &mut node.value else { return false };
         let mut is_reached = false;
-        // From the end, so that a removal moves no item that is still to be looked at.
+        // Iterate backwards, so that a removal does not move the items that are still to be visited.
         for place in (0..items.len()).rev() {
             let is_meant = match wanted {
                 Items::At(meant) => place == *meant,
@@ -110,8 +110,8 @@ impl Setter<'_> {
         is_reached
     }
 
-    /// A word stands for a map, as `- agreement` does for `- agreement: {}`. A field is added beside it: in its
-    /// place, it would take an expectation away in silence.
+    /// Sets a value within a list item. An item that is a word is first expanded to a map, as `- agreement`
+    /// is to `- agreement: {}`. Replacing the word instead would silently remove an expectation.
     fn set_item(&mut self, item: &mut Node, path: &str, rest: &[Step]) -> bool {
         let (Value::Scalar { text, .. }, [Step::Field(_), ..]) = (&item.value, rest) else {
             return self.set(item, path, rest);
@@ -127,7 +127,8 @@ impl Setter<'_> {
     }
 }
 
-/// Its `name`; else its only field, as of an expectation; else the word that it is.
+/// Returns the name by which a path can select an item. That is its `name` if it has one, or else its only
+/// key (as for an expectation), or else the word that the item consists of.
 fn name_of(item: &Node) -> Option<&String> {
     match &field(item, "name").unwrap_or(item).value {
         Value::Scalar { text, .. } => Some(text),

@@ -1,7 +1,7 @@
-//! Fields that are set from outside a file: `--set spec.links.latency=83ms`.
+//! Overrides, which set fields from outside a file, as in `--set spec.links.latency=83ms`.
 //!
-//! An override changes a document's tree before it is read, so its value is checked like one that stands in the
-//! file.
+//! An override changes a document's tree before it is read, so its value is checked in the same way as a
+//! value in the file.
 
 mod apply;
 mod block_time;
@@ -17,11 +17,11 @@ use crate::{
     tree::{self, Node, Value},
 };
 
-/// The line of all that `--set` has put into a tree. No file is that long.
+/// The pseudo-line of everything that `--set` has put into a tree. No real file is that long.
 const LINE: u32 = u32::MAX;
-/// What a problem on that line names in place of a file.
+/// The source that a problem on that line names instead of a file.
 const SOURCE: &str = "--set";
-/// The line of the value that a sweep varies.
+/// The pseudo-line of the value that a sweep varies.
 const VARIED_LINE: u32 = LINE - 1;
 
 /// Returns the option that this line stands for, or `None` for a real line of a file.
@@ -33,24 +33,25 @@ pub(crate) fn option_at(line: u32) -> Option<&'static str> {
     }
 }
 
-/// One field and its value, parsed from `PATH=VALUE`. Some kind of document has the field.
+/// One field and its value, parsed from `PATH=VALUE`. At least one kind of document has this field.
 ///
 /// | in a path | means |
 /// |---|---|
-/// | `.latency`, `."app.toml"` | a field; it is added if the document leaves it out |
-/// | `[0]`, `[new]`, `[*]` | the items of a list by place, by name, or all; none is added |
+/// | `.latency`, `."app.toml"` | A field, which is added if the document omits it. |
+/// | `[0]`, `[new]`, `[*]` | The items of a list, by index, by name, or all. No item is ever added. |
 ///
-/// A value that begins with a bracket, a brace or a quote is YAML, `null` removes, and all else is taken as it is.
+/// A value that begins with a bracket, a brace or a quote is parsed as YAML. `null` removes the field, and
+/// any other value is used literally.
 #[derive(Clone, Debug)]
 pub struct Override {
-    /// As it was written.
+    /// The override as the user wrote it.
     text: Arc<str>,
     steps: Vec<Step>,
     value: Node,
     kinds: Vec<Kind>,
 }
 
-/// Why a text is no [`Override`], and what to write instead.
+/// An error that says why a text is not a valid [`Override`], and what to write instead.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct OverrideError(String);
@@ -80,13 +81,13 @@ impl Override {
         self
     }
 
-    /// The command-line option that the value comes from.
+    /// Returns the command-line option that the value comes from.
     pub fn option(&self) -> &'static str {
         option_at(self.value.line).unwrap_or(SOURCE)
     }
 
-    /// Returns whether it sets something within the value at this path of a problem. Only the names of fields are
-    /// compared, since an override may select items by name.
+    /// Returns whether the override sets something inside the value at `path`, which is the path of a
+    /// problem. Only field names are compared, because an override may select items by name.
     fn is_within(&self, path: &str) -> bool {
         let mut own = self.steps.iter().filter_map(|step| match step {
             Step::Field(name) => Some(name.as_str()),
@@ -98,17 +99,17 @@ impl Override {
         fields.all(|field| own.next() == Some(field)) && own.next().is_some()
     }
 
-    /// Whether an experiment has the field. If not, it is about a testnet or its chain.
+    /// Returns whether an experiment has the field. Otherwise, the field belongs to a testnet or its chain.
     pub fn is_for_experiments(&self) -> bool {
         self.kinds.contains(&Kind::Experiment)
     }
 
-    /// Whether the document of this origin has got the value.
+    /// Returns whether the override was applied to the document with this origin.
     pub fn has_reached(&self, origin: &Origin) -> bool {
         origin.overrides().contains(&self.text)
     }
 
-    /// What a document must be to get the value: ``Testnet with `spec.nodes[new]` ``.
+    /// Describes the documents that the override can apply to, such as ``Testnet with `spec.nodes[new]` ``.
     pub fn needs(&self) -> String {
         let kinds: Vec<&str> = self.kinds.iter().map(|kind| kind.as_str()).collect();
         let kinds = kinds.join(" or ");
@@ -121,7 +122,7 @@ impl Override {
 
 fn value(text: &str) -> Result<Node, String> {
     let value = match text {
-        // Most often a variable of the shell that is not set.
+        // An empty value usually comes from a shell variable that is not set.
         "" => return Err("the value is empty: write one, or `null` to leave the field out".to_owned()),
         "null" | "~" => Value::Null,
         _ if text.starts_with(['[', '{', '"', '\'']) => return yaml(text),
@@ -145,7 +146,7 @@ fn yaml(text: &str) -> Result<Node, String> {
     Ok(node)
 }
 
-/// Overrides in their order: of two for one field the later one counts.
+/// An ordered list of overrides. If two set the same field, the later one wins.
 #[derive(Clone, Debug, Default)]
 pub struct Overrides(Vec<Override>);
 
@@ -155,17 +156,17 @@ impl FromIterator<Override> for Overrides {
     }
 }
 
-/// A document's tree after the overrides.
+/// A document's tree after the overrides have been applied.
 pub(crate) struct Overridden {
     pub node: Node,
-    /// The overrides that have reached it.
+    /// The overrides that were applied to the document.
     pub by: Vec<Applied>,
 }
 
-/// An override that has reached a document.
+/// An override that was applied to a document.
 pub(crate) struct Applied {
     pub text: Arc<str>,
-    /// The line that stands for its option.
+    /// The pseudo-line that stands for the override's option.
     pub line: u32,
     /// The paths of the fields that it removed and of the lists that it emptied. They have no node left that
     /// could carry the line.
@@ -177,13 +178,14 @@ impl Overrides {
         self.0.is_empty()
     }
 
-    /// The command-line options that the overrides come from.
+    /// Returns the command-line options that the overrides come from.
     pub fn options(&self) -> BTreeSet<&'static str> {
         self.0.iter().map(Override::option).collect()
     }
 
-    /// Like [`parse_with`](crate::parse_with), with each field set in each document whose kind has it. A document
-    /// that lacks a list's item is left as it is: ask for what was [missed](Self::missed).
+    /// Works like [`parse_with`](crate::parse_with), but applies each override to every document whose kind
+    /// has that field. If a document does not have the list item that an override selects, it is left
+    /// unchanged. Use [`Self::missed`] to find overrides that were not applied anywhere.
     pub fn parse(
         &self,
         text: &str,
@@ -201,9 +203,9 @@ impl Overrides {
         })
     }
 
-    /// Names the option in a problem of a file that is valid without the overrides. A problem of a list or a map that
-    /// an override has changed is the option's. Any other one keeps its line, since its value is in the file and
-    /// only conflicts with the option.
+    /// Adds the responsible option to a problem of a file that is valid without the overrides. If an override
+    /// has changed the list or map that has the problem, the option replaces the file and line. Any other
+    /// problem keeps its line, because its value is in the file and only conflicts with the option.
     fn blamed_for(&self, mut problem: Problem, file: &str) -> Problem {
         if problem.file != file || problem.line.is_none() {
             return problem;
@@ -218,22 +220,23 @@ impl Overrides {
         problem
     }
 
-    /// The [`named_files`](crate::named_files) of the text with these overrides.
+    /// Returns the [`named_files`](crate::named_files) of the text with these overrides applied.
     pub fn named_files(&self, text: &str) -> BTreeSet<String> {
         files::files_named(text, self)
     }
 
-    /// The [`named_chains`](crate::named_chains) of the text with these overrides.
+    /// Returns the [`named_chains`](crate::named_chains) of the text with these overrides applied.
     pub fn named_chains(&self, text: &str) -> BTreeSet<String> {
         files::chains_named(text, self)
     }
 
-    /// Those that have reached none of the documents of these origins.
+    /// Returns the overrides that were not applied to any of the documents with these origins.
     pub fn missed(&self, origins: &[&Origin]) -> Vec<&Override> {
         self.0.iter().filter(|one| !origins.iter().any(|origin| one.has_reached(origin))).collect()
     }
 
-    /// `None` if none is for this kind.
+    /// Applies the overrides to a copy of `document`. Returns `None` if no override is for this kind of
+    /// document.
     pub(crate) fn apply(&self, document: &Node, kind: Kind) -> Option<Overridden> {
         let mut changed = None;
         for one in self.0.iter().filter(|one| one.kinds.contains(&kind)) {

@@ -2,7 +2,8 @@
 
 use crate::units::clip;
 
-/// More than any field needs. It bounds the depth of a tree with overrides.
+/// The maximum number of steps in a path, which is more than any field needs. It limits the depth of a tree
+/// with overrides.
 const MAX_STEPS: usize = 24;
 const EXAMPLE: &str = "write for example `spec.links.latency=83ms` or `spec.faults[0].for=10s`";
 
@@ -12,7 +13,7 @@ pub(super) enum Step {
     Items(Items),
 }
 
-/// Which items of a list are meant.
+/// The items of a list that a step selects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Items {
     At(usize),
@@ -20,7 +21,7 @@ pub(super) enum Items {
     All,
 }
 
-/// `PATH=VALUE`.
+/// The two parts of `PATH=VALUE`.
 pub(super) struct Assignment<'a> {
     pub steps: Vec<Step>,
     pub value: &'a str,
@@ -70,14 +71,14 @@ fn items(rest: &mut &str) -> Result<Step, String> {
     }))
 }
 
-/// Takes the text before `end`, and drops `end`.
+/// Returns the text before `end`, and advances `rest` past `end`.
 fn up_to<'a>(rest: &mut &'a str, end: char) -> Result<&'a str, String> {
     let (within, after) = rest.split_once(end).ok_or_else(|| format!("the path lacks a closing `{end}`"))?;
     *rest = after;
     Ok(within)
 }
 
-/// As a user writes it.
+/// Formats a path as a user writes it.
 pub(super) fn written(steps: &[Step]) -> String {
     let step = |step: &Step| match step {
         Step::Field(name) if name.contains(['.', '[', '=']) => format!(".\"{name}\""),

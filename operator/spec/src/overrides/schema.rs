@@ -1,4 +1,5 @@
-//! Which kinds of document have a path. The schema for editors is asked, so a new field needs nothing here.
+//! Finds the kinds of document that have a given path. It uses the JSON Schema for editors, so a new field
+//! needs no change here.
 
 use std::sync::LazyLock;
 
@@ -8,7 +9,7 @@ use super::path::{Step, written};
 use crate::{crd::json_schema, read::document::Kind, suggest, tree::Value, units::clip};
 
 static SCHEMA: LazyLock<Json> = LazyLock::new(json_schema);
-/// The schema of what may be anything.
+/// The schema that allows any value.
 static ANYTHING: Json = Json::Bool(true);
 
 /// A schema that a path has led to, within one kind of document.
@@ -18,7 +19,8 @@ struct Place {
     schema: &'static Json,
 }
 
-/// Never empty. Where the field of one name is a list in one kind and a word in another, the value decides.
+/// Returns the kinds of document that have this path, of which there is at least one. If a field of the same
+/// name is a list in one kind and a word in another, the type of `value` decides.
 pub(super) fn kinds_with(steps: &[Step], value: &Value) -> Result<Vec<Kind>, String> {
     if !matches!(steps, [Step::Field(first), _, ..] if first == "spec") {
         return Err(outside_of_spec(steps));
@@ -41,7 +43,7 @@ fn outside_of_spec(steps: &[Step]) -> String {
     }
 }
 
-/// The first step is `spec`.
+/// Follows a path through the schema of every kind of document. The first step must be `spec`.
 fn follow(steps: &[Step]) -> Result<Vec<Place>, String> {
     let mut places: Vec<Place> = Kind::ALL.into_iter().filter_map(spec_of).collect();
     for (taken, step) in steps.iter().enumerate().skip(1) {
@@ -73,14 +75,14 @@ impl Place {
     }
 }
 
-/// The ways in which a value can be written.
+/// Returns the schemas of the alternative ways in which a value can be written.
 fn forms(schema: &'static Json) -> impl Iterator<Item = &'static Json> {
     // Some alternatives only say which fields are required.
     let is_form = |other: &&Json| other.get("type").is_some() || other.get("enum").is_some();
     std::iter::once(schema).chain(schema["anyOf"].as_array().into_iter().flatten().filter(is_form))
 }
 
-/// Whether the schema leaves the contents to the reader, as of a pod's `affinity`.
+/// Returns whether the schema leaves the contents to the reader, as it does for a pod's `affinity`.
 fn is_open(form: &Json) -> bool {
     let says_more = ["properties", "additionalProperties", "items", "anyOf", "enum"]
         .iter()

@@ -14,7 +14,7 @@ use crate::report::Report;
 use crate::tree::{Entry, Node, Value};
 use crate::units::clip;
 
-/// `spec` is `None` if it is missing, which was reported.
+/// Reads a Chain. `spec` is `None` if it is missing, which has already been reported.
 pub(crate) fn read(
     report: &mut Report,
     spec: Option<&Node>,
@@ -45,12 +45,12 @@ pub(crate) fn fill(
     }
 }
 
-/// A structural schema has no type for text or a map.
+/// Returns the schema of a value that is either text or a map. A structural schema has no type for that.
 fn text_or_map() -> Json {
     json!({ "x-kubernetes-preserve-unknown-fields": true })
 }
 
-/// A template, an expression, or another text of any length.
+/// Returns the form of a template, an expression, or any other text of unlimited length.
 pub(crate) fn source() -> Form<String> {
     let read = |report: &mut Report, node: &Node, path: &str| {
         let expected = "text (in quotes, if it begins with `{` or `[`)";
@@ -59,7 +59,7 @@ pub(crate) fn source() -> Form<String> {
     Form::new(read, || json!({ "type": "string" }))
 }
 
-/// A map with keys of the user's choice.
+/// Returns the form of a map whose keys the user chooses.
 pub(crate) fn named<T: 'static>(value: fn() -> Form<T>) -> Form<BTreeMap<String, T>> {
     let read = move |report: &mut Report, node: &Node, path: &str| {
         let Value::Map(entries) = &node.value else {
@@ -81,7 +81,7 @@ pub(crate) fn named<T: 'static>(value: fn() -> Form<T>) -> Form<BTreeMap<String,
     Form::new(read, schema)
 }
 
-/// A port.
+/// In a spec, a `u16` is always a port.
 impl HasForm for u16 {
     fn form() -> Form<Self> {
         let read = |report: &mut Report, node: &Node, path: &str| {
@@ -144,7 +144,7 @@ impl HasForm for FinalityRule {
 }
 
 impl ChainFile {
-    /// Text is a template.
+    /// Returns the form of a file that is written either as a map, or as a text that is its template.
     pub(crate) fn in_any_form() -> Form<Self> {
         let read = |report: &mut Report, node: &Node, path: &str| {
             if let Value::Scalar { text, .. } = &node.value {

@@ -36,14 +36,14 @@ pub(crate) enum Draft {
 /// A document, and its path in the file.
 pub(crate) struct Item<'n> {
     pub node: &'n Node,
-    /// `items[1]`; empty for a document that is not in a list.
+    /// The path of the item, such as `items[1]`. It is empty for a document that is not in a list.
     pub within: String,
-    /// The kind of all items of its list; then the item may omit its own.
+    /// The kind that the list prescribes for all its items. If it is set, the item may omit its own `kind`.
     kind: Option<Kind>,
 }
 
 impl Item<'_> {
-    /// The kind that it has or that its list gives it, if that is a known one.
+    /// Returns the item's own kind or else that of its list, or `None` if the kind is not a known one.
     pub fn kind(&self) -> Option<Kind> {
         match field(self.node, "kind").map(|kind| &kind.value) {
             Some(Value::Scalar { text, .. }) => Kind::ALL.into_iter().find(|kind| kind.as_str() == text),
@@ -51,13 +51,13 @@ impl Item<'_> {
         }
     }
 
-    /// `None` if no override is for it.
+    /// Returns the document with the overrides applied, or `None` if no override is for its kind.
     pub fn overridden(&self, overrides: &Overrides) -> Option<Overridden> {
         overrides.apply(self.node, self.kind()?)
     }
 }
 
-/// What the API server adds to an object's metadata. It is ignored.
+/// The fields that the API server adds to an object's metadata. The reader ignores them.
 pub(crate) const SERVED: [&str; 12] = [
     "uid",
     "resourceVersion",
@@ -75,7 +75,7 @@ pub(crate) const SERVED: [&str; 12] = [
 
 struct List {
     kind: &'static str,
-    /// The kind of all its items; `None` if each item has its own `kind`.
+    /// The kind of all items, or `None` if each item has its own `kind`.
     of: Option<Kind>,
 }
 
@@ -86,7 +86,7 @@ static LISTS: [List; 4] = [
     List { kind: "ChainList", of: Some(Kind::Chain) },
 ];
 
-/// The document itself, or the items of a list.
+/// Returns the items if `node` is a list of documents, and otherwise the document itself.
 pub(crate) fn items<'n>(report: &mut Report, node: &'n Node, most: usize) -> Vec<Item<'n>> {
     let Some(List { of, .. }) = as_list(node) else {
         return vec![Item { node, within: String::new(), kind: None }];

@@ -6,7 +6,7 @@ use crate::form::{Form, HasForm, Kind, Kinds};
 use crate::report::Report;
 use crate::tree::{Node, Value};
 
-/// The example of those that need no more than a time.
+/// The example for expectations that only need a time limit.
 const TIME: &str = "{within: 5s}";
 
 impl HasForm for Expectation {

@@ -1,4 +1,4 @@
-//! Reads an `Experiment`'s spec, and tells the rules which of its parts could be read.
+//! Reads an `Experiment`'s spec, and records for the checks which of its parts could be read.
 
 use std::time::Duration;
 
@@ -9,13 +9,14 @@ use crate::report::Report;
 use crate::tree::Node;
 use crate::units::Share;
 
-/// An experiment with stand-ins, and those of its parts that rules must not take a stand-in for.
+/// An experiment in which unreadable values are replaced by placeholders. The other fields repeat parts of it
+/// with `None` instead of a placeholder, so that checks do not confuse one with a real value.
 pub(crate) struct Draft {
     pub experiment: Experiment,
     pub testnet: Option<String>,
     pub faults: Vec<FaultDraft>,
     pub expect: Vec<ExpectDraft>,
-    /// Every field could be read, so rules about several fields can be checked.
+    /// Whether every field could be read, so that rules about several fields can be checked.
     pub whole: bool,
 }
 
@@ -32,7 +33,7 @@ pub(crate) struct FaultDraft {
 
 #[derive(Default)]
 pub(crate) struct ExpectDraft {
-    /// Empty if it could not be read.
+    /// The kind of expectation, which is empty if it could not be read.
     pub word: &'static str,
     pub within: Option<Duration>,
     pub after: Option<String>,
@@ -42,11 +43,11 @@ pub(crate) struct ExpectDraft {
     pub share: Option<Share>,
     pub forks: ForkLimits,
     pub download: Option<crate::Download>,
-    /// A check of the user's own, as it was read.
+    /// The expectation as it was read, if it is a user-defined check.
     pub check: Option<Expectation>,
 }
 
-/// `spec` is `None` if it is missing, which was reported.
+/// Reads an experiment. `spec` is `None` if it is missing, which has already been reported.
 pub(crate) fn read(report: &mut Report, spec: Option<&Node>, name: String) -> Draft {
     let before = report.problems.len();
     let experiment = Experiment { name, ..super::spec(report, spec) };
@@ -60,7 +61,7 @@ pub(crate) fn abort_has_limit(report: &mut Report, abort: &Fields<'_>) {
 }
 
 impl Draft {
-    /// `report` is that of its reading, or a new one.
+    /// Creates the draft of an experiment. `report` is either the report from reading it, or a new one.
     pub fn of(report: &Report, experiment: Experiment) -> Self {
         let fault = |(n, fault)| FaultDraft::of(report, &format!("spec.faults[{n}]"), fault);
         let expected = |(n, expectation)| ExpectDraft::of(report, &format!("spec.expect[{n}]"), expectation);

@@ -1,4 +1,4 @@
-//! Reads what a fault does, from fields that stand beside its times.
+//! Reads the action of a fault, whose fields are in the same map as the fault's times.
 
 use std::time::Duration;
 
@@ -20,59 +20,63 @@ pub(crate) const FAULT_KINDS: [&str; 11] =
 
 #[derive(Written)]
 pub(crate) struct Action {
-    /// The sides, each a list of nodes or groups. All links between two sides are cut.
+    /// The sides of a partition, each a list of nodes or groups. All links between different sides are cut.
     #[field(form = list("sides, each a list of nodes", MAX_SIDES, selectors).with("minItems", 1))]
     partition: Option<Vec<Vec<String>>>,
-    /// The side of the nodes that no side names: `bridge`, `isolate`, a group or a side's number. When
-    /// absent, every node must be named.
+    /// Where to put the nodes that `partition` does not name: `bridge`, `isolate`, the index of a side, or a
+    /// group whose side they join. If this is absent, every node must be named.
     rest: Option<Rest>,
     /// Cuts the links from one set of nodes to another.
     #[field(form = Cut::form().whole())]
     cut: Option<Cut>,
-    /// Changes the links from one set of nodes to another.
+    /// Changes the quality of the links from one set of nodes to another.
     #[field(form = LinkChange::form().whole())]
     link: Option<LinkChange>,
-    /// Nodes or groups that are killed (SIGKILL), and started again after the fault.
+    /// Kills these nodes or groups with SIGKILL, and restarts them after the fault.
     #[field(form = selectors())]
     kill: Option<Vec<String>>,
-    /// Nodes or groups that are stopped (SIGSTOP), and continue after the fault.
+    /// Pauses these nodes or groups with SIGSTOP, and resumes them after the fault.
     #[field(form = selectors())]
     pause: Option<Vec<String>>,
-    /// Only for a `kill` or a `pause`: it hits only this sidecar of each node, or with `node` only the node itself.
+    /// Restricts a `kill` or `pause` to one process of each node: the sidecar with this name, or `node` for
+    /// the node itself.
     #[field(form = label())]
     process: Option<String>,
-    /// Nodes or groups that are terminated (SIGTERM), and started again after the fault.
+    /// Shuts down these nodes or groups with SIGTERM, and restarts them after the fault.
     #[field(form = selectors())]
     restart: Option<Vec<String>>,
-    /// As `restart`, but each repeat picks its random nodes anew.
+    /// Works like `restart`, but random selectors pick their nodes again for each occurrence.
     #[field(form = selectors())]
     leave: Option<Vec<String>>,
-    /// Nodes or groups that are away during the fault, and then join without data; no validators.
+    /// Keeps these nodes or groups down during the fault, after which they join without their data. They must
+    /// not be validators.
     #[field(form = selectors())]
     join: Option<Vec<String>>,
-    /// Nodes or groups whose wall clocks are off by `offset` during the fault.
+    /// Shifts the wall clocks of these nodes or groups by `offset` during the fault.
     #[field(form = selectors())]
     clock: Option<Vec<String>>,
-    /// Only for a `clock`: how far it is ahead, or behind if negative; 500ms to 1h.
+    /// With `clock`, how far the clocks are shifted, from 500ms to 1h. A negative offset sets them back.
     offset: Option<Offset>,
-    /// Nodes or groups whose disks are slow (`delay`) or full (`full`) during the fault.
+    /// Makes the disks of these nodes or groups slow (`delay`) or full (`full`) during the fault.
     #[field(form = selectors())]
     disk: Option<Vec<String>>,
-    /// Only for a `disk`: the delay of each write, 10ms to 10s.
+    /// With `disk`, the delay of each write, from 10ms to 10s.
     delay: Option<Duration>,
-    /// Only for a `disk`: each write fails, so the nodes exit. They are started again after the fault.
+    /// With `disk`, makes every write fail, so that the nodes exit. They are restarted after the fault.
     full: Option<bool>,
-    /// Nodes or groups that are terminated (SIGTERM), and started with their data into `to`, which they keep.
+    /// Shuts down these nodes or groups with SIGTERM, and restarts them with their data and the software in
+    /// `to`, which they keep running.
     #[field(form = selectors())]
     upgrade: Option<Vec<String>>,
-    /// Only for an `upgrade`: what the nodes run afterwards. `{}` takes them back to what their groups have.
+    /// With `upgrade`, what the nodes run afterwards. `{}` rolls them back to their group's settings.
     #[field(form = Upgrade::form().whole())]
     to: Option<Upgrade>,
-    /// Only for an `upgrade`: one node after the other, each this long after the last one runs again; up to 1h.
+    /// Makes an `upgrade` a rolling one. Each node is upgraded this long after the previous one is running
+    /// again, up to 1h.
     in_turn: Option<Duration>,
 }
 
-/// `at` and `for` are needed, unless another field stands in for them.
+/// Checks that a fault has `at` unless it has `height`, and `for` unless it is an `upgrade`.
 pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
     for (field, example, unless) in [("at", "at: 5s", "height"), ("for", "for: 15s", "upgrade")] {
         if fault.get(unless).is_none() && fault.need(report, field, example).is_none() {
@@ -127,7 +131,7 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
     }
 }
 
-/// Fields that are of no use without another one.
+/// Reports fields that have no effect without another field.
 fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
     let lacks = |given: &str, wanted: &str| fault.get(given).is_some() && fault.get(wanted).is_none();
     for (given, wanted, example) in [("every", "repeat", "repeat: 5"), ("repeat", "every", "every: 30s")] {

@@ -7,7 +7,8 @@ use crate::report::Report;
 use crate::tree::{Node, Value};
 
 impl BaseLinks {
-    /// It has no value if `regions` or `matrix` cannot be read: the rules of the other fields depend on them.
+    /// Returns a form that fails as a whole if `regions` or `matrix` cannot be read, because the checks of
+    /// the other fields depend on them.
     pub(crate) fn by_regions() -> Form<Self> {
         let read = |report: &mut Report, node: &Node, path: &str| {
             let links = Self::form().read(report, node, path)?;
@@ -18,10 +19,11 @@ impl BaseLinks {
     }
 }
 
-/// Only a file may name another file.
+/// The schema allows only rows, because a Kubernetes object cannot refer to a file.
 impl HasForm for Matrix {
     fn form() -> Form<Self> {
-        // The regions of an unreadable row are not known: its latency would be reported as missing.
+        // An unreadable row fails the whole list. Its regions are unknown, so their latency would otherwise
+        // be reported as missing.
         let rows = || list("rows, or the name of a file", MAX_ROWS, MatrixRow::form).whole();
         let read = move |report: &mut Report, node: &Node, path: &str| match &node.value {
             Value::Scalar { text, .. } => Some(Self::File(text.clone())),

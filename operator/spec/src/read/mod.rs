@@ -1,6 +1,6 @@
-//! Turns the tree into types and collects every problem. A part that cannot be read is reported and left out
-//! (`None`), and reading continues. Most readers are [derived](crate::form); these are their parts, and those
-//! of values that can be written in several ways.
+//! Converts the tree into typed values, and collects every problem. A part that cannot be read is reported
+//! and left out (`None`), and reading continues. Most readers are [derived](crate::form). This module has
+//! their building blocks, and the readers of values that can be written in several ways.
 
 pub(crate) mod consensus;
 pub(crate) mod declaration;
@@ -25,7 +25,7 @@ use crate::units::clip;
 pub(crate) struct Fields<'n> {
     pub path: String,
     entries: &'n [Entry],
-    /// Known fields that a misspelled field probably stands for. They are not reported as missing, too.
+    /// The known fields that a misspelled field probably stands for. They are not also reported as missing.
     misspelled: Vec<String>,
 }
 
@@ -34,13 +34,13 @@ impl<'n> Fields<'n> {
         join(&self.path, field)
     }
 
-    /// A field with a value; `field:` without a value is absent.
+    /// Returns the value of a field. `field:` without a value counts as absent.
     pub fn get(&self, field: &str) -> Option<&'n Node> {
         let entry = self.entries.iter().find(|entry| entry.key == field)?;
         (!matches!(entry.value.value, Value::Null)).then_some(&entry.value)
     }
 
-    /// A required field. If it is missing, the problem shows `example`.
+    /// Returns a required field. If it is missing, this reports a problem that shows `example`.
     pub fn need(&self, report: &mut Report, field: &str, example: &str) -> Option<&'n Node> {
         let found = self.get(field);
         if found.is_none() && !self.misspelled.iter().any(|name| name == field) {
@@ -50,13 +50,15 @@ impl<'n> Fields<'n> {
     }
 }
 
-/// A section of which nothing was read. Each of its fields must be optional, or have an `or`.
+/// Returns a placeholder for a section that could not be read. Each of its fields must be optional or have an
+/// `or`.
 pub(crate) fn stand_in<T: Section>() -> T {
     let nothing = Fields { path: String::new(), entries: &[], misspelled: Vec::new() };
     T::read(&mut Report::reading(""), &nothing).expect("each field has a stand-in")
 }
 
-/// A document's `spec`, with stand-ins for what cannot be read. `None` was reported as missing.
+/// Reads a document's `spec`, with placeholders for what cannot be read. `node` is `None` if the spec is
+/// missing, which has already been reported.
 fn spec<T: Section + HasForm + 'static>(report: &mut Report, node: Option<&Node>) -> T {
     node.and_then(|node| T::form().read(report, node, "spec")).unwrap_or_else(|| {
         report.not_read("spec");
@@ -149,9 +151,10 @@ fn scalar<'n>(report: &mut Report, node: &'n Node, path: &str, expected: &str) -
     Some((text, *quoted))
 }
 
-/// A name, a selector or the like.
+/// Reads a short text, such as a name or a selector.
 pub(crate) fn text(report: &mut Report, node: &Node, path: &str, what: &str) -> Option<String> {
-    /// Longer than any that is valid. A name is copied for each node and each repeat before it is checked.
+    /// This is longer than any valid text. The limit is needed here because a name is copied for each node
+    /// and each repeat before it is checked.
     const MAX_BYTES: usize = 128;
     let (text, _) = scalar(report, node, path, what)?;
     if text.len() > MAX_BYTES {
@@ -176,7 +179,7 @@ pub(crate) fn number(report: &mut Report, node: &Node, path: &str) -> Option<u64
     None
 }
 
-/// A whole number that fits into 32 bits.
+/// Reads a whole number that fits into 32 bits.
 pub(crate) fn count(report: &mut Report, node: &Node, path: &str) -> Option<u32> {
     let number = number(report, node, path)?;
     let small = u32::try_from(number).ok();
@@ -196,7 +199,7 @@ pub(crate) fn boolean(report: &mut Report, node: &Node, path: &str) -> Option<bo
     value
 }
 
-/// `on` or `off`, in quotes or not: JSON needs quotes for them.
+/// Reads `on` or `off`. Quotes are allowed, because JSON requires them for these words.
 pub(crate) fn switch(report: &mut Report, node: &Node, path: &str) -> Option<bool> {
     let (text, _) = scalar(report, node, path, "`on` or `off`")?;
     let value = truth(text);
@@ -206,7 +209,7 @@ pub(crate) fn switch(report: &mut Report, node: &Node, path: &str) -> Option<boo
     value
 }
 
-/// The words that YAML parsers, such as that of `kubectl`, read as `true` and `false`.
+/// Parses the words that YAML parsers, such as that of `kubectl`, read as `true` and `false`.
 fn truth(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" => Some(true),
@@ -215,7 +218,7 @@ fn truth(text: &str) -> Option<bool> {
     }
 }
 
-/// A value with a unit, read by `parse`.
+/// Reads a value with a unit by calling `parse`.
 pub(crate) fn unit<T>(
     report: &mut Report,
     node: &Node,
@@ -233,7 +236,7 @@ pub(crate) fn unit<T>(
     }
 }
 
-/// One of a few words.
+/// Reads one of the words in `choices`, and returns its value.
 pub(crate) fn choice<T: Copy>(
     report: &mut Report,
     node: &Node,

@@ -17,10 +17,10 @@ use crate::report::Report;
 use crate::tree::{Entry, Node, Value};
 use crate::units::clip;
 
-/// Longest list: each item costs memory in every pod.
+/// The maximum length of a list. Each item costs memory in every pod.
 const MAX_ITEMS: usize = 100;
 
-/// An object without a schema, which would make up most of the definition.
+/// Returns the form of a Kubernetes object. Its schema is omitted, because it would make up most of the CRD.
 pub(crate) fn object<T: DeserializeOwned + 'static>() -> Form<T> {
     Form::new(typed, || json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true }))
 }
@@ -33,7 +33,7 @@ pub(crate) fn texts() -> Form<BTreeMap<String, String>> {
     Form::new(typed, || json!({ "type": "object", "additionalProperties": { "type": "string" } }))
 }
 
-/// The name of a class of priority or storage.
+/// Returns the form of the name of a priority class or a storage class.
 pub(crate) fn class() -> Form<String> {
     Form::new(typed, || json!({ "type": "string", "maxLength": 253 }))
 }
@@ -51,7 +51,7 @@ fn typed<T: DeserializeOwned>(report: &mut Report, node: &Node, path: &str) -> O
     }
 }
 
-/// Why a value is not of its type.
+/// The reason why a value cannot be deserialized into its type.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("the problem was reported with its line")]
@@ -85,7 +85,7 @@ impl Typed<'_, '_> {
     }
 }
 
-/// Whether other YAML parsers read the word as a boolean or a number.
+/// Returns whether other YAML parsers read the word as a boolean or a number.
 fn is_bool_or_number(word: &str) -> bool {
     truth(word).is_some()
         || (word.contains(|c: char| c.is_ascii_digit()) && word.parse::<f64>().is_ok_and(f64::is_finite))

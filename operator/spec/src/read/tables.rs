@@ -10,14 +10,14 @@ use crate::report::Report;
 use crate::table::Table;
 use crate::units::clip;
 
-/// What reading costs, in steps of the [allowance](crate::allowance).
+/// The costs of reading a table, in steps of the [allowance](crate::allowance).
 const STEPS_OF_A_BYTE: usize = 3;
 const STEPS_OF_A_CELL: usize = 15;
 const STEPS_OF_A_ROW: usize = 150;
 
 pub(crate) struct Tables<'f> {
     files: &'f Files,
-    /// `None` for one with a problem, which was reported.
+    /// The tables that have been read. An entry is `None` if the table has problems, which were reported.
     read: RefCell<BTreeMap<String, Option<Rc<Table>>>>,
 }
 
@@ -26,12 +26,12 @@ impl<'f> Tables<'f> {
         Self { files, read: RefCell::default() }
     }
 
-    /// The table of this name, if it was read without a problem.
+    /// Returns the table with this name, if it was read without a problem.
     pub fn get(&self, name: &str) -> Option<Rc<Table>> {
         self.read.borrow().get(name).cloned().flatten()
     }
 
-    /// The contents of a file that is no table, or why there are none.
+    /// Returns the contents of a file that is not a table, or the reason why it could not be read.
     pub fn text(&self, name: &str) -> Result<&'f str, &'f str> {
         self.files.get(name).ok_or("it was not loaded")?.text.as_deref().map_err(String::as_str)
     }
@@ -54,7 +54,7 @@ impl<'f> Tables<'f> {
     }
 }
 
-/// `None` if the table has problems, which were reported.
+/// Parses a table. Returns `None` if it has problems, which have been reported.
 fn parse(report: &mut Report, path: &str, file: &str, text: &str) -> Result<Option<Table>, String> {
     let cells = text.bytes().filter(|byte| b",;\t\r\n".contains(byte)).count();
     report.allowance.spend(STEPS_OF_A_BYTE * text.len() + STEPS_OF_A_CELL * cells)?;

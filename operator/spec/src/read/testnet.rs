@@ -21,7 +21,7 @@ pub(crate) struct Draft {
     pub nodes_known: bool,
 }
 
-/// `spec` is `None` if it is missing, which was reported.
+/// Reads a testnet. `spec` is `None` if it is missing, which has already been reported.
 pub(crate) fn read(
     report: &mut Report,
     spec: Option<&Node>,
@@ -55,7 +55,8 @@ pub(crate) fn read(
     Draft { testnet, nodes_known }
 }
 
-/// Makes miners of the groups that name no role. The reader of a group cannot, since it does not see the consensus.
+/// Gives the role `miner` to the groups that set no role. The reader of a group cannot do this, because it
+/// does not see the consensus.
 fn default_to_miners(groups: &mut [NodeGroup], spec: Option<&Node>) {
     let Some(Value::List(items)) = spec.and_then(|spec| field(spec, "nodes")).map(|nodes| &nodes.value)
     else {
@@ -70,12 +71,12 @@ fn default_to_miners(groups: &mut [NodeGroup], spec: Option<&Node>) {
 
 impl HasForm for Chain {
     fn form() -> Form<Self> {
-        // A structural schema has no type for text or a map.
+        // A structural schema has no type for a value that is either text or a map.
         Form::new(chain, || json!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^netsplit$" }))
     }
 }
 
-/// `netsplit`, `{name: NAME}`, or `{cometbft: {}}`.
+/// Reads `netsplit`, `{name: NAME}` or `{cometbft: {}}`.
 fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
     const KEYS: [&str; 2] = ["name", "cometbft"];
     if let Value::Scalar { text, .. } = &node.value {
@@ -102,7 +103,7 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
             report.problem(path, "names two chains: remove `cometbft`");
             None
         }
-        // Reported as an unknown field.
+        // The unknown field has already been reported.
         _ if given.entries.iter().any(|entry| !KEYS.contains(&entry.key.as_str())) => None,
         _ => {
             let name = given.needed(report, "name", "name: litecoin", label)?;
@@ -120,10 +121,10 @@ pub(crate) fn groups() -> Form<Vec<NodeGroup>> {
 
 #[derive(Written)]
 pub(crate) struct Regions {
-    /// The region of all its nodes.
+    /// The region that all nodes of the group are in.
     #[field(form = region_name())]
     region: Option<String>,
-    /// In place of `region`: its nodes take these regions in turn.
+    /// An alternative to `region`. The group's nodes are assigned to these regions round-robin.
     #[field(form = list("regions", MAX_REGIONS, region_name).with("minItems", 1))]
     regions: Option<Vec<String>>,
 }

@@ -14,7 +14,7 @@ const MAX_LAYERS: usize = 32;
 const MAX_EDGES: usize = 5_000;
 const DEFAULT_REWIRE_MILLIONTHS: u32 = 200_000;
 
-/// Each kind of layer with its fields, and as an example.
+/// The name of each kind of layer, with its fields and an example of its value.
 pub(crate) const KINDS: [(&str, &[&str], &str); 8] = [
     ("mesh", &["nodes"], "{}"),
     ("full", &["nodes"], "{}"),
@@ -108,7 +108,7 @@ fn degree(report: &mut Report, options: &Fields<'_>) -> Option<u32> {
     count(report, node, &options.path("degree"))
 }
 
-/// Selectors, at least one.
+/// Returns the form of a list of selectors that must not be empty.
 pub(crate) fn some_nodes() -> Form<Vec<String>> {
     let read = |report: &mut Report, node: &Node, path: &str| {
         let nodes = selectors().read(report, node, path)?;

@@ -1,5 +1,5 @@
-//! From layers to edges. A stopped testnet must get the same graph from every later release, so the random
-//! numbers and their order of use may not change.
+//! Builds the graph of a topology from its layers. A stopped testnet must get the same graph from every later
+//! release, so the random numbers and the order in which they are used must not change.
 
 use std::collections::BTreeSet;
 
@@ -11,18 +11,18 @@ use crate::testnet::Role;
 use crate::units::Share;
 use crate::valid::NodeIndex;
 
-/// Swaps of two edges' ends, for each edge of a regular graph.
+/// The number of edge swaps that are tried for each edge when a regular graph is shuffled.
 const SWAPS: usize = 10;
 
-/// What it costs to join a node, and to make a random edge, in steps of the [allowance](crate::allowance).
+/// The costs of connecting a node and of making a random edge, in steps of the [allowance](crate::allowance).
 const STEPS_OF_A_NODE: usize = 8;
 const STEPS_OF_A_RANDOM_EDGE: usize = 100;
 
-/// Whether the layers connect all nodes.
+/// The result of checking whether the layers connect all nodes.
 pub(crate) struct Reach {
-    /// The nodes without a path to the first one through nodes that relay, ascending.
+    /// The nodes that have no path to the first node through relaying nodes, in ascending order.
     pub unreached: Vec<NodeIndex>,
-    /// The place and the problem of each layer that is wrong.
+    /// The index and the problem of each invalid layer.
     pub problems: Vec<(usize, String)>,
 }
 
@@ -34,7 +34,7 @@ impl Reach {
             Self { unreached: graph.unreached(first, relays), problems }
         };
         let by_rings = reach(Detail::Rings);
-        // A ring connects what its whole layer does, unless light nodes break it.
+        // A layer's ring connects the same nodes as the whole layer, unless light nodes break the ring.
         let is_decided = by_rings.unreached.is_empty()
             || !by_rings.problems.is_empty()
             || (0..table.nodes().len()).all(relays);
@@ -42,10 +42,11 @@ impl Reach {
     }
 }
 
-/// How much of a random layer is made.
+/// How much of a random layer is built.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// Only the ring that it keeps whatever its random numbers are, which is quick.
+    /// Only the ring is built, which is fast. The layer always contains this ring, whatever its random
+    /// numbers are.
     Rings,
     Whole,
 }
@@ -56,7 +57,7 @@ pub(super) enum Detail {
 pub(super) struct Graph(Vec<FixedBitSet>);
 
 impl Graph {
-    /// With the place and the problem of each layer that is wrong.
+    /// Builds the graph, and also returns the index and the problem of each invalid layer.
     pub fn of(layers: &[Layer], table: &NodeTable, detail: Detail) -> (Self, Vec<(usize, String)>) {
         let mut graph = Self::empty(table.nodes().len());
         let mut problems = Vec::new();
@@ -141,7 +142,7 @@ impl Graph {
         set
     }
 
-    /// Each node of a ring with those at these distances.
+    /// Builds a ring lattice, which connects each node to the nodes at these distances.
     fn lattice(size: usize, distances: impl IntoIterator<Item = usize>) -> Self {
         let mut graph = Self::empty(size);
         for distance in distances {
@@ -150,7 +151,8 @@ impl Graph {
         graph
     }
 
-    /// A lattice whose edges swap their ends, which keeps every degree. Its ring stays, and keeps it connected.
+    /// Builds a random regular graph by swapping the ends of a lattice's edges, which preserves every degree.
+    /// The edges of the ring are never swapped, so the graph stays connected.
     fn regular(size: usize, degree: usize, random: &mut Random) -> Self {
         let opposite = (degree % 2 == 1).then_some(size / 2);
         let mut graph = Self::lattice(size, (1..=degree / 2).chain(opposite));
@@ -169,7 +171,8 @@ impl Graph {
         graph
     }
 
-    /// After Watts and Strogatz, but the ring stays, and keeps it connected.
+    /// Builds a Watts-Strogatz graph, except that the edges of the ring are never rewired, so it stays
+    /// connected.
     fn small_world(size: usize, degree: usize, rewire: Share, random: &mut Random) -> Self {
         let mut graph = Self::lattice(size, 1..=degree / 2);
         for (node, near) in graph.chords() {
@@ -185,7 +188,8 @@ impl Graph {
         graph
     }
 
-    /// Leaves take the hubs in turn, so that each hub has about as many.
+    /// Connects the hubs as a mesh, and assigns the other nodes to them round-robin, so that each hub gets
+    /// about the same number.
     fn attach(
         &mut self,
         table: &NodeTable,
@@ -221,7 +225,7 @@ impl Graph {
         self.join_each(others, ones);
     }
 
-    /// One direction only.
+    /// Adds the edges from each of `ones` to each of `others`, in that direction only.
     fn join_each(&mut self, ones: &[NodeIndex], others: &[NodeIndex]) {
         let others = self.set_of(others);
         for one in ones {
@@ -251,7 +255,7 @@ impl Graph {
         pairs.filter(|(a, b)| a < b)
     }
 
-    /// The edges beside the ring.
+    /// Returns the edges that are not part of the ring.
     fn chords(&self) -> Vec<(NodeIndex, NodeIndex)> {
         self.edges().filter(|(a, b)| (2..self.0.len() - 1).contains(&(b - a))).collect()
     }
@@ -305,7 +309,8 @@ fn check_degree(size: usize, degree: usize) -> Result<(), String> {
     }
 }
 
-/// Each node once, in the order of the selectors; all nodes without any.
+/// Returns the selected nodes without duplicates, in the order of the selectors. If there are no selectors,
+/// it returns all nodes.
 pub(crate) fn select(table: &NodeTable, selectors: &[String]) -> Result<Vec<NodeIndex>, String> {
     if selectors.is_empty() {
         return Ok((0..table.nodes().len()).collect());
@@ -320,7 +325,7 @@ pub(crate) fn select(table: &NodeTable, selectors: &[String]) -> Result<Vec<Node
     Ok(nodes)
 }
 
-/// Buffered, since each read computes a whole block of the stream.
+/// A seeded random number generator. It is buffered, because each read computes a whole block of the stream.
 struct Random {
     stream: blake3::OutputReader,
     numbers: [[u8; 8]; Self::BUFFERED],

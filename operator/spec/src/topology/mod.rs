@@ -1,4 +1,4 @@
-//! Which nodes are neighbours.
+//! Topologies, which determine which nodes are neighbours.
 
 mod graph;
 
@@ -12,7 +12,7 @@ use crate::testnet::{Role, Testnet};
 use crate::units::Share;
 use crate::valid::NodeIndex;
 
-/// A word is that shape over all nodes, in the order of the spec.
+/// The topology of a testnet. A single word applies that shape to all nodes, in the order of the spec.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Topology {
@@ -25,56 +25,59 @@ pub enum Topology {
     Layers(Vec<Layer>),
 }
 
-/// A shape over the nodes that `nodes` selects, in that order; over all nodes without it.
+/// A shape that connects the nodes that `nodes` selects, in that order. Without `nodes`, it connects all
+/// nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Layer {
-    /// Each node with every other one.
+    /// Each node is connected to every other one.
     Mesh {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
     },
-    /// Each node with the one before and the one after it.
+    /// Each node is connected to the previous and the next one.
     Ring {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
     },
-    /// Each node with the first one.
+    /// Each node is connected to the first one.
     Star {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
     },
-    /// Each node with `degree` random others.
+    /// Each node is connected to `degree` random others.
     Regular {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
         degree: u32,
     },
-    /// Each node with the `degree` nearest on a ring; the share `rewire` of the longer edges leads anywhere.
+    /// Each node is connected to its `degree` nearest nodes on a ring. The share `rewire` of the longer edges
+    /// is then redirected to random nodes.
     SmallWorld {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
         degree: u32,
         rewire: Share,
     },
-    /// The `hubs` are a mesh, and each other node has `uplinks` of them.
+    /// The `hubs` form a mesh, and each other node is connected to `uplinks` of them.
     SuperPeers {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         nodes: Vec<String>,
         hubs: Vec<String>,
         uplinks: u32,
     },
-    /// Each node of the first selector with each of the second.
+    /// In each pair, every node of the first selector is connected to every node of the second.
     Edges(Vec<[String; 2]>),
 }
 
-/// A mesh costs each node in proportion to its size.
+/// The largest number of nodes that form a mesh by default. Each node's work grows with the size of the mesh.
 pub const LARGEST_MESH: usize = 16;
 const DEGREE: u32 = 8;
 const LIGHT_DEGREE: usize = 3;
 
 impl Topology {
-    /// Few validators stay a mesh, so that a partition cannot part those of one side.
+    /// Returns the default topology. If there are few validators, they form a mesh even in a large testnet,
+    /// so that a partition cannot disconnect the validators on the same side.
     pub(crate) fn default_for(testnet: &Testnet) -> Self {
         let table = NodeTable::of(testnet);
         if table.nodes().len() <= LARGEST_MESH
@@ -113,8 +116,8 @@ impl Topology {
     }
 }
 
-/// The neighbours of each node of a valid testnet: ascending, symmetric, and the same for the same seed.
-/// With discovery no node has any.
+/// Returns the neighbours of each node of a valid testnet, in ascending order. The result is symmetric, and
+/// the same for the same seed. With discovery, all lists are empty.
 pub fn neighbours(testnet: &Testnet) -> Vec<Vec<NodeIndex>> {
     let layers = if testnet.discovery.is_some() { Vec::new() } else { testnet.topology().layers() };
     Graph::of(&layers, &NodeTable::of(testnet), Detail::Whole).0.into_lists()

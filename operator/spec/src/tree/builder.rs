@@ -9,7 +9,7 @@ use crate::units::clip;
 #[derive(Default)]
 pub(super) struct Builder {
     pub documents: Vec<Node>,
-    /// Problems after which parsing continues.
+    /// The problems after which parsing continues.
     pub problems: Vec<TextProblem>,
     stack: Vec<Frame>,
     anchors: BTreeMap<usize, Anchored>,
@@ -29,7 +29,7 @@ enum Open {
         entries: Vec<Entry>,
         seen: BTreeSet<String>,
         key: Option<Key>,
-        /// Fields from merge keys; the map's own fields override them.
+        /// The fields from merge keys. The map's own fields override them.
         merged: Vec<Entry>,
         merged_keys: BTreeSet<String>,
     },
@@ -42,7 +42,7 @@ struct Key {
 
 enum KeyRole {
     Field(String),
-    /// `<<`: its value's fields are merged into the map.
+    /// The merge key `<<`, whose value's fields are merged into the map.
     Merge,
     /// A key that is not text or is repeated, which was reported. Its value is dropped.
     Dropped,
@@ -56,14 +56,14 @@ struct Anchored {
 #[derive(Clone, Copy, Default)]
 struct Size {
     nodes: usize,
-    /// Of scalars and keys.
+    /// The total length of the scalars and keys.
     bytes: usize,
     depth: usize,
 }
 
-/// Anchors are numbers from 1; 0 means no anchor.
+/// Anchors are numbered from 1, and 0 means no anchor.
 impl Builder {
-    /// Anchors are valid within one document.
+    /// Starts a new document. Anchors are only valid within one document.
     pub fn begin_document(&mut self) {
         self.anchors.clear();
     }
@@ -105,7 +105,7 @@ impl Builder {
     }
 
     pub fn alias(&mut self, anchor: usize, line: u32) -> Result<(), TextProblem> {
-        // An anchor beyond the limits was not kept.
+        // If a limit was exceeded, the anchor was not stored, so report the limit first.
         self.count(Size::default(), line)?;
         let Some(anchored) = self.anchors.get(&anchor) else {
             return Err(TextProblem::on(line, "an alias cannot stand for a value that contains it"));
@@ -115,7 +115,7 @@ impl Builder {
             return Err(too_deep(line));
         }
         self.count(size, line)?;
-        // The copy keeps the lines of the original, where a user corrects a problem.
+        // The copy keeps the lines of the original, because that is where a user fixes a problem.
         if let Some(anchored) = self.anchors.get(&anchor) {
             let node = anchored.node.clone();
             self.place(node, 0);
@@ -217,7 +217,7 @@ fn role_of(key: Node, seen: &mut BTreeSet<String>) -> Result<KeyRole, String> {
     Ok(KeyRole::Field(text))
 }
 
-/// The fields of a map or of a list of maps; `None` for other values.
+/// Returns the fields of a map or of a list of maps, and `None` for any other value.
 fn fields_of(node: Node) -> Option<Vec<Entry>> {
     match node.value {
         Value::Map(entries) => Some(entries),
@@ -236,7 +236,7 @@ fn too_deep(line: u32) -> TextProblem {
     TextProblem::on(line, format!("nested deeper than {MAX_DEPTH} levels"))
 }
 
-/// Recursion is bounded by [`MAX_DEPTH`].
+/// Returns the size of a subtree. The recursion is bounded by [`MAX_DEPTH`].
 fn measure(node: &Node) -> Size {
     let mut size = Size { nodes: 1, bytes: 0, depth: 0 };
     let children: Vec<&Node> = match &node.value {

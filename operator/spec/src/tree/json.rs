@@ -1,5 +1,5 @@
-//! Reads JSON. A YAML parser accepts nearly all of it, but misplaces its mistakes: it reports a missing comma
-//! on the next line.
+//! Reads JSON. A YAML parser accepts nearly all JSON, but reports errors in the wrong place. For example, it
+//! reports a missing comma on the next line.
 //!
 //! `serde_json` cannot replace this reader either, because it stops at the first syntax error. This reader
 //! continues after an error that has one likely correction, so that the rest of the file is checked in the same
@@ -10,7 +10,8 @@ use super::{Reading, TextProblem, Value};
 use crate::problem::Problems;
 use crate::units::clip;
 
-/// `None` if the text is YAML. JSON begins with `{` and a quote, possibly after comments.
+/// Reads the text as JSON, or returns `None` if it is YAML. A text counts as JSON if it begins with `{` and a
+/// quote, possibly after comments.
 pub(super) fn read(text: &str) -> Option<Reading> {
     let mut begins = text.trim_start();
     while begins.starts_with("//") || begins.starts_with('#') {
@@ -58,19 +59,19 @@ fn mistake(at: Place, message: impl AsRef<str>) -> TextProblem {
     TextProblem { line: at.line, column: Some(at.column), message }
 }
 
-/// Continues after a mistake that has one likely correction. Other mistakes are errors, which end the
-/// reading.
+/// A JSON parser that records an error and continues if the error has one likely correction. Any other error
+/// stops the parser.
 struct Reader<'t> {
     rest: &'t str,
     here: Place,
-    /// Where the last value ended.
+    /// The position at which the last value ended.
     value_end: Place,
     builder: Builder,
     mistakes: Vec<TextProblem>,
 }
 
 impl<'t> Reader<'t> {
-    /// Documents follow each other, with or without `---` between them.
+    /// Reads all documents, which may or may not be separated by `---`.
     fn documents(&mut self) -> Result<Ended, TextProblem> {
         loop {
             self.blanks();
@@ -128,7 +129,7 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    /// A map or a list.
+    /// Reads a map or a list.
     fn collection(&mut self, open: char, close: char) -> Result<(), TextProblem> {
         let opened = self.here;
         self.next();
@@ -143,7 +144,7 @@ impl<'t> Reader<'t> {
         let mut is_empty = true;
         loop {
             self.blanks();
-            // Further mistakes would not even be counted.
+            // Further errors would not even be counted.
             if self.mistakes.len() > Problems::MOST_COUNTED {
                 return Err(self.mistakes.swap_remove(Problems::MOST_COUNTED));
             }
@@ -192,7 +193,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// A field's name and its colon.
+    /// Reads a field's name and its colon.
     fn name(&mut self) -> Result<(), TextProblem> {
         let here = self.here;
         let text = if let Some('"' | '\'') = self.peek() {
@@ -217,7 +218,7 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    /// Text in quotes, single ones included.
+    /// Reads a text in double or single quotes.
     fn quoted(&mut self) -> Result<String, TextProblem> {
         let (here, from) = (self.here, self.rest);
         let quote = self.next();
@@ -246,7 +247,7 @@ impl<'t> Reader<'t> {
         })
     }
 
-    /// A number, `true`, `false`, `null`, or text that lacks its quotes.
+    /// Reads a number, `true`, `false`, `null`, or a text whose quotes are missing.
     fn word(&mut self) -> &'t str {
         let from = self.rest;
         while self.peek().is_some_and(|c| !c.is_ascii_whitespace() && !",:[]{}".contains(c)) {

@@ -1,17 +1,20 @@
-//! YAML or JSON text as a small tree with lines. Scalars stay text until a field reads them, so that `name:
-//! no` is a name and not a boolean.
+//! Parses YAML or JSON into a small tree with line numbers. Scalars stay text until a field reads them, so
+//! that `name: no` is a name and not a boolean.
 
 mod builder;
 mod json;
 mod yaml;
 
-/// Longest text that is read.
+/// The maximum size of a text that is read.
 pub(crate) const MAX_BYTES: usize = 1 << 20;
-/// Deepest nesting; a group's `affinity` needs 14. It bounds every recursion over a tree, dropping included.
+/// The maximum nesting depth, of which a group's `affinity` needs 14. It bounds every recursion over a tree,
+/// including dropping it.
 const MAX_DEPTH: usize = 32;
-/// Most nodes in one file. Nodes that aliases repeat count, since nested aliases grow exponentially.
+/// The maximum number of nodes in one file. Nodes that aliases repeat count too, because nested aliases grow
+/// exponentially.
 const MAX_NODES: usize = 50_000;
-/// Most bytes of text in them: one long value that aliases repeat is few nodes.
+/// The maximum number of bytes of text in all nodes. This is a separate limit because aliases can repeat one
+/// long value with few nodes.
 const MAX_EXPANDED_BYTES: usize = 32 << 20;
 
 #[derive(Clone, Debug)]
@@ -22,11 +25,11 @@ pub(crate) struct Node {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
-    /// Nothing, `~` or `null`.
+    /// An empty value, `~` or `null`.
     Null,
     Scalar {
         text: String,
-        /// Text in quotes is not a number.
+        /// Whether the text was quoted, in which case it is not a number.
         quoted: bool,
     },
     List(Vec<Node>),
@@ -44,7 +47,7 @@ pub(crate) struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TextProblem {
     pub line: u32,
-    /// In characters, from 1; absent where the whole line is meant.
+    /// The column in characters, counted from 1. It is absent if the problem concerns the whole line.
     pub column: Option<u32>,
     pub message: String,
 }
@@ -57,14 +60,14 @@ impl TextProblem {
 
 /// The result of reading a text.
 struct Reading {
-    /// The documents up to the first mistake after which the rest cannot be read.
+    /// The documents up to the first error after which the rest cannot be read.
     documents: Vec<Node>,
     problems: Vec<TextProblem>,
-    /// Whether the syntax is right.
+    /// Whether the syntax is valid.
     is_well_formed: bool,
 }
 
-/// The documents up to the first syntax error, and every problem up to there.
+/// Returns the documents up to the first syntax error, and every problem up to that point.
 pub(crate) fn read(text: &str) -> (Vec<Node>, Vec<TextProblem>) {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.len() > MAX_BYTES {
@@ -81,7 +84,7 @@ pub(crate) fn read(text: &str) -> (Vec<Node>, Vec<TextProblem>) {
     (reading.documents, reading.problems)
 }
 
-/// Converts an object of the Kubernetes API. It has no lines (0).
+/// Converts an object of the Kubernetes API to a tree. All its nodes have line 0.
 pub(crate) fn of_json(value: &serde_json::Value) -> Node {
     use serde_json::Value as Json;
     let plain = |text: String| Value::Scalar { text, quoted: false };

@@ -91,13 +91,13 @@ fn indentation(line: &str) -> &str {
     &line[..line.len() - line.trim_start().len()]
 }
 
-/// The column of the first tab that indents a line (from 1).
+/// Returns the column of the first tab in a line's indentation. Lines and columns are counted from 1.
 fn tab_of(text: &str, line: usize) -> Option<u32> {
     let line = text.lines().nth(line.checked_sub(1)?)?;
     indentation(line).chars().position(|c| c == '\t').map(|place| place as u32 + 1)
 }
 
-/// Within brackets a tab is allowed.
+/// Returns whether the line begins inside brackets, where a tab is allowed.
 fn is_in_brackets(text: &str, line: usize) -> bool {
     let before = characters::unquoted(text).take_while(|found| (found.line as usize) < line);
     let depth = before.fold(0i32, |depth, found| match found.character {

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::{Refusal, number, read};
 
-/// Longest valid duration: a year, so that sums of a few durations cannot overflow.
+/// The longest valid duration. It is one year, so that the sum of a few durations cannot overflow.
 pub const MAX_DURATION: Duration = Duration::from_hours(365 * 24);
 
-/// Units with their microseconds, in the order in which a value must have them. The first name of each is
-/// used for output.
+/// The names of each unit and its length in microseconds, in the order in which a value must list them. The
+/// first name of each unit is used for output.
 const UNITS: [(&[&str], u64); 6] = [
     (&["d", "day", "days"], 86_400_000_000),
     (&["h", "hr", "hrs", "hour", "hours"], 3_600_000_000),
@@ -68,7 +68,7 @@ pub fn parse_milliseconds(text: &str) -> Result<Duration, String> {
     })
 }
 
-/// The shortest text that [`parse_duration`] reads back as the same value (whole microseconds).
+/// Returns the shortest text that [`parse_duration`] reads back as the same value, in whole microseconds.
 pub fn format_duration(duration: Duration) -> String {
     let mut micros = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
     if micros == 0 {
@@ -92,7 +92,8 @@ pub fn format_duration(duration: Duration) -> String {
     text
 }
 
-/// How far a clock is ahead, or behind if negative. Whole milliseconds; written `2s` or `-500ms`.
+/// The amount by which a clock is shifted, in whole milliseconds. It is negative if the clock is behind, and
+/// is written like `2s` or `-500ms`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Offset(i64);
 
@@ -105,14 +106,14 @@ impl Offset {
         self.0
     }
 
-    /// The size of the offset, without its sign.
+    /// Returns the size of the offset, without its sign.
     pub fn abs(self) -> Duration {
         Duration::from_millis(self.0.unsigned_abs())
     }
 }
 
 impl std::fmt::Display for Offset {
-    /// `+2s`, `-500ms`.
+    /// Writes a text such as `+2s` or `-500ms`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let sign = if self.0 < 0 { '-' } else { '+' };
         write!(f, "{sign}{}", format_duration(self.abs()))
@@ -152,7 +153,7 @@ impl<'de> serde::Deserialize<'de> for Offset {
     }
 }
 
-/// A [`Duration`] as its human text.
+/// Serializes a [`Duration`] as human-readable text.
 pub mod serde_duration {
     use serde::{Deserialize, Deserializer, Serializer};
     use std::time::Duration;
@@ -167,7 +168,7 @@ pub mod serde_duration {
     }
 }
 
-/// An optional [`Duration`] as its human text.
+/// Serializes an optional [`Duration`] as human-readable text.
 pub mod serde_duration_option {
     use serde::{Deserialize, Deserializer, Serializer};
     use std::time::Duration;

@@ -15,21 +15,21 @@ pub use rate::{format_bits, format_measured_bits, parse_bits, parse_rate, serde_
 pub use share::{Share, parse_share};
 pub use size::{Size, parse_size};
 
-/// Longest value with a unit, in bytes: enough for five units with long names.
+/// The maximum length of a value with a unit, in bytes. It is enough for five units with long names.
 pub(crate) const MAX_TEXT: usize = 80;
 
-/// Why a text is not a valid value.
+/// The reason why a text is not a valid value.
 enum Refusal {
-    /// It does not have the form of such a value.
+    /// The text does not have the form of such a value.
     Malformed,
-    /// It has the right form, but not a valid value.
+    /// The text has the right form, but its value is out of range.
     OutOfRange(&'static str),
-    /// It lacks a unit or has several meanings; with what to write instead.
+    /// The text has no unit or has several meanings. The list contains the texts to suggest instead.
     Ambiguous(&'static str, Vec<String>),
 }
 
-/// Reads `text` with `parse`, which knows decimal dots only. `form` ends the message for malformed text. An
-/// error only suggests values that `parse` accepts.
+/// Reads `text` with `parse`, which only has to handle decimal dots. `form` is the end of the message for a
+/// malformed text. An error only suggests values that `parse` accepts.
 fn read<T>(text: &str, form: &str, parse: impl Fn(&str) -> Result<T, Refusal>) -> Result<T, String> {
     let meanings = if text.len() <= MAX_TEXT { number::meanings(text.trim()) } else { Vec::new() };
     let refusal = match meanings.as_slice() {

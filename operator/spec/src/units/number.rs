@@ -1,7 +1,7 @@
 //! Numbers as people and spreadsheets write them: with a decimal dot or comma.
 
-/// `text` with each number in it written as `1234.5`. `mark`, a dot or a comma, is the decimal mark, and the
-/// other one may separate thousands. `None` if a number is not valid with this mark.
+/// Rewrites each number in `text` in the form `1234.5`. `mark` is the decimal mark, either a dot or a comma,
+/// and the other of the two may separate thousands. Returns `None` if a number is not valid with this mark.
 pub(crate) fn with_dots(text: &str, mark: char) -> Option<String> {
     let in_number = |c: char| c.is_ascii_digit() || c == '.' || c == ',';
     let mut written = String::with_capacity(text.len());
@@ -34,9 +34,9 @@ fn with_dot(number: &str, mark: char) -> Option<String> {
     Some(if fraction.is_empty() { whole } else { format!("{whole}.{fraction}") })
 }
 
-/// The possible meanings of `text`, with decimal dots. `1,5s` has one and `1,500ms` has two, since a comma
-/// before three digits is a decimal mark or separates thousands. A text without a comma has one: a dot is
-/// then a decimal mark.
+/// Returns the possible meanings of `text`, written with decimal dots. `1,5s` has one meaning. `1,500ms` has
+/// two, because a comma before three digits is either a decimal mark or a thousands separator. In a text
+/// without a comma, a dot is always a decimal mark.
 pub(super) fn meanings(text: &str) -> Vec<String> {
     if !text.contains(',') {
         return vec![text.to_owned()];
@@ -44,15 +44,15 @@ pub(super) fn meanings(text: &str) -> Vec<String> {
     ['.', ','].into_iter().filter_map(|mark| with_dots(text, mark)).collect()
 }
 
-/// The number at the start of `text`, and the text after it.
+/// Returns the number at the start of `text`, and the text after it.
 pub(super) fn split(text: &str) -> (&str, &str) {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, rest) = text.split_at(end);
     (number, rest.trim_start())
 }
 
-/// `number`, such as `1234.5` or `1.2E+3`, times `unit`, rounded. `None` if it is not a number, is too large,
-/// or would be rounded to zero.
+/// Multiplies `number`, such as `1234.5` or `1.2E+3`, by `unit`, and rounds the result. Returns `None` if it
+/// is not a number, is too large, or would be rounded to zero.
 pub(super) fn times(number: &str, unit: u64) -> Option<u64> {
     // The largest range in which a float represents every whole number.
     const MAX: f64 = (1u64 << 53) as f64;

@@ -20,7 +20,7 @@ fn rate(text: &str) -> Result<u64, Refusal> {
     }
 }
 
-/// Largest first, as [`format_bits`] tries them.
+/// The units of bit rates. The largest comes first, because [`format_bits`] tries them in this order.
 const BIT_UNITS: [(&str, u64); 4] =
     [("gbit", 1_000_000_000), ("mbit", 1_000_000), ("kbit", 1_000), ("bit", 1)];
 
@@ -54,20 +54,20 @@ fn bits(text: &str) -> Result<u64, Refusal> {
     Err(Refusal::Ambiguous("can mean bits or bytes", instead.into()))
 }
 
-/// The text that [`parse_bits`] reads back as the same value.
+/// Returns the text that [`parse_bits`] reads back as the same value.
 pub fn format_bits(bits: u64) -> String {
     let fits = BIT_UNITS.iter().find(|(_, unit)| bits >= *unit && bits.is_multiple_of(*unit));
     let (name, unit) = fits.unwrap_or(&("bit", 1));
     format!("{}{name}", bits / unit)
 }
 
-/// Rounded, for a rate that was measured: `9.87mbit`.
+/// Formats a measured rate with two decimals, as in `9.87mbit`.
 pub fn format_measured_bits(bits: u64) -> String {
     let (name, unit) = BIT_UNITS.iter().find(|(_, unit)| bits >= *unit).unwrap_or(&("bit", 1));
     format!("{:.2}{name}", bits as f64 / *unit as f64)
 }
 
-/// An optional rate of bits as its human text.
+/// Serializes an optional bit rate as human-readable text.
 pub mod serde_bits_option {
     use serde::{Deserialize, Deserializer, Serializer};
 

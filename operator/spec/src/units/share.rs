@@ -1,8 +1,8 @@
-//! Shares of packets, in percent.
+//! Shares, such as those of packets, written in percent.
 
 use super::{Refusal, number, read};
 
-/// A share of all packets, in millionths; written `2%` or `0.05%`.
+/// A share in millionths, which is written like `2%` or `0.05%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Share(u32);
 

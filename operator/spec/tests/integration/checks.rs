@@ -1,8 +1,8 @@
-//! Mistakes in `log`, `metric`, `query`, `script` and `durability` that a file shows by itself.
+//! Errors in `log`, `metric`, `query`, `script` and `durability` that can be found from the file alone.
 
 use netsplit_spec::{Document, crd, parse};
 
-/// Its one expectation is in line 16.
+/// Returns a file whose only expectation is on line 16.
 fn file(testnet: &str, check: &str) -> String {
     let head = "apiVersion: netsplit.dev/v1alpha1\nkind:";
     format!(

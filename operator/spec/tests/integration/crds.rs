@@ -14,7 +14,7 @@ fn the_committed_definitions_match_the_types() {
     }
 }
 
-/// The text as the API server would return it.
+/// Converts the text to JSON, as the API server would return it.
 fn object(text: &str) -> serde_json::Value {
     serde_saphyr::from_str(text).unwrap()
 }
@@ -127,7 +127,7 @@ fn a_change_of_an_object_leaves_its_block_time_where_it_was_written() {
     assert!(spec.get("consensus").is_none(), "{spec}");
 }
 
-/// The pattern of a testnet's field.
+/// Returns the pattern that the schema has for a field of a testnet.
 fn pattern(field: &str) -> regex::Regex {
     let [(_, testnet), ..] = crd::definitions();
     let schema = serde_json::to_value(testnet.spec.versions[0].schema.clone()).unwrap();
@@ -215,9 +215,9 @@ fn a_document_survives_conversion_to_an_object() {
     }
 }
 
-/// A limit of the schema: where it is, and the least value beyond it.
+/// The location of a limit in the schema, and the smallest value that violates it.
 struct Beyond {
-    /// `/nodes/0/count`.
+    /// A JSON pointer, such as `/nodes/0/count`.
     pointer: String,
     limit: i64,
     value: serde_json::Value,
@@ -240,7 +240,7 @@ fn limits(schema: &serde_json::Value, pointer: &str, found: &mut Vec<Beyond>) {
     }
 }
 
-/// Sets a value, and makes what leads to it.
+/// Sets a value, and creates any missing parents.
 fn set(mut at: &mut serde_json::Value, pointer: &str, value: serde_json::Value) {
     for step in pointer.split('/').skip(1) {
         if step == "0" && at.is_null() {
@@ -251,7 +251,7 @@ fn set(mut at: &mut serde_json::Value, pointer: &str, value: serde_json::Value) 
     *at = value;
 }
 
-/// So a cluster refuses no list or number that one machine accepts.
+/// This ensures that a cluster never refuses a list or a number that a single machine accepts.
 #[test]
 fn the_reader_has_every_limit_of_the_schema() {
     let testnet =

@@ -76,7 +76,7 @@ status:
   phase: Running
 "#;
 
-/// The document as an item of a list.
+/// Formats the document as an item of a list.
 fn item(text: &str) -> String {
     format!("- {}\n", text.trim_end().replace('\n', "\n  "))
 }
@@ -155,7 +155,8 @@ fn json_is_read_with_its_tabs() {
     assert_eq!(read(&loose), read(PLAIN));
 }
 
-/// One mistake in each row: what is replaced, by what, its line and column, a part of the message.
+/// Each row introduces one error. It has the text to replace, its replacement, the line and column of the
+/// error, and a part of the message.
 #[test]
 fn a_mistake_in_json_is_reported_as_such() {
     let rows = [
@@ -322,7 +323,7 @@ fn booleans_are_the_words_of_yaml() {
     assert!(!testnet(&format!("{PLAIN}  faults: \"off\"\n")).faults);
 }
 
-/// A suite would leave out a file that is not.
+/// A suite would skip the file if it were not recognized as meant for netsplit.
 #[test]
 fn a_document_that_is_wrongly_in_a_list_is_still_meant_for_netsplit() {
     assert_eq!(netsplit_spec::is_spec("- {apiVersion: netsplit.dev/v1alpha1, kind: Experiment}"), Some(true));

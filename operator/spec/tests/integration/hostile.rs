@@ -95,7 +95,8 @@ fn mutate(edits: &[Edit]) -> String {
     text.into_iter().collect()
 }
 
-/// What is accepted must also pass validation. What is refused must have problems, on lines that exist.
+/// Checks that an accepted text also passes validation, and that a refused one has problems on lines that
+/// exist.
 fn check(text: &str) {
     match parse(text, "m.yaml") {
         Err(problems) => {

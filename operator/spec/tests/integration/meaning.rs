@@ -25,7 +25,7 @@ fn documents(text: &str) -> (Vec<Testnet>, Vec<Experiment>) {
     (testnets, experiments)
 }
 
-/// The quickstart with other links.
+/// Returns the quickstart example with other links.
 fn with_links(links: &str) -> String {
     let (before, rest) = QUICKSTART.split_once("  links:").expect("it has links");
     let (_, load) = rest.split_once("  load:").expect("its load follows them");
@@ -236,7 +236,7 @@ fn a_link_fault_selects_nodes_as_a_cut_does() {
     assert_eq!(valid.faults[0].kind, FaultKind::Link { link });
 }
 
-/// Six nodes: validators 0 to 3 in eu, us, eu, us; full nodes 4 and 5 in ap.
+/// Returns a testnet with the validators 0 to 3 in eu, us, eu and us, and the full nodes 4 and 5 in ap.
 fn with_regions() -> Testnet {
     let text = QUICKSTART
         .replace("count: 4", "count: 4\n      regions: [eu, us]")

@@ -3,7 +3,8 @@
 use netsplit_spec::{Document, Testnet, crd, neighbours, parse};
 use proptest::prelude::*;
 
-/// Three validators `v`, and full nodes `f`. It must mean the same as an object, and when it is stored.
+/// Reads a testnet with three validators `v` and some full nodes `f`. Also checks that the testnet is
+/// unchanged by conversion to an object, and by being stored.
 fn testnet(full: usize, fields: &str) -> Result<Testnet, String> {
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec: {{consensus: {{bft: {{blockTime: 1s}}}}, \
@@ -20,7 +21,7 @@ fn graph(full: usize, topology: &str) -> Vec<Vec<usize>> {
     neighbours(&testnet(full, &format!("topology: {topology}")).unwrap())
 }
 
-/// A stopped testnet goes on with the peers that it had.
+/// A stopped testnet must resume with the same peers that it had before.
 #[test]
 fn random_graphs_are_those_of_earlier_releases() {
     let graph = graph(9, "[{regular: {degree: 3}}, {smallWorld: {nodes: [f], degree: 4, rewire: 50%}}]");
@@ -29,7 +30,7 @@ fn random_graphs_are_those_of_earlier_releases() {
     assert_eq!(serde_json::json!(graph).to_string(), earlier);
 }
 
-/// The hops from the first node to the furthest.
+/// Returns the number of hops from the first node to the furthest one.
 fn hops(graph: &[Vec<usize>]) -> usize {
     let mut reached = std::collections::BTreeSet::from([0]);
     let all = (1..graph.len()).find(|_| {

@@ -4,7 +4,7 @@
 use netsplit_spec::{Document, Testnet, crd, parse};
 use serde_json::json;
 
-/// `more` begins on line 7.
+/// Returns the text of a testnet, in which `more` begins on line 7.
 fn text(group: &str, more: &str) -> String {
     format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec:\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
@@ -108,7 +108,7 @@ fn settings_of_a_group_override_those_of_all_nodes() {
     assert_eq!(more, [format!("{place}`2Gi` is more than the limit, `1Gi`")]);
 }
 
-/// One problem in each row: the text, its path, a part of the message.
+/// Each row has a text with one problem, the problem's path, and a part of its message.
 #[test]
 fn each_kind_of_mistake_in_pod_settings() {
     let rows = [

@@ -14,12 +14,13 @@ fn problems(text: &str) -> Vec<String> {
     }
 }
 
-/// A whole file around a testnet's spec, whose first line is line 5.
+/// Wraps a testnet's spec in a whole file. The spec begins on line 5.
 fn testnet(spec: &str) -> String {
     format!("apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec:\n{spec}")
 }
 
-/// A testnet of validator-0..3 and full-0..1, then an experiment's spec, whose first line is line 12.
+/// Returns a file with a testnet of validator-0..3 and full-0..1, and an experiment whose spec begins on
+/// line 12.
 fn experiment(spec: &str) -> String {
     let testnet = testnet(
         "  consensus: {bft: {blockTime: 500ms}}\n  nodes: [{name: validator, role: validator, count: 4}, {name: full, role: full, count: 2}]\n",
@@ -134,7 +135,7 @@ fn a_list_of_problems_is_bounded() {
     assert!(found[100].contains("more problems are not listed"), "{}", found[100]);
 }
 
-/// A testnet with these links, on line 6, and two groups in eu and us.
+/// Returns a testnet with these links on line 6, and with two groups in the regions eu and us.
 fn linked(links: &str) -> String {
     testnet(&format!(
         "  consensus: {{bft: {{blockTime: 500ms}}}}\n  links: {{{links}}}\n  nodes:\n    - {{name: v, role: validator, \

@@ -1,8 +1,8 @@
-//! What groups run, upgrades, sidecars, and faults at a height.
+//! Tests of the software that groups run, upgrades, sidecars, and faults at a height.
 
 use netsplit_spec::{Document, Experiment, FaultKind, Place, Testnet, fits, parse, validate};
 
-/// `groups` are the further fields of the groups `a` and `b`.
+/// Reads a testnet and an experiment. `a` and `b` are additional fields for the groups of those names.
 fn read([a, b]: [&str; 2], more: &str, spec: &str) -> Result<(Testnet, Experiment), String> {
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\

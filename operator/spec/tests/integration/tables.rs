@@ -2,7 +2,7 @@
 
 use netsplit_spec::{Document, Files, MatrixRow, NamedFile, format_duration, parse_with};
 
-/// A node in each of three regions; the table is on line 5.
+/// A testnet with a node in each of three regions. It names its table on line 5.
 const TESTNET: &str = "apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: t}
@@ -26,14 +26,14 @@ fn read(table: &[u8]) -> Result<Vec<MatrixRow>, Vec<String>> {
     }
 }
 
-/// Each link as `eu>us 34.2ms`.
+/// Returns each link of the table in the form `eu>us 34.2ms`.
 fn latencies(table: &str) -> Vec<String> {
     let rows = read(table.as_bytes()).unwrap_or_else(|problems| panic!("{table}\n{problems:#?}"));
     let latency = |row: &MatrixRow| format_duration(row.links.latency.expect("it is needed"));
     rows.iter().map(|row| format!("{}>{} {}", row.from, row.to, latency(row))).collect()
 }
 
-/// The only problem, without file and path: `LINE: MESSAGE`.
+/// Returns the table's only problem as `LINE: MESSAGE`, without the file and the path.
 fn problem(table: &str) -> String {
     let problems = read(table.as_bytes()).expect_err(table);
     assert_eq!(problems.len(), 1, "{table}\n{problems:#?}");

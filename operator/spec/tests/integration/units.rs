@@ -1,4 +1,4 @@
-//! Values with a unit: the spellings that people use are read, or refused with one that is accepted.
+//! Values with a unit. Each common spelling is either read, or refused with a suggestion that is valid.
 
 use netsplit_spec::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
@@ -143,7 +143,7 @@ fn shares_rates_and_offsets_as_people_write_them() {
     }
 }
 
-/// Other spellings of `text`, which netsplit wrote. `long` has a long name for each unit.
+/// Returns other spellings of `text`, which netsplit wrote. `long` has a long name for each unit.
 fn spellings(text: &str, long: &[(&str, &str)]) -> Vec<String> {
     let mut parts: Vec<(String, String)> = Vec::new();
     for c in text.chars() {
@@ -170,7 +170,7 @@ fn spellings(text: &str, long: &[(&str, &str)]) -> Vec<String> {
     ]
 }
 
-/// Whether a comma in place of the dot of `text` could separate thousands.
+/// Returns whether a comma in place of the dot of `text` could separate thousands.
 fn is_ambiguous(text: &str) -> bool {
     text.split_once('.').is_some_and(|(before, after)| {
         let whole = before.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! A grid has a row and a column for each region. A cell is the link from the row's region to the column's.
+//! Reads a grid, which has a row and a column for each region. Each cell describes the link from the row's
+//! region to the column's.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +9,9 @@ use crate::check::region_name;
 use crate::links::{Links, MatrixRow};
 use crate::units::{clip, parse_duration, parse_milliseconds};
 
-/// The line that names the columns: at least one of its names is also that of a row below. It has no numbers,
-/// unless they are names of rows, so that a list without column names is not taken for a grid.
+/// Returns the index of the header line. At least one of its names must also be the name of a later row. It
+/// must not contain numbers, unless they are names of rows, so that a list without a header is not confused
+/// with a grid.
 pub(super) fn find_head(lines: &[Line]) -> Option<usize> {
     let rows = lines.iter().enumerate().map(|(n, line)| (line.cell(0).to_lowercase(), n));
     let last_row: BTreeMap<String, usize> = rows.collect();
@@ -21,7 +23,7 @@ pub(super) fn find_head(lines: &[Line]) -> Option<usize> {
     })
 }
 
-/// `sheet` begins with the line that names the columns.
+/// Reads the rows of a grid. `sheet` must begin with the header line.
 pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<MatrixRow> {
     let Some((head, lines)) = sheet.lines.split_first() else { return Vec::new() };
     // Most measurements are round trips. `latency` in the first cell means one direction.
@@ -79,7 +81,8 @@ fn read_figure(time: &str, cell: &str) -> Result<Links, String> {
     problems(time, &links).into_iter().next().map_or(Ok(links), Err)
 }
 
-/// The region of each column, spelled as in the rows: some programs capitalize column names.
+/// Returns the region of each column. It is spelled as in the rows, because some programs capitalize column
+/// names.
 fn columns(head: &Line, lines: &[Line], report: &mut dyn FnMut(u32, String)) -> BTreeMap<usize, String> {
     let rows: BTreeMap<String, &str> =
         lines.iter().map(|line| (line.cell(0).to_lowercase(), line.cell(0))).collect();
@@ -95,7 +98,8 @@ fn columns(head: &Line, lines: &[Line], report: &mut dyn FnMut(u32, String)) -> 
         } else if !seen.insert(name) {
             report(head.number, format!("column `{name}` is given twice"));
         }
-        // A valid name is kept as it is. Each value of the column gets a copy.
+        // `clip` leaves a valid name unchanged, and shortens a long one, which is copied for each value of
+        // the column.
         columns.insert(n, clip(name));
     }
     columns

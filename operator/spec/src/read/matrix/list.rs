@@ -1,4 +1,4 @@
-//! A list has a row for each direction between two regions, below a line that names the columns.
+//! Reads a list, which has a header line and then a row for each direction between two regions.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +17,20 @@ fn known() -> Vec<&'static str> {
     ENDS.into_iter().chain([ROUND_TRIP]).chain(names_of::<crate::Links>()).collect()
 }
 
-/// Normalizes a column's name: `RTT (ms)` and `Rtt Ms` are `rtt_ms`.
+/// Normalizes a column's name, so that `RTT (ms)` and `Rtt Ms` both become `rtt_ms`.
 pub(super) fn column(cell: &str) -> String {
     let words = cell.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("_").to_lowercase()
 }
 
-/// At least two cells must be known columns: a title may contain one of their names.
+/// Returns whether a line is the header. At least two cells must be known columns, because a title may
+/// contain one such name.
 pub(super) fn is_head(line: &Line) -> bool {
     let known = known();
     line.cells.iter().filter(|cell| known.contains(&column(cell).as_str())).count() > 1
 }
 
-/// `sheet` begins with the line that names the columns.
+/// Reads the rows of a list. `sheet` must begin with the header line.
 pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<MatrixRow> {
     let Some((head, lines)) = sheet.lines.split_first() else { return Vec::new() };
     let columns: Vec<String> = head.cells.iter().map(|cell| column(cell)).collect();
@@ -75,7 +76,8 @@ pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<Ma
     rows
 }
 
-/// The problems of the column names. Columns without a name are allowed: spreadsheets append empty ones.
+/// Returns the problems of the column names. Unnamed columns are allowed, because spreadsheets append empty
+/// ones.
 fn wrong_columns(head: &Line, columns: &[String]) -> Vec<String> {
     let known = known();
     let count = |name: &str| columns.iter().filter(|column| *column == name).count();
@@ -106,7 +108,8 @@ fn wrong_columns(head: &Line, columns: &[String]) -> Vec<String> {
     problems
 }
 
-/// `None` if the row has a problem, which was reported. `named` are the places of the columns with a name.
+/// Reads one row, or reports its problems and returns `None`. `named` lists the indices of the columns that
+/// have a name.
 fn read_row(
     columns: &[String],
     named: &[usize],

@@ -13,15 +13,16 @@ use crate::tree::MAX_BYTES;
 use crate::units::{clip, parse_bits, parse_duration, parse_milliseconds, parse_share};
 use sheet::Sheet;
 
-/// Enough for 100 regions.
+/// The maximum number of rows, which is enough for 100 regions.
 pub(crate) const MAX_ROWS: usize = 10_000;
 
-/// One way, with a unit.
+/// The column with the one-way latency, which needs a unit.
 const LATENCY: &str = "latency";
-/// In place of `latency`: the round trip, in milliseconds without a unit.
+/// The alternative column with the round-trip time, in milliseconds without a unit.
 const ROUND_TRIP: &str = "rtt_ms";
 
-/// Returns the rows without a problem. `report` takes each problem with its line.
+/// Reads a table, and returns the rows that have no problem. `report` is called with each problem and its
+/// line.
 pub(crate) fn read(text: &str, report: &mut dyn FnMut(u32, String)) -> Vec<MatrixRow> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     if text.len() > MAX_BYTES {
@@ -62,7 +63,7 @@ pub(crate) fn read(text: &str, report: &mut dyn FnMut(u32, String)) -> Vec<Matri
     Vec::new()
 }
 
-/// Whether the cell means that there is no value.
+/// Returns whether the cell means that there is no value.
 fn is_absent(cell: &str) -> bool {
     matches!(cell, "" | "-" | "\u{2013}" | "\u{2014}" | "n/a" | "N/A")
 }
@@ -83,8 +84,8 @@ fn read_value(column: &str, cell: &str, links: &mut Links) -> Result<(), String>
     Ok(())
 }
 
-/// A round trip is the same from both ends: if only one direction is given, it counts for both, unless its
-/// row has other values.
+/// Adds the reverse of each row whose opposite direction is missing, because a round trip takes equally long
+/// from both ends. A row that sets anything besides the time is not reversed.
 fn add_ways_back(rows: &mut Vec<MatrixRow>) {
     let given: BTreeSet<(&str, &str)> = rows.iter().map(|row| (row.from.as_str(), row.to.as_str())).collect();
     let is_time_alone = |links: &Links| *links == Links { latency: links.latency, ..Links::default() };
@@ -96,7 +97,8 @@ fn add_ways_back(rows: &mut Vec<MatrixRow>) {
     rows.extend(back);
 }
 
-/// The problems of a row, each with its column. `time` is the column with the latency or the round trip.
+/// Returns the problems of a row, each prefixed with its column. `time` is the column with the latency or the
+/// round trip.
 fn problems(time: &str, links: &Links) -> Vec<String> {
     let describe = |(field, problem): (&str, String)| match field {
         LATENCY if time == ROUND_TRIP && links.latency.is_some() => {
@@ -108,8 +110,8 @@ fn problems(time: &str, links: &Links) -> Vec<String> {
     links::row_problems(links).into_iter().map(describe).collect()
 }
 
-/// The latency of one direction, in whole microseconds: a round trip does not show a difference between the
-/// two.
+/// Returns the one-way latency in whole microseconds. It is half the round trip, which cannot show a
+/// difference between the two directions.
 fn half(rtt: Duration) -> Duration {
     Duration::from_micros(rtt.as_micros() as u64 / 2)
 }

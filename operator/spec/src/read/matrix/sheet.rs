@@ -1,4 +1,4 @@
-//! The cells of a table, as editors and spreadsheets save them.
+//! Splits a table into cells, in the formats that editors and spreadsheets save.
 
 use csv::ReaderBuilder;
 
@@ -8,23 +8,25 @@ use crate::units::number::with_dots;
 /// Spreadsheets write semicolons where the comma is the decimal mark, and tabs into text that is copied.
 pub(super) const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
 
-/// Lines that are read. Half of them are room for titles and for lines without a value.
+/// The maximum number of lines that are read. Half of them leave room for titles and for lines without a
+/// value.
 const MAX_LINES: usize = 2 * MAX_ROWS;
 
 pub(super) struct Sheet {
     pub separator: u8,
-    /// Without empty lines and comments.
+    /// The lines, except for empty ones and comments.
     pub lines: Vec<Line>,
 }
 
 pub(super) struct Line {
     pub number: u32,
-    /// At least one, without white space around them.
+    /// The trimmed cells, of which there is at least one.
     pub cells: Vec<String>,
 }
 
 impl Line {
-    /// An absent cell counts as empty: some programs leave out the last empty cells of a row.
+    /// Returns a cell. An absent cell counts as empty, because some programs omit the trailing empty cells of
+    /// a row.
     pub fn cell(&self, column: usize) -> &str {
         self.cells.get(column).map_or("", String::as_str)
     }
@@ -42,7 +44,7 @@ impl Sheet {
         let mut lines = Vec::new();
         for record in reader.from_reader(rows.as_bytes()).records() {
             let record = record.map_err(|error| format!("cannot be read as a table: {error}"))?;
-            // `csv` takes quotes after a space for a part of the value.
+            // `csv` treats a quote that follows a space as part of the value.
             let cells: Vec<String> =
                 record.iter().map(|cell| cell.trim().trim_matches('"').trim().to_owned()).collect();
             let is_comment = cells.first().is_some_and(|cell| cell.starts_with('#'));
@@ -57,8 +59,8 @@ impl Sheet {
         Ok(Self { separator, lines })
     }
 
-    /// The decimal mark of these numbers of the table. `None` if they do not show it: then a dot is the
-    /// decimal mark, and an ambiguous comma is refused.
+    /// Infers the decimal mark from the table's numbers. Returns `None` if they do not reveal it, in which
+    /// case a dot is the decimal mark, and an ambiguous comma is refused.
     pub fn decimal_mark<'c>(&self, numbers: &(impl Iterator<Item = &'c str> + Clone)) -> Option<char> {
         if !numbers.clone().any(|number| number.contains(',')) {
             return None;
@@ -76,7 +78,7 @@ impl Sheet {
     }
 }
 
-/// The cell with decimal dots in its numbers, as the parsers of units expect.
+/// Rewrites the numbers in a cell with decimal dots, as the parsers of units expect.
 pub(super) fn plain(cell: &str, mark: Option<char>) -> String {
     mark.and_then(|mark| with_dots(cell, mark)).unwrap_or_else(|| cell.to_owned())
 }

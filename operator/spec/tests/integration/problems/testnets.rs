@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// One problem in each row: the text, its line and path, a part of the message.
+/// Each row has a text with one problem, the problem's line and path, and a part of its message.
 #[test]
 fn each_kind_of_mistake_in_a_testnet() {
     let ok = "  consensus: {bft: {blockTime: 500ms}}\n";
