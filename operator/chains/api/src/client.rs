@@ -1,4 +1,4 @@
-//! A client of one running node: what the observer and the load need of any chain.
+//! A client of one running node, with the calls that the observer and the load generator need from any chain.
 
 use std::fmt;
 use std::io;
@@ -16,48 +16,53 @@ pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// Makes a new connection to one port of one node. A backend provides it, since the node may live in a
-/// network that this process cannot reach.
+/// Opens a new connection to one port of one node. The backend provides it, because the node may be in a
+/// network that this process cannot reach directly.
 pub type Connector = Arc<dyn Fn() -> BoxFuture<'static, io::Result<Box<dyn Io>>> + Send + Sync>;
 
-/// The way to any port of any node of a testnet, by the node's name.
+/// Returns the [`Connector`] for any port of any node of a testnet, given the node's name.
 pub type Network = Arc<dyn Fn(&str, u16) -> Connector + Send + Sync>;
 
-/// Blocks in ascending height without gaps; it ends after the first error. A block that the node has
-/// replaced may come a second time.
+/// A stream of blocks in ascending order of height, without gaps. It ends after the first error. If the node
+/// replaces a block, that height may appear a second time.
 pub type BlockStream = BoxStream<'static, Result<BlockSeen, ClientError>>;
 
-/// The heights of final blocks, in order. It ends as a [`BlockStream`] does.
+/// A stream of the heights of final blocks, in order. Like a [`BlockStream`], it ends after the first error.
 pub type HeightStream = BoxStream<'static, Result<u64, ClientError>>;
 
-/// One node. Calls are independent of each other and may run at the same time; each has a deadline of its
-/// own, so that a node that hangs is an error and not a wait.
+/// A client of one node. Calls are independent of each other and may run concurrently. Each call has its own
+/// deadline, so a node that hangs causes an error instead of blocking the caller.
 #[async_trait]
 pub trait ChainClient: Send + Sync {
-    /// Name of the node.
+    /// Returns the name of the node.
     fn node(&self) -> &str;
 
-    /// The status that the node reports.
+    /// Returns the status that the node reports.
     async fn status(&self) -> Result<NodeState, ClientError>;
 
-    /// Follows the final blocks. The caller reconnects: it knows the last height that it has.
+    /// Streams the final blocks. Reconnecting is up to the caller, which knows the last height that it
+    /// received.
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError>;
 
-    /// Follows only the heights of the blocks that become final from now on, which may cost less.
+    /// Streams only the heights of the blocks that become final from now on, which may be cheaper than
+    /// [`Self::blocks`].
     async fn final_heights(&self) -> Result<HeightStream, ClientError> {
         let query = BlocksQuery { from: StartAt::Next, transaction_ids: false, state_roots: false };
         Ok(self.blocks(query).await?.map_ok(|block| block.height).boxed())
     }
 
-    /// Reads the final blocks up to this height again, and finds the lowest with a field that is not what a stream
-    /// has shown. Data that the node has pruned is no difference, and states are compared only `with_states`.
-    /// A chain whose ids are known to cover all blocks before them needs no such search.
+    /// Reads the final blocks up to height `up_to` again, and returns the lowest one in which a field differs
+    /// from what a stream delivered earlier.
+    ///
+    /// Data that the node has pruned does not count as a difference, and states are compared only if
+    /// `with_states` is true. A chain does not need this search if each block id is known to cover all
+    /// earlier blocks.
     async fn replaced_block(&self, _up_to: u64, _with_states: bool) -> Result<Option<Replaced>, ClientError> {
         Ok(None)
     }
 }
 
-/// A 32-byte hash that names a block or a transaction.
+/// A 32-byte hash that identifies a block or a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub [u8; 32]);
 
@@ -73,22 +78,22 @@ impl fmt::Debug for Id {
     }
 }
 
-/// What to stream.
+/// Selects the blocks and the optional fields of a [`BlockStream`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlocksQuery {
     pub from: StartAt,
-    /// With [`BlockSeen::transaction_ids`].
+    /// Whether to fill in [`BlockSeen::transaction_ids`].
     pub transaction_ids: bool,
-    /// With [`BlockSeen::state_root`], if the node reports it.
+    /// Whether to fill in [`BlockSeen::state_root`], if the node reports it.
     pub state_roots: bool,
 }
 
-/// Where a stream of blocks begins.
+/// The first block of a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartAt {
-    /// At this height, which is at least 1.
+    /// The block at this height, which is at least 1.
     Height(u64),
-    /// At the next block to become final.
+    /// The next block that becomes final.
     Next,
 }
 
@@ -97,22 +102,22 @@ pub enum StartAt {
 pub struct BlockSeen {
     pub height: u64,
     pub id: Id,
-    /// The block's own time, Unix milliseconds.
+    /// The block's timestamp, in Unix milliseconds.
     pub time_ms: u64,
-    /// When this node saw it become final, Unix milliseconds by its clock; none when it does not know (any
-    /// more).
+    /// The time at which this node saw the block become final, in Unix milliseconds by the node's clock. It
+    /// is `None` if the node does not know or has forgotten.
     pub final_at_ms: Option<u64>,
-    /// Where polls find the blocks: for how long it may have been final unseen, which is since the last poll was sent
-    /// that did not show it.
+    /// For a node that is polled, how long the block may have been final before it was noticed. This counts
+    /// from when the last poll that did not show the block was sent.
     pub poll_lag_ms: u64,
-    /// The state after this block as this node computed it, in the chain's own text; none if not reported or
-    /// not requested.
+    /// The state after this block as this node computed it, in the chain's own notation. It is `None` if it
+    /// was not reported or not requested.
     pub state_root: Option<Arc<str>>,
-    /// How many transactions it holds.
+    /// The number of transactions in the block.
     pub transactions: u32,
-    /// Empty unless requested.
+    /// The ids of the block's transactions. The list is empty unless the query requested it.
     pub transaction_ids: Vec<Id>,
-    /// The places in those of the transactions that have failed, ascending.
+    /// The indexes in `transaction_ids` of the transactions that failed, in ascending order.
     pub failed: Vec<u32>,
 }
 
@@ -120,54 +125,56 @@ pub struct BlockSeen {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeState {
     pub name: String,
-    /// See [`identity`](crate::Launch::identity).
+    /// The name by which the node's peers know it. See [`identity`](crate::Launch::identity).
     pub identity: String,
-    /// Version of the software.
+    /// The version of the node's software.
     pub version: String,
-    /// The height that consensus works on.
+    /// The height that consensus is working on.
     pub height: u64,
-    /// Height of the newest final block; 0 before the first.
+    /// The height of the newest final block, or 0 if there is none yet.
     pub final_height: u64,
     pub final_id: Option<Id>,
-    /// Whether it is behind its peers.
+    /// Whether the node is behind its peers.
     pub catching_up: bool,
     pub peers: Vec<PeerState>,
-    /// Transactions that wait for a block.
+    /// The number of transactions that are waiting for a block.
     pub mempool: u64,
-    /// The time of its clock, Unix milliseconds; none if it does not report it.
+    /// The time of the node's clock in Unix milliseconds, or `None` if the node does not report it.
     pub time_ms: Option<u64>,
-    /// It has skipped the blocks before this height; 0 if none.
+    /// The height to which the node has skipped, or 0 if it has not skipped any block.
     pub joined_height: u64,
-    /// The [`identity`](Self::identity) of each connected peer that it has dialled.
+    /// The [`identity`](Self::identity) of each connected peer that this node dialled.
     pub dialled: Vec<String>,
-    /// What a Byzantine node has done so far.
+    /// The number of attack actions that a Byzantine node has performed so far.
     pub attack_acts: u64,
     pub consensus: ConsensusState,
 }
 
-/// How a node's blocks come about; empty as far as its chain does not say.
+/// A node's view of consensus. Fields that its chain does not report are empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ConsensusState {
-    /// The height that `validators` decide and `proposers` begins with.
+    /// The height that `validators` are deciding, which is also the height of the first entry of `proposers`.
     pub height: u64,
-    /// Address and power.
+    /// The address and the voting power of each validator.
     pub validators: Vec<(String, u64)>,
-    /// Places in `validators`.
+    /// The proposers of `height` and of the following heights, as indexes into `validators`.
     pub proposers: Vec<u32>,
-    /// Of all branches.
+    /// The blocks above the final one, from all branches.
     pub unfinal: Vec<MinedBlock>,
     pub tip: Option<Id>,
-    /// Since the start of its process.
+    /// The number of hashes that the node has computed since its process started.
     pub hashes: u64,
+    /// The processor time that the node has used since its process started, in milliseconds.
     pub cpu_ms: u64,
 }
 
+/// A block that is not final yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MinedBlock {
     pub height: u64,
     pub id: Id,
     pub parent: Id,
-    /// See [`NodeState::identity`].
+    /// The [`NodeState::identity`] of the node that mined the block.
     pub miner: String,
     pub transactions: u32,
 }
@@ -177,7 +184,7 @@ pub struct MinedBlock {
 pub struct PeerState {
     pub name: String,
     pub connected: bool,
-    /// Why the last attempt to connect failed; empty if none did.
+    /// The reason why the last connection attempt failed. It is empty if no attempt has failed.
     pub last_error: String,
 }
 
@@ -185,7 +192,7 @@ pub struct PeerState {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// No connection, a lost one, or no answer in time.
+    /// The connection could not be opened or was lost, or the node did not answer in time.
     #[error("node `{node}` cannot be reached for {call}")]
     Unreachable {
         node: String,
@@ -208,7 +215,7 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The call that has failed; of a declared chain, its field.
+    /// Returns the name of the call that failed. For a declared chain, this is the name of the Chain's field.
     pub fn call(&self) -> &'static str {
         match self {
             Self::Unreachable { call, .. }
@@ -219,12 +226,12 @@ impl ClientError {
         }
     }
 
-    /// The error with its causes, as one line.
+    /// Returns the error and its causes as one line.
     pub fn with_causes(&self) -> String {
         netsplit_host::error_chain(self)
     }
 
-    /// No connection, a lost one, or no answer in time.
+    /// Creates a [`ClientError::Unreachable`].
     pub fn unreachable(
         node: &str,
         call: &'static str,

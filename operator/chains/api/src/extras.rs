@@ -1,4 +1,4 @@
-//! What only some chains have.
+//! Optional features that only some chains have.
 
 use std::{fmt, net::IpAddr, sync::Arc, time::SystemTime};
 
@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::{ClientError, LoadSource};
 
-/// Of one testnet. None of it acts before it is called.
+/// The optional features of one testnet. None of them does anything until it is called.
 #[derive(Clone, Default)]
 pub struct Extras {
     pub load: Option<LoadSource>,
@@ -27,7 +27,7 @@ impl fmt::Debug for Extras {
     }
 }
 
-/// Makes the calls without which a chain does not run, such as those for blocks on demand.
+/// Makes the calls that a chain needs in order to run, such as those that produce blocks on demand.
 #[async_trait]
 pub trait LifecycleHooks: Send + Sync {
     /// Runs the hooks for as long as the future is polled. `processes` has an entry for each node, and
@@ -38,20 +38,20 @@ pub trait LifecycleHooks: Send + Sync {
     fn complaints(&self) -> Vec<Complaint>;
 }
 
-/// A node's running process. A later one differs from it.
+/// Identifies a node's running process. A later process of the same node has a different value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Process {
     pub address: IpAddr,
     pub restarts: u32,
 }
 
-/// A call that has failed.
+/// The error of a failed call to a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Complaint {
-    /// Unix milliseconds.
+    /// The time of the failure, in Unix milliseconds.
     pub at_ms: u64,
     pub text: String,
-    /// Nothing that is observed with such answers proves anything.
+    /// Whether the node's answer was unusable. Observations that rely on such answers prove nothing.
     pub is_unusable: bool,
 }
 
@@ -65,23 +65,26 @@ impl Complaint {
     }
 }
 
-/// Nodes that guess where the load's transfers were handed in.
+/// The spies of a testnet, which are nodes that guess to which node each transfer of the load was submitted.
 #[async_trait]
 pub trait Spies: Send + Sync {
-    /// Scores their guesses for as long as it is polled.
+    /// Scores the spies' guesses for as long as the future is polled.
     async fn follow(self: Arc<Self>);
 
     fn guesses(&self) -> Guesses;
 }
 
-/// Nodes that share files.
+/// The nodes of a testnet that share files.
 #[async_trait]
 pub trait Sharing: Send + Sync {
-    /// What the node with this index holds; nothing if it shares none.
+    /// Returns the files of the node with this index. The list is empty if the node does not share files.
     async fn files_of(&self, node: usize) -> Result<Vec<SharedFile>, ClientError>;
 
-    /// One node gets a file, and the others fetch it. `None` if `cancel` has ended it; the file is removed
-    /// either way. It goes on after its limit, and then reports [`Downloaded::Overdue`] through `overdue`.
+    /// Adds a file to one node and lets the other nodes fetch it. Returns `None` if `cancel` completes first.
+    /// The file is removed in either case.
+    ///
+    /// The download continues after its time limit, and from then on reports [`Downloaded::Overdue`] through
+    /// `overdue`.
     async fn download(
         &self,
         wanted: Download,
@@ -90,32 +93,33 @@ pub trait Sharing: Send + Sync {
     ) -> Option<Downloaded>;
 }
 
-/// A file at one node. Keys are stable: add, never rename.
+/// A shared file, as one node reports it. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SharedFile {
     pub id: String,
     pub name: String,
-    /// Absent until the file is found.
+    /// The size in bytes, or `None` until the node has found the file.
     pub size: Option<u64>,
-    /// Verified and stored.
+    /// The number of bytes that the node has verified and stored.
     pub bytes: u64,
     pub is_whole: bool,
-    /// The node has it only on its way to another one.
+    /// Whether the node has the file only to relay it to another node.
     pub is_carried: bool,
-    /// Neighbours with any piece of it.
+    /// The number of neighbours that have at least one piece of the file.
     pub peers: u32,
     pub bytes_per_second: u64,
-    /// For each 64th of it a digit: 0 if nothing is here, 9 if all.
+    /// One digit for each 64th of the file, from 0 if the node has none of that part to 9 if it has all of
+    /// it.
     pub parts: String,
-    /// Why the download waits.
+    /// The reason why the download is waiting.
     pub problem: Option<String>,
 }
 
-/// Looks up what the live page shows of a block, a transaction or an account.
+/// Looks up a block, a transaction or an account for the live page.
 #[async_trait]
 pub trait Explorer: Send + Sync {
-    /// As JSON; `node` is asked, if one can be.
+    /// Looks up `key` on `node` and returns the result as JSON. `node` is `None` if no node is available.
     async fn find(&self, node: Option<&str>, key: &str) -> Result<String, NotShown>;
 }
 

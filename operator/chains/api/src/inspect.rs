@@ -1,19 +1,20 @@
-//! What a user's own checks ask of a node: its metrics, and expressions over its API.
+//! The node queries behind user-defined checks, which scrape metrics and evaluate expressions over a node's
+//! API.
 
 use async_trait::async_trait;
 use netsplit_plan::experiment::Answer;
 
 use crate::ClientError;
 
-/// Asks the nodes of one testnet, by their indexes. Each call has a deadline of its own.
+/// Queries the nodes of one testnet, which are identified by their indexes. Each call has its own deadline.
 #[async_trait]
 pub trait Inspector: Send + Sync {
-    /// Fails for an expression that cannot be right, with a sentence. No node is asked.
+    /// Checks an expression without contacting any node. The error is a message for the user.
     fn check(&self, expression: &str) -> Result<(), String>;
 
-    /// The value of an expression on each of these nodes, which are asked at the same time.
+    /// Evaluates an expression on each of these nodes concurrently.
     async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer>;
 
-    /// The node's own metrics, in the text format of Prometheus.
+    /// Returns the node's own metrics, in the Prometheus text format.
     async fn scrape(&self, node: usize) -> Result<String, ClientError>;
 }

@@ -1,4 +1,5 @@
-//! What a node needs before it starts, as values: this module touches no disk, clock or network.
+//! Describes what a node needs before it starts. This module only computes values, and does not use the disk,
+//! the clock or the network.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -9,34 +10,34 @@ use bytes::Bytes;
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::declaration::ChainFile;
 
-/// Where a node listens and how others call it. The two differ where an address is not known before its node
-/// starts.
+/// The address on which a node listens, and the one at which other nodes reach it. The two differ if the
+/// address is not known before the node starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeHost {
-    /// The address its ports are opened at.
+    /// The address to which the node binds its ports.
     pub bind: IpAddr,
-    /// What its peers connect to: an address or a DNS name, without a port.
+    /// The address or DNS name to which the node's peers connect, without a port.
     pub host: String,
-    /// A DNS name of all nodes of the testnet, where the backend has one.
+    /// A DNS name that resolves to all nodes of the testnet, if the backend provides one.
     pub all_nodes: Option<String>,
     pub admin: AdminPlace,
-    /// Where its command runs.
+    /// The working directory of the node's command.
     pub folder: PathBuf,
 }
 
-/// Where a node's admin socket is, if its chain's nodes have one.
+/// The location of a node's admin socket, if the chain's nodes have one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AdminPlace {
-    /// No socket: no client could open it.
+    /// The node has no socket, because no client could open it.
     Nowhere,
-    /// In the node's own folder, for its user only.
+    /// The socket is in the node's own folder, and only the node's user can open it.
     OwnFolder,
-    /// At this path, for the node's group, too.
+    /// The socket is at this path, and members of the node's Unix group can open it too.
     Shared(PathBuf),
 }
 
 impl NodeHost {
-    /// A node of this machine, that listens at the address by which it is known.
+    /// Describes a node on this machine, which listens on the same address that its peers connect to.
     pub fn local(address: IpAddr, folder: PathBuf) -> Self {
         Self {
             bind: address,
@@ -48,31 +49,37 @@ impl NodeHost {
     }
 }
 
-/// Turns a plan into what each node needs. Pure: the same plan and hosts give the same bytes.
+/// Turns a plan into what each node needs to start. Implementations are pure: the same plan and hosts give
+/// the same bytes.
 pub trait Launch: Send + Sync {
-    /// What its commands run on one machine.
+    /// Returns the programs that the chain's commands need when the testnet runs on one machine.
     fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError>;
 
-    /// What its nodes run as pods, or why they cannot, as a sentence.
+    /// Returns the image that the nodes run as pods. The error explains to the user why they cannot run as
+    /// pods.
     fn pods(&self) -> Result<Pods, String>;
 
-    /// The ports that its nodes listen on.
+    /// Returns the ports on which the nodes listen.
     fn ports(&self) -> Ports;
 
-    /// Files and command of each node, in the plan's order. `hosts` holds one entry a node, in the same
-    /// order.
+    /// Returns the files and the command of each node, in the order of the plan. `hosts` has one entry per
+    /// node, in the same order.
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError>;
 
-    /// Commands that make the nodes' files together, if it has any.
+    /// Returns the chain's setup ceremony, if it has one. These commands generate the files of all nodes
+    /// together.
     fn ceremony(&self, _plan: &TestnetPlan, _hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
         Ok(None)
     }
 
-    /// The name by which a node's peers know it, derived from its key: unlike names and addresses, keys
-    /// cannot be swapped. `None` if it is not known before the node runs.
+    /// Returns the name by which a node's peers know it, or `None` if that is not known before the node runs.
+    ///
+    /// The identity is derived from the node's key because keys, unlike names and addresses, cannot be
+    /// swapped.
     fn identity(&self, plan: &TestnetPlan, node: &PlannedNode) -> Option<String>;
 
-    /// A validator's address in [`ConsensusState`](crate::ConsensusState), if its chain reports that.
+    /// Returns a validator's address as it appears in [`ConsensusState`](crate::ConsensusState), if the chain
+    /// reports such addresses.
     fn voter(&self, _plan: &TestnetPlan, _node: &PlannedNode) -> Option<String> {
         None
     }
@@ -81,31 +88,32 @@ pub trait Launch: Send + Sync {
 /// Everything that one node is started with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeArtifacts {
-    /// Name of the node in the plan.
+    /// The name of the node in the plan.
     pub node: String,
     /// Files to write under the node's own folder before the command starts.
     pub files: Vec<ArtifactFile>,
-    /// Program and arguments, to be run with the node's folder as working directory.
+    /// The program and its arguments. The working directory is the node's folder.
     pub command: Vec<String>,
-    /// Variables that override the inherited ones.
+    /// Environment variables, which override the inherited ones.
     pub environment: Vec<(String, String)>,
-    /// The Unix socket of `netsplit.admin.v1`, relative to the node's folder; none if it does not serve that.
+    /// The Unix socket of `netsplit.admin.v1`, relative to the node's folder, or `None` if the node does not
+    /// serve that API.
     pub admin_socket: Option<PathBuf>,
     pub start: Start,
-    /// They start in this order, before the command.
+    /// The sidecars, which start in this order before the node's command.
     pub sidecars: Vec<Sidecar>,
 }
 
-/// A further process of a node.
+/// An additional process that runs with a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sidecar {
     pub name: String,
     pub command: Vec<String>,
-    /// The TCP port on which it listens once it is ready.
+    /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
 }
 
-/// What a group adds to one of its nodes.
+/// The settings that a node group adds to the chain's artifacts for one of its nodes.
 #[derive(Debug, Clone)]
 pub struct Additions {
     pub program: Option<String>,
@@ -116,7 +124,7 @@ pub struct Additions {
 }
 
 impl NodeArtifacts {
-    /// All commands, the node's own as the last.
+    /// Returns the `init` commands, then those of the sidecars, and finally the node's own command.
     pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
         let init = match &mut self.start {
             Start::Direct => &mut [],
@@ -126,7 +134,10 @@ impl NodeArtifacts {
         init.iter_mut().chain(sidecars).chain([&mut self.command])
     }
 
-    /// Another program also replaces the chain's in `init` and in sidecars: one version makes and reads the data.
+    /// Applies a group's additions.
+    ///
+    /// If the group names a different program, it also replaces the chain's program in `init` and in the
+    /// sidecars, so that the same version creates and reads the data.
     #[must_use]
     pub fn with(mut self, additions: Additions) -> Self {
         let Additions { program, args, environment, files, sidecars } = additions;
@@ -144,39 +155,41 @@ impl NodeArtifacts {
     }
 }
 
-/// How a node comes to its files.
+/// The way in which a node gets its files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
-    /// The backend lays them out, and may make them read-only. The node writes below `data`.
+    /// The backend writes the files, and may make them read-only. The node writes only below `data`.
     Direct,
-    /// A launcher writes them into a folder that is all the node's own, and runs these commands if that is new.
+    /// A launcher writes the files into a folder that belongs entirely to the node. If the folder is new, the
+    /// launcher then runs the `init` commands.
     Launched {
         init: Vec<Vec<String>>,
-        /// The time that each process has from SIGTERM to SIGKILL, unless that is the default.
+        /// The time that each process gets between SIGTERM and SIGKILL, or `None` for the default.
         grace: Option<Duration>,
     },
 }
 
-/// What a chain's pods run.
+/// The image that a chain's pods run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pods {
     /// The node image of the operator's release.
     BuiltIn,
-    /// `user` is a number; without it, the image's own.
+    /// The chain's own image. `user` is a numeric user id, and defaults to the image's user.
     OwnImage { image: String, user: Option<u32> },
 }
 
-/// Commands over all nodes' folders, once for a testnet. What they leave in a folder replaces the node's files.
+/// A setup ceremony, whose commands run once per testnet and work on the folders of all nodes. The files that
+/// they leave in a node's folder replace the node's files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ceremony {
-    /// By node, relative to the ceremony's folder.
+    /// The folder of each node, relative to the ceremony's folder.
     pub folders: Vec<PathBuf>,
     pub steps: Vec<CeremonyStep>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CeremonyStep {
-    /// Where it runs, relative to the ceremony's folder.
+    /// The command's working directory, relative to the ceremony's folder.
     pub folder: PathBuf,
     pub command: Vec<String>,
     pub environment: Vec<(String, String)>,
@@ -185,16 +198,16 @@ pub struct CeremonyStep {
 /// One file of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct ArtifactFile {
-    /// Relative to the node's folder.
+    /// The file's path, relative to the node's folder.
     pub path: PathBuf,
-    /// Shared between nodes where it is the same file.
+    /// The file's content. Nodes that have the same file share one buffer.
     pub bytes: Bytes,
-    /// Permission bits: 0600 for keys, 0644 for the rest.
+    /// The permission bits, such as 0600 for a key and 0644 for an ordinary file.
     pub mode: u32,
 }
 
 impl ArtifactFile {
-    /// A file of a chain or a group, with the text that it has for one node.
+    /// Creates a file that a Chain or a group declares. `text` is its content for one node.
     pub fn given(path: &str, file: &ChainFile, text: String) -> Self {
         let mode = if file.executable { 0o755 } else { 0o644 };
         Self {
@@ -216,18 +229,19 @@ impl fmt::Debug for ArtifactFile {
     }
 }
 
-/// The ports of a node, by what may be done to their traffic.
+/// The ports of a node, grouped by what faults may do to their traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ports {
-    /// Traffic between nodes: what faults act on.
+    /// The ports for traffic between nodes, which faults act on.
     pub peer: Vec<Port>,
-    /// The port that [`ChainClient`](crate::ChainClient) speaks to.
+    /// The port to which a [`ChainClient`](crate::ChainClient) connects.
     pub api: u16,
-    /// HTTP with metrics and health.
+    /// The HTTP port for metrics and health checks.
     pub http: u16,
-    /// The path of its metrics there, if it has any.
+    /// The path of the metrics on the `http` port, if the node has metrics.
     pub metrics_path: Option<String>,
-    /// The nodes are known to exchange no blocks over `api` and `http`, so faults may spare those.
+    /// Whether the nodes are known not to exchange blocks over `api` and `http`, so that faults may spare
+    /// those ports.
     pub are_known: bool,
 }
 
@@ -245,23 +259,24 @@ pub enum Protocol {
     Udp,
 }
 
-/// A program that commands run, and how a user gets it.
+/// A program that a testnet's commands run, with advice on how to get it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
-    /// The first word of those commands.
+    /// The first word of the commands that run the program.
     pub name: String,
-    /// Where it is, instead of a search.
+    /// The program's path, if it is known without a search.
     pub path: Option<PathBuf>,
-    /// The variable with its path, instead of a search.
+    /// An environment variable that can give the program's path and so replace the search.
     pub variable: Option<String>,
-    /// What to do when it is missing.
+    /// The advice to show if the program is missing.
     pub remedy: String,
-    /// It may be tried with `--version`.
+    /// Whether it is safe to run the program with `--version` to check that it starts.
     pub knows_version: bool,
 }
 
 impl Program {
-    /// One that a user names. A relative path begins at `folder`, which is that of the file of this `kind`.
+    /// Describes a program that the user has named in a document of this `kind`. A relative path starts at
+    /// `folder`, which contains the document's file.
     pub fn named(name: &str, folder: Option<&Path>, kind: &str) -> Self {
         let is_path = name.contains('/');
         let word = |one: char| if one.is_ascii_alphanumeric() { one.to_ascii_uppercase() } else { '_' };
@@ -274,7 +289,7 @@ impl Program {
         Self {
             name: name.to_owned(),
             path: is_path.then(|| folder.unwrap_or(Path::new("")).join(name)),
-            // Nodes and `exec` have NETSPLIT_NODE, for another purpose.
+            // `NETSPLIT_NODE` is already set for nodes and for `exec`, with a different meaning.
             variable: Some(variable).filter(|variable| !is_path && variable != "NETSPLIT_NODE"),
             remedy,
             knows_version: false,
@@ -282,13 +297,13 @@ impl Program {
     }
 }
 
-/// Whether a program is one of the node's own files, which is there when the node starts.
+/// Returns whether a program is one of the node's own files, which will exist by the time the node starts.
 pub fn is_own_file(plan: &TestnetPlan, node: &PlannedNode, program: &str) -> bool {
     let mut files = plan.declaration.iter().map(|chain| &chain.files).chain([&node.software.files]);
     program.contains('/') && files.any(|files| files.contains_key(program.trim_start_matches("./")))
 }
 
-/// Whether there is one host for each node of the plan.
+/// Checks that there is exactly one host for each node of the plan.
 pub fn hosts_fit(plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<(), ArtifactsError> {
     if hosts.len() == plan.nodes.len() {
         return Ok(());
@@ -296,7 +311,7 @@ pub fn hosts_fit(plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<(), Artifacts
     Err(ArtifactsError::Hosts { testnet: plan.name.clone(), nodes: plan.nodes.len(), hosts: hosts.len() })
 }
 
-/// The neighbours of a node, and where they are.
+/// Returns the neighbours of a node, each with its host.
 pub fn neighbours<'a>(
     plan: &'a TestnetPlan,
     hosts: &'a [NodeHost],
@@ -310,7 +325,7 @@ pub fn neighbours<'a>(
     node.peers.iter().map(neighbour).collect()
 }
 
-/// `host:port`, with the brackets that an IPv6 address needs.
+/// Formats `host:port`, with brackets around an IPv6 address.
 pub fn at_port(host: &str, port: u16) -> String {
     match host.parse::<IpAddr>() {
         Ok(address) => SocketAddr::new(address, port).to_string(),
@@ -318,7 +333,7 @@ pub fn at_port(host: &str, port: u16) -> String {
     }
 }
 
-/// Why a plan has no artifacts.
+/// The reason why the artifacts of a plan could not be built.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ArtifactsError {
@@ -326,7 +341,7 @@ pub enum ArtifactsError {
     Hosts { testnet: String, nodes: usize, hosts: usize },
     #[error("the chain `{0}` is not known here")]
     UnknownChain(String),
-    /// A mistake in a template, an expression or a command.
+    /// An error in a template, an expression or a command.
     #[error("{place}: {problem}")]
     Declared { place: String, problem: String },
     #[error("testnet `{testnet}` has no validator: no node could make a block")]

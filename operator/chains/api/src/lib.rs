@@ -1,10 +1,12 @@
-//! What the operator needs of any chain. It names none: the command line picks `netsplit-builtin` or
-//! `netsplit-declared`.
+//! The interface between the operator and any chain. This crate does not depend on a particular chain. The
+//! command line chooses between `netsplit-builtin` and `netsplit-declared`.
 //!
-//! Every [`Chain`] says how its nodes are [launched](Launch), and has a [client](ChainClient) that reads their
-//! blocks. The rest is optional, and [`Capabilities`] says as plain data what a spec may ask for.
+//! Every [`Chain`] defines how its nodes are [launched](Launch), and has a [client](ChainClient) that reads
+//! their blocks. Everything else is optional. [`Capabilities`] lists, as plain data, the features that a spec
+//! may use.
 //!
-//! The errors with which a node refuses a transaction are classified in `load/errors.rs`.
+//! The errors with which a node refuses a transaction are classified in `load/submit.rs`, and counted in
+//! `load/errors.rs`.
 
 pub mod client;
 pub mod extras;
@@ -34,15 +36,16 @@ pub use load::{
 use netsplit_plan::TestnetPlan;
 pub use netsplit_spec::{Capabilities, Feature};
 
-/// A kind of chain: how its nodes are set up and reached.
+/// A kind of chain, which defines how its nodes are set up and reached.
 pub trait Chain: Launch {
-    /// A client of one node. It connects when first used and again whenever the connection is lost.
+    /// Returns a client of one node. The client connects on first use, and reconnects whenever the connection
+    /// is lost.
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient>;
 
-    /// What it has beyond blocks, for one testnet.
+    /// Returns the chain's optional features for one testnet.
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError>;
 
-    /// For `metric` and `query`. It connects when first used.
+    /// Returns the inspector for `metric` and `query` checks. It connects on first use.
     fn inspector(&self, plan: &TestnetPlan, network: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError>;
 }
 

@@ -1,8 +1,10 @@
-//! Transfers at a set rate, from many accounts over many nodes, measured from submit to final.
+//! The load generator. It sends transfers at a set rate from many accounts to many nodes, and measures the
+//! time from submission to finality.
 //!
-//! A pacer gives credit by the clock, so that a late tick is made up for and never adds drift. Each node has
-//! a lane, which owns a share of the accounts: one account always uses one node, so that its nonces arrive in
-//! order. A tracker matches transaction ids with those of the final blocks.
+//! A pacer issues *credit*, which is permission to send a number of transfers. It computes the credit from
+//! the clock, so a late tick is made up for and causes no drift. Each node has a *lane*, which owns a share
+//! of the accounts. An account always uses the same node, so that its nonces arrive in order. A tracker
+//! matches the ids of the sent transactions with those in the final blocks.
 //!
 //! ```text
 //! pacer --credit--> lane (a node, its accounts) --sign, submit--> node
@@ -10,8 +12,8 @@
 //!                     +------------------- tracker <----------------+
 //! ```
 //!
-//! Nothing here grows with the length of an outage: credit that cannot be used is dropped and counted, and an
-//! account has at most [`LoadConfig::max_in_flight`] transfers that are not final.
+//! Memory use does not grow with the length of an outage. Credit that cannot be used is dropped and counted,
+//! and an account has at most [`LoadConfig::max_in_flight`] transfers that are not final.
 
 mod account;
 mod conductor;
@@ -42,15 +44,15 @@ pub use wallet::{SignedTransfer, Wallet, account_count};
 
 use crate::client::ChainClient;
 
-/// Where a load comes from, and the nodes that it goes to.
+/// The source of a load's transactions, and the nodes that receive them.
 #[derive(Clone)]
 pub enum LoadSource {
     /// The wallet signs transfers, which may be sent again.
     Signed { wallet: Arc<dyn Wallet>, nodes: Vec<Arc<dyn Submitter>> },
-    /// The senders make transactions themselves.
+    /// The nodes create the transactions themselves, on request.
     Sent {
         senders: Vec<Arc<dyn Sender>>,
-        /// The nodes whose blocks show them.
+        /// The nodes whose blocks are searched for the transactions.
         followed: Vec<Arc<dyn ChainClient>>,
         accounts: usize,
         /// See [`Wallet::is_checked`].
@@ -90,35 +92,35 @@ impl std::fmt::Debug for LoadSource {
 /// The configured load.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadConfig {
-    /// Transfers per second over all nodes, 1 to [`MAX_RATE`].
+    /// The number of transfers per second across all nodes, from 1 to [`MAX_RATE`].
     pub rate: u32,
-    /// For how long; until [`LoadGenerator::stop`] if none.
+    /// The duration of the load. If it is `None`, the load runs until [`LoadGenerator::stop`] is called.
     pub duration: Option<Duration>,
     /// How long to wait at the end for transfers that are not final yet.
     pub settle: Duration,
-    /// Most transfers of one account that are not final.
+    /// The maximum number of transfers per account that are not final yet.
     pub max_in_flight: u64,
 }
 
-/// Highest rate that a generator takes, in transfers per second.
+/// The highest rate that a generator accepts, in transfers per second.
 pub const MAX_RATE: u32 = 100_000;
 
-/// A load waits at its end for this many times the usual time to finality.
+/// At its end, a load waits for this multiple of the usual time to finality.
 const SETTLE_FINALITIES: u32 = 3;
 
 impl LoadConfig {
-    /// Load at that rate, until stopped.
+    /// Creates a load that runs at this rate until it is stopped.
     pub fn new(rate: u32) -> Self {
         Self { rate, duration: None, settle: Duration::from_secs(2), max_in_flight: 64 }
     }
 
-    /// The same load for a chain whose blocks usually take that long to become final.
+    /// Extends [`Self::settle`] for a chain whose blocks usually take this long to become final.
     #[must_use]
     pub fn final_after(self, usually: Duration) -> Self {
         Self { settle: self.settle.max(SETTLE_FINALITIES * usually), ..self }
     }
 
-    /// The same load for that long.
+    /// Sets the duration of the load.
     #[must_use]
     pub fn lasting(self, duration: Duration) -> Self {
         Self { duration: Some(duration), ..self }
@@ -137,7 +139,8 @@ pub enum LoadError {
     TooFewAccounts { accounts: usize, nodes: usize },
 }
 
-/// A running load. Dropping it ends it at once; [`finish`](Self::finish) waits for transfers in flight.
+/// A running load. Dropping it stops the load immediately, whereas [`finish`](Self::finish) waits for the
+/// transfers in flight.
 #[derive(Debug)]
 pub struct LoadGenerator {
     stop: watch::Sender<bool>,
@@ -146,15 +149,16 @@ pub struct LoadGenerator {
 }
 
 impl LoadGenerator {
-    /// Starts in the background of the current tokio runtime. Nodes that cannot be reached are tried again;
-    /// their transfers of that time are dropped and counted.
+    /// Starts the load in the background on the current tokio runtime. Unreachable nodes are retried, and the
+    /// transfers that are due for them in the meantime are dropped and counted.
     ///
-    /// The clock starts when the accounts' nonces are known and a block stream is open, or after 3 s without.
+    /// The load's clock starts once the accounts' nonces are known and a block stream is open. It waits for
+    /// at most 3 s for that.
     pub fn start(config: LoadConfig, source: LoadSource) -> Result<Self, LoadError> {
         Self::start_with(config, source, Finals::default())
     }
 
-    /// The same; `finals` is told of each transaction that becomes final.
+    /// Starts the load like [`Self::start`], and records each transaction that becomes final in `finals`.
     pub fn start_with(config: LoadConfig, source: LoadSource, finals: Finals) -> Result<Self, LoadError> {
         if config.rate == 0 || config.rate > MAX_RATE {
             return Err(LoadError::Rate { rate: config.rate });
@@ -172,23 +176,23 @@ impl LoadGenerator {
         Ok(Self { stop, live, conductor })
     }
 
-    /// The report so far, renewed four times a second.
+    /// Returns the report so far, which is updated four times per second.
     pub fn live(&self) -> watch::Receiver<LoadReport> {
         self.live.clone()
     }
 
-    /// Ends the load: no new transfers; those in flight have [`LoadConfig::settle`] to become final.
+    /// Stops sending transfers. Those in flight have [`LoadConfig::settle`] to become final.
     pub fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Waits for the end of the load and gives the final report. Without a duration, call
+    /// Waits for the load to end and returns the final report. If the load has no duration, call
     /// [`stop`](Self::stop) first.
     pub async fn finish(mut self) -> LoadReport {
         match (&mut self.conductor).await {
             Ok(report) => report,
             Err(error) => {
-                // Only a panic ends it this way; the counts until then are still true.
+                // Only a panic ends the task in this way. The counts up to that point are still correct.
                 tracing::error!(%error, "the load generator panicked");
                 self.live.borrow().clone()
             }

@@ -1,5 +1,5 @@
-//! Runs one load from start to end: waits for nonces and a stream, paces by the clock, closes the lanes,
-//! settles.
+//! Runs one load from start to end. It waits for the nonces and a block stream, issues credit by the clock,
+//! closes the lanes, and waits for the transfers in flight.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,21 +17,23 @@ use super::tracker::Tracker;
 use super::{Finals, LoadConfig, LoadSource};
 use crate::client::ChainClient;
 
-/// How often lanes get credit; a batch covers about this much time.
+/// The interval at which lanes get credit. A batch covers about this much time.
 const TICK: Duration = Duration::from_millis(10);
-/// How often the live report is renewed, and how often the tracker is cleaned, in ticks.
+/// The interval at which the live report is updated, in ticks.
 const PUBLISH_TICKS: u64 = 25;
+/// The interval at which the tracker forgets late transfers, in ticks.
 const CLEAN_TICKS: u64 = 100;
-/// Longest wait for nonces and a block stream before the clock starts anyway.
+/// The longest time to wait for the nonces and a block stream before the clock starts anyway.
 const READY_LIMIT: Duration = Duration::from_secs(3);
-/// A load with a duration gives up when what it needs on the chain is not final by then, or within
-/// [`PREPARE_SETTLES`] times its time to settle: some steps wait for the ones before.
+/// A load with a duration gives up if its setup on the chain is not final within this time, or within
+/// [`PREPARE_SETTLES`] times its settle time if that is longer. Some setup steps have to wait for earlier
+/// ones.
 const PREPARE_LIMIT: Duration = Duration::from_mins(1);
 const PREPARE_SETTLES: u32 = 3;
-/// Longest wait for lanes to use up their last credit.
+/// The longest time to wait for the lanes to use up their remaining credit.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// Runs until the duration is over or `stopped` turns true, then returns the final report.
+/// Runs until the duration is over or `stopped` becomes true, and returns the final report.
 pub(super) async fn run(
     config: LoadConfig,
     source: LoadSource,
@@ -50,7 +52,7 @@ pub(super) async fn run(
         },
         _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
     }
-    // Both sets end their tasks when they go out of scope, and so when this future is dropped.
+    // Both `JoinSet`s abort their tasks when they go out of scope, so also when this future is dropped.
     let mut follower = JoinSet::new();
     let (open, mut opened) = watch::channel(false);
     let followed = match &source {
@@ -159,8 +161,8 @@ async fn prepare(source: &LoadSource) {
     }
 }
 
-/// Gives credit by the clock: at any time the total is rate x time since the start, even when ticks were
-/// late. Returns the number of offered transfers, and for how long.
+/// Issues credit by the clock, so that the total is always the rate times the elapsed time, even if ticks are
+/// late. Returns the number of offered transfers and how long the load ran.
 async fn pace(
     config: &LoadConfig,
     tracker: &Tracker,
@@ -195,16 +197,16 @@ async fn pace(
     (offered, start.elapsed())
 }
 
-/// Transfers due after that time.
+/// Returns the number of transfers that are due after `elapsed`.
 fn due(rate: u32, elapsed: Duration) -> u64 {
     (u128::from(rate) * elapsed.as_nanos() / 1_000_000_000) as u64
 }
 
-/// Gives transfers number `from..to` to the gates in turn.
+/// Distributes the transfers numbered `from..to` among the gates, round-robin.
 fn share(from: u64, to: u64, gates: &[Arc<Gate>]) {
     let count = gates.len() as u64;
     for (number, gate) in (0..count).zip(gates) {
-        // How many of 0..n are congruent to `number`.
+        // Counts the numbers in `0..n` that are congruent to `number` modulo `count`.
         let up_to = |n: u64| (n + count - 1 - number) / count;
         gate.give(up_to(to) - up_to(from));
     }

@@ -1,11 +1,12 @@
-//! Counts the errors of a load, to name the most frequent one.
+//! Counts the errors of a load, so that the report can name the most frequent one.
 
 use std::collections::BTreeMap;
 
-/// Further kinds of errors are not counted.
+/// The maximum number of kinds of errors. Further kinds are not counted.
 const MAX_KINDS: usize = 64;
 
-/// Errors are of one kind if they differ only in words with digits, such as ids and names of nodes.
+/// Error counts by kind. Two errors are of the same kind if they differ only in words that contain digits,
+/// such as ids and node names.
 #[derive(Default)]
 pub(super) struct Errors(BTreeMap<String, Kind>);
 

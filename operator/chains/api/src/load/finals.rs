@@ -1,4 +1,5 @@
-//! The transactions that a load has seen final, kept while someone wants to look for them again.
+//! Records the transactions that a load has seen become final, for a caller that wants to look them up again
+//! later.
 
 use std::sync::Arc;
 
@@ -14,20 +15,20 @@ pub struct Final {
     pub height: u64,
 }
 
-/// Up to [`MAX_DURABLE`] transactions.
+/// The recorded transactions, of which there are at most [`MAX_DURABLE`].
 #[derive(Clone, Debug, Default)]
 pub struct Kept {
     pub finals: Vec<Final>,
-    /// Later ones were left out.
+    /// Whether later transactions were left out because the limit was reached.
     pub has_overflowed: bool,
 }
 
-/// Shared by the loads of one testnet. It keeps nothing without a [`Keeping`].
+/// A recorder that the loads of one testnet share. It records only while a [`Keeping`] guard exists.
 #[derive(Clone, Debug, Default)]
 pub struct Finals(Arc<Mutex<Option<Kept>>>);
 
 impl Finals {
-    /// Keeps those from now on, for one caller at a time.
+    /// Starts recording the transactions that become final. Only one caller may record at a time.
     pub fn keep(&self) -> Keeping {
         *self.0.lock() = Some(Kept::default());
         Keeping(self.clone())
@@ -42,12 +43,12 @@ impl Finals {
     }
 }
 
-/// Transactions are kept until this is dropped.
+/// A guard that keeps the recording active until it is dropped.
 #[derive(Debug)]
 pub struct Keeping(Finals);
 
 impl Keeping {
-    /// All that were final until now.
+    /// Returns the transactions that have been recorded so far.
     pub fn so_far(&self) -> Kept {
         self.0.0.lock().clone().unwrap_or_default()
     }

@@ -1,7 +1,8 @@
 //! Follows the final blocks for the tracker. A transfer is final when the first node reports its block.
 //!
-//! All nodes stream their blocks' heights. One streams the ids of the transactions, too, and gives way to
-//! another when it falls behind, as behind a cut. So N nodes cost N small messages a block, and one large.
+//! Every node streams the heights of its blocks, but only one node also streams the transaction ids. If that
+//! node falls behind, for example because of a partition, another one takes over. Each block therefore costs
+//! one small message per node, and a single large one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,17 +16,18 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::tracker::Tracker;
 use crate::client::{BlocksQuery, ChainClient, ClientError, StartAt};
 
-/// Pauses between attempts to follow a stream.
+/// The initial pause between attempts to follow a stream. It doubles up to [`BACKOFF_LIMIT`].
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
-/// How long a block is waited for that another node has reported, and how long at least from the opening of a
-/// stream, which may have to go a long way.
+/// The time to wait for a block that another node has already reported, before switching to another node.
 const BEHIND: Duration = Duration::from_millis(250);
+/// The minimum time that a newly opened stream gets before such a switch, since its node may be far away.
 const OPENING: Duration = Duration::from_secs(1);
-/// The time for an opening doubles up to this while streams deliver nothing in it. Otherwise, if all nodes answer slowly,
-/// each stream would give way before its first block.
+/// The time for a newly opened stream doubles up to this limit for as long as streams deliver nothing within
+/// it. Otherwise, if all nodes answer slowly, each stream would be replaced before its first block.
 const LONGEST_OPENING: Duration = Duration::from_secs(4);
-/// The most heights that wait for their transactions. Later ones are timed when those arrive.
+/// The maximum number of reported heights whose transactions have not been read yet. A block beyond that
+/// limit is timed when its transactions arrive.
 const MAX_NEWS: usize = 4_096;
 
 /// The first report of a height.
@@ -35,10 +37,11 @@ struct First {
     at: Instant,
 }
 
-/// By height, the blocks that some node has reported and whose transactions are not read yet.
+/// The blocks that some node has reported and whose transactions have not been read yet, by height.
 #[derive(Default)]
 struct News {
-    /// The lowest such height; 0 until the first stream of transactions opens.
+    /// The next height whose transactions are to be read. It is 0 until the first stream of transactions
+    /// opens.
     next_height: u64,
     firsts: BTreeMap<u64, First>,
 }
@@ -49,7 +52,8 @@ impl News {
     }
 }
 
-/// Sets `open` when the first stream of transactions is open. Never returns.
+/// Feeds final blocks to the tracker, and never returns. Sets `open` once the first stream of transactions is
+/// open.
 pub(super) async fn follow(
     tracker: Arc<Tracker>,
     clients: Vec<Arc<dyn ChainClient>>,
@@ -92,7 +96,8 @@ struct Reader<'a> {
     tracker: &'a Tracker,
     news: &'a watch::Sender<News>,
     open: watch::Sender<bool>,
-    /// Fixed before the load begins, so that a change of client misses no block.
+    /// The next height to read. It is set before the load begins, so that switching to another client skips
+    /// no block.
     next_height: Option<u64>,
     backoff: Duration,
 }
@@ -159,7 +164,8 @@ impl Reader<'_> {
     }
 }
 
-/// Waits until the followed client delivers nothing though another is ahead; returns the one that is furthest.
+/// Waits until the followed client has stopped delivering blocks although another one is ahead. Returns the
+/// index of the client that is furthest ahead.
 async fn another_is_ahead(mut news: watch::Receiver<News>, followed: usize, opening: Duration) -> usize {
     let mut not_before = Instant::now() + opening;
     let mut next_height = news.borrow().next_height;

@@ -1,14 +1,14 @@
-//! Credit, from the pacer to one lane.
+//! Passes credit from the pacer to one lane.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, watch};
 
-/// Between the pacer and one lane.
+/// The state that the pacer shares with one lane.
 pub(super) struct Gate {
     credit: AtomicU64,
-    /// Given since [`Self::newly_due`].
+    /// The credit issued since the last call of [`Self::newly_due`].
     due: AtomicU64,
     closed: AtomicBool,
     wake: Notify,
@@ -36,27 +36,28 @@ impl Gate {
         }
     }
 
-    /// The credit that was given since the last call, spent or not.
+    /// Returns the credit that was issued since the last call, whether or not it has been spent.
     pub fn newly_due(&self) -> u64 {
         self.due.swap(0, Ordering::Relaxed)
     }
 
-    /// How many transfers may be sent now. Only the lane spends it, so it never shrinks unexpectedly.
+    /// Returns how many transfers may be sent now. Only the lane spends credit, so the number never shrinks
+    /// unexpectedly.
     pub fn credit(&self) -> u64 {
         self.credit.load(Ordering::Relaxed)
     }
 
-    /// Spends credit, at most what [`credit`](Self::credit) returned.
+    /// Spends credit. The amount must not exceed what [`credit`](Self::credit) returned.
     pub fn spend(&self, credit: u64) {
         self.credit.fetch_sub(credit, Ordering::Relaxed);
     }
 
-    /// The unused credit, once the lane has ended.
+    /// Removes and returns the unused credit. Call this after the lane has ended.
     pub fn take_credit(&self) -> u64 {
         self.credit.swap(0, Ordering::Relaxed)
     }
 
-    /// Gives no more credit: the lane ends when it has spent the rest.
+    /// Signals that no more credit will be issued. The lane ends when it has spent the rest.
     pub fn close(&self) {
         self.closed.store(true, Ordering::Relaxed);
         self.wake.notify_one();
@@ -71,7 +72,7 @@ impl Gate {
         self.wake.notified()
     }
 
-    /// The lane knows the nonces of all its accounts.
+    /// Signals that the lane knows the nonces of all its accounts.
     pub fn set_ready(&self) {
         self.ready.send_if_modified(|ready| !std::mem::replace(ready, true));
     }

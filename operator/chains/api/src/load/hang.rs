@@ -1,27 +1,29 @@
-//! For how long a node has left a lane's calls unanswered.
+//! Tracks how long a node has left a lane's calls unanswered.
 //!
-//! A lane sends little to such a node, so few latencies show the hang. Each transfer that falls due meanwhile is counted
-//! with the age of the hang. Those ages are, in reverse order, the times that the transfers would have waited.
+//! A lane sends few transfers to a node that hangs, so few measured latencies reveal the hang. Each transfer
+//! that becomes due during a hang is therefore recorded with the current age of the hang. In reverse order,
+//! these ages are the times that the transfers would have waited.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A call to a node that does not run fails within this time. After a longer one, the client has waited for the node.
+/// A call to a node that is not running fails within this time. If a call took longer to fail, the client was
+/// waiting for the node.
 pub(super) const FAILS_WITHIN: Duration = Duration::from_millis(500);
-/// Any call may take this long.
+/// The age from which a hang is reported. Any call may take this long.
 const NOTICED_AFTER: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
 pub(super) struct Hang {
     since: Option<Instant>,
     open_calls: usize,
-    /// When a call that had waited last failed.
+    /// The last time that a call failed after it had waited for the node.
     timed_out_at: Option<Instant>,
 }
 
 impl Hang {
-    /// Returns the time for [`Self::end`].
+    /// Records the start of a call, and returns the time to pass to [`Self::end`].
     pub fn call(&mut self) -> Instant {
         let now = Instant::now();
         self.open_calls += 1;
@@ -29,10 +31,11 @@ impl Hang {
         now
     }
 
-    /// A node whose calls fail at once is down, and does not hang.
+    /// Records the end of a call. A node whose calls fail immediately is down, which does not count as a
+    /// hang.
     pub fn end(&mut self, called_at: Instant, is_answered: bool) {
         self.open_calls -= 1;
-        // A connection that is given up takes its newer calls with it.
+        // When a connection times out, the newer calls on it fail too, even though they have not waited long.
         let has_failed_alone = self.open_calls == 0 && self.timed_out_at.is_none_or(|at| at <= called_at);
         if is_answered {
             self.since = (self.open_calls > 0).then(Instant::now);
@@ -43,7 +46,7 @@ impl Hang {
         }
     }
 
-    /// `None` while the node answers in time, or is down.
+    /// Returns the age of the current hang, or `None` if the node answers in time or is down.
     pub fn age(&self) -> Option<Duration> {
         self.since.map(|since| since.elapsed()).filter(|age| *age >= NOTICED_AFTER)
     }

@@ -1,5 +1,5 @@
-//! One node's share of a load: its accounts, their signed transfers, and at most one call that submits them.
-//! A node that answers slowly gets larger batches, up to its limit for one call.
+//! One node's share of a load. A lane owns some accounts and their signed transfers, and has at most one
+//! submit call open at a time. A node that answers slowly gets larger batches, up to its limit per call.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -19,29 +19,33 @@ use super::tracker::Tracker;
 use super::{Refusal, RefusalKind, SignedTransfer, Submission, Submitter, Wallet};
 use crate::client::ClientError;
 
-/// Credit older than this is dropped: a lane that was delayed must not send a burst afterwards.
+/// Credit that is older than this is dropped, because a lane that was delayed must not send a burst
+/// afterwards.
 const CREDIT_SECONDS: f64 = 0.25;
-/// Least credit that a lane may hold, so that slow rates are not cut by rounding.
+/// The lower bound of a lane's credit limit, so that rounding does not reduce low rates.
 const CREDIT_LEAST: u64 = 32;
-/// How much is signed ahead at most, in seconds of the lane's rate.
+/// The maximum amount that is signed ahead, in seconds at the lane's rate.
 const SIGNED_SECONDS: f64 = 0.25;
-/// Bounds of what is signed ahead, and of one piece of signing (some milliseconds of a thread).
+/// The lower and upper bounds on the number of transfers that are signed ahead.
 const SIGNED_LEAST: usize = 16;
 const SIGNED_MOST: usize = 2048;
+/// The maximum number of transfers in one signing job, which occupies a thread for a few milliseconds.
 const SIGN_PIECE: usize = 256;
-/// Nonces requested at the same time.
+/// The maximum number of concurrent nonce requests.
 const REQUESTS_MOST: usize = 32;
-/// Pause after a failed call, doubled up to the limit.
+/// The pause after a failed call. It doubles up to [`BACKOFF_LIMIT`].
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
-/// How often accounts are checked, and after how many checks without progress on a growing chain the nonce is
-/// requested again: the node may have lost accepted transfers.
+/// The interval at which the accounts are checked for progress.
 const CHECK: Duration = Duration::from_secs(1);
+/// An account's nonce is requested again after this many checks without progress on a growing chain, because
+/// the node may have lost transfers that it had accepted.
 const CHECKS_WITHOUT_PROGRESS: u32 = 10;
-/// Lost transfers that one check signs again, in the lane's own task. Further ones wait for their account's turn.
+/// The maximum number of lost transfers that one check signs again, which it does in the lane's own task.
+/// Further lost transfers wait for their account's turn.
 const LOST_A_CHECK: usize = 256;
 
-/// A signed transfer of the account in that slot.
+/// A signed transfer. `slot` is the index of its account in the lane.
 struct Signed {
     slot: usize,
     epoch: u32,
@@ -63,10 +67,11 @@ pub(super) struct Lane {
     tracker: Arc<Tracker>,
     gate: Arc<Gate>,
     accounts: Vec<Account>,
-    /// The slot that signs next.
+    /// The slot of the account that signs next.
     turn: usize,
     signed: VecDeque<Signed>,
-    /// Those of failed calls and lost ones, by slot, until their account's nonce is known again.
+    /// The transfers that were lost or whose call failed, by slot. They wait here until their account's nonce
+    /// is known again.
     to_repeat: HashMap<usize, Vec<Signed>>,
     hang: Hang,
     jobs: FuturesUnordered<BoxFuture<'static, Done>>,
@@ -76,7 +81,7 @@ pub(super) struct Lane {
     credit_limit: u64,
     signed_target: usize,
     max_in_flight: u64,
-    /// No calls before this, after a failed one.
+    /// After a failed call, the time before which the lane makes no further calls.
     retry_at: Option<Instant>,
     backoff: Duration,
     height: u64,
@@ -116,7 +121,7 @@ impl Lane {
         }
     }
 
-    /// Runs until the gate is closed and its credit used.
+    /// Runs until the gate is closed and its credit is used up.
     pub async fn run(mut self) {
         let mut checks = interval(CHECK);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -181,7 +186,7 @@ impl Lane {
         }
     }
 
-    /// Signs ahead on a thread that may block, one piece at a time.
+    /// Signs transfers ahead on a blocking thread, one job at a time.
     fn sign(&mut self) {
         let missing = self.signed_target.saturating_sub(self.signed.len());
         if self.signing > 0 || missing == 0 {
@@ -211,7 +216,7 @@ impl Lane {
         self.jobs.push(async move { Done::Signed(tokio::task::spawn_blocking(sign).await.ok()) }.boxed());
     }
 
-    /// The next account in turn that may have one more transfer in flight.
+    /// Returns the slot of the next account, in round-robin order, that may have one more transfer in flight.
     fn next_slot(&mut self) -> Option<usize> {
         for _ in 0..self.accounts.len() {
             let slot = self.turn;
@@ -258,7 +263,8 @@ impl Lane {
         while batch.len() < most {
             let Some(signed) = self.signed.pop_front() else { break };
             let account = &self.accounts[signed.slot];
-            // Skips voided signatures: the account has started over, or the chain has this nonce already.
+            // Skip obsolete transfers, whose account has started over or whose nonce the chain has already
+            // passed.
             if signed.nonce < self.tracker.confirmed(account.number) {
                 continue;
             }
@@ -299,7 +305,7 @@ impl Lane {
             }
             Done::Signed(signed) => {
                 self.signing = 0;
-                // None when the runtime is shutting down, and this task with it.
+                // This is `None` if the runtime is shutting down, which also ends this task.
                 self.signed.extend(signed.into_iter().flatten());
             }
             Done::Submitted { batch, called_at, result } => {
@@ -330,7 +336,7 @@ impl Lane {
         let account = &mut self.accounts[slot];
         self.tracker.confirm(account.number, next);
         account.set_nonce(next);
-        // These go first: at a low rate, their account's next turn is minutes away.
+        // Repeated transfers are sent first, because at a low rate their account's next turn is minutes away.
         let mut again = Vec::new();
         for signed in self.to_repeat.remove(&slot).unwrap_or_default() {
             if signed.nonce == account.next {
@@ -389,9 +395,9 @@ impl Lane {
             return;
         }
         match refusal.kind {
-            // The node has it: nothing to do.
+            // The node already has the transfer, so there is nothing to do.
             RefusalKind::Duplicate => {}
-            // Sends this nonce again, and those after it, which would wait behind a gap.
+            // Send this nonce again, and also the later ones, which would otherwise wait behind a gap.
             RefusalKind::Full => {
                 account.rewind(signed.nonce);
             }
@@ -406,7 +412,7 @@ impl Lane {
         }
     }
 
-    /// The call failed: any of these may have been accepted.
+    /// Handles a batch whose call failed. The node may have accepted any of its transfers.
     fn unanswered(&mut self, batch: Vec<Signed>) {
         self.tracker.unanswered(batch.iter().map(|signed| signed.transfer.id));
         for signed in batch {
@@ -419,7 +425,7 @@ impl Lane {
     }
 
     fn failed(&mut self, error: &ClientError) {
-        // Calls that failed together are one failure.
+        // Calls that fail together count as one failure.
         if self.retry_at.is_none() {
             tracing::debug!(node = self.client.node(), %error, "load to this node pauses");
             self.retry_at = Some(Instant::now() + self.backoff);
@@ -427,8 +433,8 @@ impl Lane {
         }
     }
 
-    /// Finds accounts whose transfers were accepted and then lost. Only checks at which the chain has grown
-    /// count: a chain that stands has lost nothing.
+    /// Finds the accounts whose transfers were accepted and then lost. A check counts only if the chain has
+    /// grown since the previous one, because a stalled chain has not lost anything.
     fn check(&mut self) {
         let height = self.tracker.height();
         let grown = height > self.height;
@@ -445,7 +451,7 @@ impl Lane {
         for (slot, nonce) in lost {
             let Account { number, epoch, .. } = self.accounts[slot];
             let transfer = self.wallet.transfer(number, nonce);
-            // At a low rate it may only have been signed ahead.
+            // At a low rate, the transfer may have been signed ahead but never sent.
             if self.tracker.is_in_flight(&transfer.id) {
                 self.to_repeat.entry(slot).or_default().push(Signed { slot, epoch, nonce, transfer });
             }

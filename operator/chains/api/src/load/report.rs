@@ -1,4 +1,4 @@
-//! The figures of a load.
+//! The counters and latencies of a load.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,55 +10,59 @@ use serde::Serialize;
 use super::RefusalKind;
 use super::errors::Errors;
 
-/// Counts since the start of the load.
+/// The statistics of a load since its start.
 ///
-/// `offered = submitted + dropped + not yet handed over`, and
+/// `offered = submitted + dropped + not yet sent`, and
 /// `submitted = accepted + refused + unanswered + answers outstanding`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadReport {
-    /// The transfers that the rate requires until now.
+    /// The number of transfers that the rate has required so far.
     pub offered: u64,
-    /// Handed to a node. A transfer that is sent again counts again.
+    /// The number of transfers that were sent to a node. A transfer that is sent again counts again.
     pub submitted: u64,
-    /// Accepted by a node.
+    /// The number of transfers that a node accepted.
     pub accepted: u64,
-    /// Refused by a node, by reason; sent again later.
+    /// The number of transfers that a node refused, by reason. Signed transfers are sent again later.
     pub refused: BTreeMap<String, u64>,
-    /// Sent, but the call failed: a node may have them or not. Sent again later.
+    /// The number of transfers whose call failed, so that the node may or may not have them. Signed transfers
+    /// are sent again later.
     pub unanswered: u64,
-    /// Never sent, by reason: the load could not keep its rate.
+    /// The number of transfers that were never sent because the load could not keep its rate, by reason.
     pub dropped: BTreeMap<String, u64>,
-    /// Refused, unanswered or lost, and not sent again: a node that makes transactions itself might pay twice.
+    /// The number of transactions that were refused, unanswered or lost, and were not sent again. A node that
+    /// creates transactions itself might otherwise pay twice.
     #[serde(skip_serializing_if = "is_zero")]
     pub given_up: u64,
-    /// Why the last call for one of those has failed.
+    /// The error of the last failed call that is counted in `given_up`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
     /// The most frequent error for which a transaction was refused or given up.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub most_frequent_error: Option<String>,
-    /// What has become of those that were `offered`.
+    /// The current state of the transactions that were `offered`.
     pub transactions: Transactions,
-    /// Seen in a final block, where it has succeeded.
+    /// The number of transactions that succeeded in a final block.
     pub committed: u64,
-    /// Seen in a final block, where it has failed.
+    /// The number of transactions that are in a final block but failed there.
     pub failed: u64,
-    /// Committed, divided by the time from the start to the end of the load or to the last commit, if later.
+    /// `committed`, divided by the time from the start of the load to its end, or to the last commit if that
+    /// was later.
     pub committed_per_second: f64,
-    /// From submitting to a node until the first node reports the block.
+    /// The time from submitting a transaction until the first node reports its block.
     pub latency: Latency,
-    /// The same for each kind of a mix.
+    /// The latency for each kind of transaction in a mix.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub kinds: BTreeMap<&'static str, Latency>,
-    /// The same as a histogram, from the first bar with a transfer to the last.
+    /// The latency as a histogram, from the first bar that is not empty to the last.
     pub latency_histogram: Vec<Bar>,
-    /// How long the load has run, without settling.
+    /// The time for which the load has run, excluding the wait for transfers in flight at its end.
     pub seconds: f64,
     /// Whether the chain checks a signature on each transfer.
     pub signatures_checked: bool,
-    /// Processor time that signing has taken before the clock started, and beside the nodes.
+    /// The processor time spent on signing before the load's clock started.
     pub signing_ahead_seconds: f64,
+    /// The processor time spent on signing during the load, when it competes with the nodes.
     pub signing_seconds: f64,
     /// All latencies, so that those of an interval can be computed.
     #[serde(skip)]
@@ -66,48 +70,52 @@ pub struct LoadReport {
     /// The ages of the transfers that were sent and are not final.
     #[serde(skip)]
     pub waiting: LatencyHistogram,
-    /// The ages of the calls that ask a node to make a transaction, and have no answer yet.
+    /// The ages of the unanswered calls that ask a node to create a transaction.
     #[serde(skip)]
     pub open_calls: LatencyHistogram,
-    /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
+    /// The time since a node reported the oldest final block whose transactions have not been read yet.
+    /// Transfers that appear to be waiting may be in that block.
     #[serde(skip)]
     pub unread_ms: u64,
-    /// What `committed` was after each of the latest blocks, ascending.
+    /// The value of `committed` after each of the latest blocks, in ascending order of height.
     #[serde(skip)]
     pub committed_by_height: Vec<CommittedAt>,
-    /// Such calls that have failed, but not at once, by how long they took.
+    /// The durations of the calls to create a transaction that failed, excluding those that failed
+    /// immediately.
     #[serde(skip)]
     pub slow_failures: LatencyHistogram,
-    /// The part of `latencies` that was final before such a call was answered.
+    /// The subset of `latencies` whose transactions were final before the call that created them was
+    /// answered.
     #[serde(skip)]
     pub final_before_answer: LatencyHistogram,
-    /// The transfers that fell due while their node hung, by how long it had hung.
+    /// The transfers that became due while their node hung, by how long it had been hanging.
     #[serde(skip)]
     pub due_in_hangs: LatencyHistogram,
     /// The lost transactions, by their age when they were given up.
     #[serde(skip)]
     pub lost: LatencyHistogram,
-    /// By the name of the node.
+    /// The errors of each node, by its name.
     #[serde(skip)]
     pub send_errors: BTreeMap<String, SendErrors>,
-    /// The part of `given_up` that the chain has neither lost nor refused for a reason of its own.
+    /// The number of transactions in `given_up` that the chain neither lost nor refused for a reason of its
+    /// own.
     #[serde(skip)]
     pub failed_calls: u64,
 }
 
-/// Each transaction that the rate has required, counted once, by its last state.
+/// Counts each transaction that the rate has required exactly once, by its latest state.
 ///
-/// Sending one again takes the place of a new one. So a refusal stays counted, and after any other repeat the new
-/// transaction counts as not sent.
+/// Sending a transaction again uses the credit of a new one. If it is repeated after a refusal, the refusal
+/// stays counted. After any other repeat, the new transaction counts as not sent.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Transactions {
     #[serde(rename = "final")]
     pub finalized: u64,
-    /// It is in a final block, where it has failed.
+    /// The transactions that are in a final block but failed there.
     pub failed: u64,
     pub refused: u64,
-    /// A node accepted it, and the chain has long gone on without it.
+    /// The transactions that a node accepted, but that the chain has left out of its blocks for a long time.
     pub lost: u64,
     pub pending: u64,
     pub not_sent: u64,
@@ -119,28 +127,28 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl LoadReport {
-    /// All refusals, whatever the reason.
+    /// Returns the number of refusals for any reason.
     pub fn refused_total(&self) -> u64 {
         self.refused.values().sum()
     }
 
-    /// All that was never sent, whatever the reason.
+    /// Returns the number of transfers that were never sent, for any reason.
     pub fn dropped_total(&self) -> u64 {
         self.dropped.values().sum()
     }
 
-    /// What was never sent for a reason that is not the chain's backlog.
+    /// Returns the number of transfers that were not sent for a reason other than the chain's backlog.
     pub fn not_sent(&self) -> u64 {
         self.dropped_total() - self.throttled() + self.failed_calls
     }
 
-    /// What was never sent because too many earlier transfers were not final.
+    /// Returns the number of transfers that were not sent because too many earlier ones were not final.
     pub fn throttled(&self) -> u64 {
         self.dropped.get(Dropped::InFlight.label()).copied().unwrap_or(0)
     }
 }
 
-/// A latency distribution, in milliseconds; all zero without samples.
+/// A latency distribution in milliseconds. All fields are zero if there are no samples.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Latency {
@@ -169,7 +177,8 @@ impl Latency {
     }
 }
 
-/// Transfers that took at most `up_to_ms`, and longer than the limit of the bar before.
+/// A histogram bar. It counts the transfers that took at most `up_to_ms`, and longer than the previous bar's
+/// limit.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Bar {
@@ -177,8 +186,8 @@ pub struct Bar {
     pub count: u64,
 }
 
-/// Bounds of the bars of each decade, in microseconds: round figures, each a third to a half above the one
-/// before.
+/// The upper bounds of the bars in the first decade, in microseconds. They are round numbers, each a third to
+/// a half above the previous one.
 const BOUNDS_US: [u64; 7] = [1_000, 1_500, 2_000, 3_000, 4_000, 6_000, 8_000];
 
 fn histogram(latency: &Histogram<u64>) -> Vec<Bar> {
@@ -203,7 +212,7 @@ fn histogram(latency: &Histogram<u64>) -> Vec<Bar> {
 pub(super) enum Dropped {
     /// The node did not answer.
     Unreachable,
-    /// Every account of the lane has its full number of transfers that are not final.
+    /// Every account of the lane has the maximum number of transfers in flight.
     InFlight,
     /// Signing or the node's answers did not keep up with the rate.
     Behind,
@@ -222,7 +231,7 @@ impl Dropped {
     }
 }
 
-/// Latencies above this are recorded as this.
+/// Higher latencies are recorded as this value.
 const LATENCY_LIMIT: Duration = Duration::from_hours(1);
 
 /// The numbers behind a report.
@@ -239,16 +248,16 @@ pub(super) struct Counters {
     pub final_before_answer: LatencyHistogram,
     pub slow_failures: LatencyHistogram,
     refused: BTreeMap<RefusalKind, u64>,
-    /// The refusals after which the transaction is no longer in flight.
+    /// The number of refusals after which the transaction is no longer in flight.
     turned_away: u64,
     send_errors: BTreeMap<String, SendErrors>,
     lost: LatencyHistogram,
     dropped: BTreeMap<Dropped, u64>,
     due_in_hangs: LatencyHistogram,
-    /// Microseconds.
+    /// The latencies in microseconds.
     latency: Histogram<u64>,
     kinds: BTreeMap<&'static str, Histogram<u64>>,
-    /// When the last transfer was committed, since the start.
+    /// The time of the last commit, relative to the start of the load.
     pub last_commit: Duration,
 }
 
@@ -297,7 +306,8 @@ impl Counters {
         }
     }
 
-    /// Counts transactions for which the node gave neither an id nor an error. It may have closed the connection.
+    /// Counts transactions for which the node returned neither an id nor an error, for example because it
+    /// closed the connection.
     pub fn count_without_id(&mut self, node: &str, count: u64) {
         self.send_errors.entry(node.to_owned()).or_default().unusable += count;
     }
@@ -335,7 +345,8 @@ impl Counters {
             .saturating_record(latency.as_micros() as u64);
     }
 
-    /// `ran` is how long the load has run, `offered` the transfers that its rate required.
+    /// Builds a report. `ran` is how long the load has run, and `offered` is the number of transfers that its
+    /// rate required.
     pub fn report(&self, offered: u64, ran: Duration, signatures_checked: bool) -> LoadReport {
         let mut latencies = LatencyHistogram::default();
         for value in self.latency.iter_recorded() {

@@ -1,5 +1,5 @@
-//! Load for a chain whose nodes make transactions themselves: the id of each is known only from the answer, and
-//! none is sent again, since that might pay twice.
+//! Load for a chain whose nodes create transactions themselves. The id of a transaction is known only from
+//! the node's answer. No transaction is sent again, because that might pay twice.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,41 +16,44 @@ use super::{
 };
 use crate::client::{ClientError, Id};
 
-/// Calls to one node at the same time.
+/// The maximum number of concurrent calls to one node.
 const MAX_CALLS: usize = 32;
-/// Credit of a longer time is dropped: a lane that was delayed must not send a burst afterwards.
+/// Credit that is older than this is dropped, because a lane that was delayed must not send a burst
+/// afterwards.
 const CREDIT_SECONDS: f64 = 0.25;
-/// The pause after a call that found no node.
+/// The pause after a call that could not reach the node.
 const BACKOFF: Duration = Duration::from_millis(200);
 
-/// A node that makes a transaction when it is asked to.
+/// A node that creates a transaction on request.
 #[async_trait]
 pub trait Sender: Send + Sync {
-    /// Returns its id in a block. On an error it may have been made all the same.
+    /// Creates a transaction and returns the id that it will have in a block. The transaction may have been
+    /// created even if this returns an error.
     async fn send(&self, account: usize) -> Result<Id, ClientError>;
 }
 
-/// One node's share of such a load.
+/// One node's share of a load whose transactions the nodes create.
 pub(super) struct SenderLane {
     pub sender: Arc<dyn Sender>,
     pub tracker: Arc<Tracker>,
     pub gate: Arc<Gate>,
-    /// It takes them in turn.
+    /// The lane's accounts, which it uses round-robin.
     pub accounts: Vec<usize>,
     pub rate: f64,
-    /// The most transactions of all lanes that are not final.
+    /// The maximum number of transactions across all lanes that are not final yet.
     pub max_in_flight: usize,
 }
 
-/// A time in which a lane makes no calls.
+/// A period in which a lane makes no calls.
 struct Backoff {
     until: Instant,
-    /// The node that a call has not reached. The transactions that are skipped count against it, as that call does.
+    /// The node that a call could not reach. Like that call, the skipped transactions count against this
+    /// node.
     node: String,
 }
 
 impl SenderLane {
-    /// Runs until the gate is closed, its credit used, and each call answered.
+    /// Runs until the gate is closed, its credit is used up, and every call has ended.
     pub async fn run(self) {
         let Self { sender, tracker, gate, .. } = &self;
         let credit_limit = ((self.rate * CREDIT_SECONDS) as u64).max(MAX_CALLS as u64);
@@ -69,7 +72,7 @@ impl SenderLane {
                 let call = tracker.calling(sent);
                 calls.push(async move { (call, sent, sender.send(account).await) });
             }
-            // One that was sent has a latency of its own.
+            // Count only the unsent transactions, because those that were sent have their own latency.
             let unsent = gate.newly_due().min(gate.credit());
             if let Some(age) = hang.age().filter(|_| unsent > 0 && !is_full) {
                 tracker.count(|counters| counters.fall_due_in_hang(age, unsent));
@@ -113,7 +116,7 @@ impl SenderLane {
     }
 }
 
-/// Counts a call that has failed after this time.
+/// Counts a call that failed after the time `waited`.
 fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
     let text = error.with_causes();
     counters.given_up += 1;

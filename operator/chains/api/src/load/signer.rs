@@ -1,5 +1,5 @@
-//! Signs for all lanes. A load with a duration is signed before its clock starts, so that it takes less of the
-//! processors from the nodes that it measures.
+//! Signs the transfers of all lanes. A load with a duration is signed before its clock starts, so that it
+//! takes less processor time away from the nodes that it measures.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use parking_lot::Mutex;
 
 use super::{SignedTransfer, Wallet};
 
-/// Some 100 MB, and a few seconds.
+/// The maximum number of transfers that are signed ahead. They take about 100 MB, and a few seconds to sign.
 const MAX_AHEAD: u64 = 300_000;
 const THREADS: usize = 4;
 
-/// Account and nonce.
+/// An account number and a nonce.
 type Place = (usize, u64);
 
 pub(super) struct Signer {
     wallet: Arc<dyn Wallet>,
     ahead: Mutex<HashMap<Place, SignedTransfer>>,
-    /// Processor time: before the clock started, and since.
+    /// The processor time spent on signing before the clock started, and since then.
     micros: [AtomicU64; 2],
 }
 
@@ -44,7 +44,7 @@ impl Signer {
             })
         });
         let mut jobs = jobs.buffer_unordered(THREADS);
-        // What is missing is signed in its time.
+        // Any transfer that is not signed here is signed when it is needed.
         while each > 0
             && let Some(Ok(signed)) = jobs.next().await
         {
@@ -52,7 +52,8 @@ impl Signer {
         }
     }
 
-    /// May block.
+    /// Returns the transfers for these accounts and nonces, and signs those that were not signed ahead. This
+    /// may block.
     pub fn sign(&self, places: impl Iterator<Item = Place>) -> Vec<SignedTransfer> {
         let one = |place: Place| {
             let signed = self.ahead.lock().remove(&place);
@@ -61,7 +62,8 @@ impl Signer {
         timed(&self.micros[1], || places.map(one).collect())
     }
 
-    /// Keeps a transfer that will be sent again, so that a full mempool does not make the load sign all the time.
+    /// Keeps a transfer that will be sent again, so that a full mempool does not cause the same transfers to
+    /// be signed over and over.
     pub fn keep(&self, place: Place, transfer: &SignedTransfer) {
         let mut ahead = self.ahead.lock();
         if ahead.len() < MAX_AHEAD as usize {

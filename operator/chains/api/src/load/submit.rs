@@ -1,12 +1,13 @@
-//! A node that takes signed transactions.
+//! Submits signed transactions to a node, and classifies its refusals.
 
 use async_trait::async_trait;
 use bytes::Bytes;
 
 use crate::client::{ChainClient, ClientError, Id};
 
-/// Whole phrases of common nodes. A single word would also match an answer that quotes the transaction or names another
-/// problem, and would hide the chain's own refusals.
+/// The phrases with which common nodes refuse a duplicate. This list and the next contain whole phrases,
+/// because a single word would also match an answer that quotes the transaction or names another problem.
+/// That would hide the refusals that the chain itself causes.
 const DUPLICATE: [&str; 8] = [
     "already known",
     "already imported",
@@ -28,27 +29,28 @@ const WRONG_NONCE: [&str; 8] = [
     "replacement transaction underpriced",
 ];
 
-/// A node that is out of room may list statistics, in which one of the phrases above is not the reason.
+/// The phrases with which a node says that it is full. They take precedence, because such a node may also
+/// list statistics that contain one of the phrases above.
 const NO_ROOM: [&str; 3] = ["is full", "pool full", "out of memory"];
 
-/// What the load needs of a node beside its blocks.
+/// The calls that the load generator needs from a node, in addition to its blocks.
 #[async_trait]
 pub trait Submitter: ChainClient {
-    /// Submits transactions; one result each, in the same order. On an error any of them may have been
-    /// accepted.
+    /// Submits transactions and returns one result for each, in the same order. If the call fails, any of
+    /// them may have been accepted.
     async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError>;
 
-    /// The nonce that the next transaction of that address has to carry, as of the newest final block.
+    /// Returns the nonce that the next transaction from this address must have, as of the newest final block.
     async fn next_nonce(&self, address: &str) -> Result<u64, ClientError>;
 
-    /// Most transactions that one [`submit`](Self::submit) may carry.
+    /// Returns the maximum number of transactions for one call of [`submit`](Self::submit).
     fn max_batch(&self) -> usize;
 }
 
 /// What a node did with one transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Submission {
-    /// It waits for a block now.
+    /// The transaction is waiting for a block.
     Accepted(Id),
     Refused(Refusal),
 }
@@ -57,17 +59,17 @@ pub enum Submission {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub kind: RefusalKind,
-    /// One sentence, as the node gave it.
+    /// The node's own message.
     pub message: String,
 }
 
-/// Why a node refused a transaction, for a sender that reacts to it.
+/// The category of a refusal, which determines how a sender reacts to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum RefusalKind {
-    /// The node cannot take more now; the same transaction may be sent again later.
+    /// The node cannot accept more transactions now. The same transaction may be sent again later.
     Full,
-    /// The node has it already.
+    /// The node already has the transaction.
     Duplicate,
     /// The nonce was used by an earlier transaction.
     StaleNonce,
@@ -82,9 +84,9 @@ pub enum RefusalKind {
 }
 
 impl RefusalKind {
-    /// The kind of a refusal that is known only by the node's message.
+    /// Classifies a refusal of which only the node's message is known.
     pub(super) fn of_message(message: &str) -> Self {
-        // The message may begin with the request, whose fields must not be taken for the reason.
+        // The message may begin with the request, whose fields must not be mistaken for the reason.
         let answer = message.rsplit_once(" was answered with ").map_or(message, |(_, answer)| answer);
         let answer = answer.to_lowercase().replace(['-', '_'], " ");
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
@@ -101,12 +103,12 @@ impl RefusalKind {
         }
     }
 
-    /// Whether the load itself has caused it, so that it says nothing about the chain.
+    /// Returns whether the load itself caused the refusal, in which case it says nothing about the chain.
     pub(super) fn is_caused_by_load(self) -> bool {
         matches!(self, Self::Duplicate | Self::StaleNonce | Self::FutureNonce | Self::Funds)
     }
 
-    /// A short name for tables and JSON.
+    /// Returns a short name for tables and JSON.
     pub fn label(self) -> &'static str {
         match self {
             Self::Full => "full",

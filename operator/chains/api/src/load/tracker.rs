@@ -15,26 +15,29 @@ use super::signer::Signer;
 use super::{Final, Finals, LoadSource, SignedTransfer};
 use crate::client::{BlockSeen, Id};
 
-/// A transfer whose nonce the chain has passed may still appear on a stream that lags; after this time it is
-/// forgotten.
+/// A transfer whose nonce the chain has passed may still appear on a lagging stream. It is forgotten after
+/// this time.
 const LATE: Duration = Duration::from_mins(1);
 
-/// How long the answer with a transaction's id may come after its block, and how many such ids are kept.
+/// The longest time by which the answer with a transaction's id may follow its block.
 const UNCLAIMED_FOR: Duration = Duration::from_secs(6);
+/// The maximum number of final transactions that are kept while waiting for such an answer.
 const MAX_UNCLAIMED: usize = 500_000;
-/// More blocks than become final between two steps of a run, even when finality resumes after a long fault.
+/// The number of recent heights in [`LoadReport::committed_by_height`]. It exceeds the number of blocks that
+/// become final between two steps of a run, even when finality resumes after a long fault.
 const COUNTED_HEIGHTS: usize = 4_096;
-/// One that a node has made is given up when it is [`LATE`], and so many later blocks lack it.
+/// A transaction that a node created counts as lost once it is older than [`LATE`] and is missing from this
+/// many later blocks.
 const LOST_AFTER_BLOCKS: u64 = 300;
 
-/// What tells that a transfer will not come any more.
+/// The information that shows when a transfer can no longer be expected in a block.
 #[derive(Clone, Copy)]
 enum Place {
     Nonce {
         account: usize,
         nonce: u64,
     },
-    /// The final height when a node made it.
+    /// The final height at the time when a node created the transaction.
     After(u64),
 }
 
@@ -47,14 +50,15 @@ struct Flight {
     custody: Custody,
 }
 
-/// Whether a node has ever had a transfer.
+/// Whether any node has ever received a transfer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Custody {
-    /// Its call is open, has succeeded, or has hung.
+    /// The transfer's call is still open, has succeeded, or has hung.
     Assumed,
-    /// All its calls have failed at once. It waits for its node to come back, which is no time of the chain.
+    /// All calls for the transfer failed immediately. It is waiting for its node to come back, and that time
+    /// does not count as the chain's latency.
     Unknown,
-    /// A node has taken it before, whatever becomes of later calls.
+    /// A node has accepted the transfer before, regardless of how later calls end.
     Known,
 }
 
@@ -79,31 +83,32 @@ struct Landing {
     height: u64,
 }
 
-/// The number of a call that asks a node to make a transaction.
+/// The number of a call that asks a node to create a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Call(u64);
 
 struct State {
     flights: HashMap<Id, Flight>,
-    /// Final transactions that no sender has answered with yet.
+    /// Final transactions whose id no sender has returned yet.
     unclaimed: HashMap<Id, Landing>,
-    /// Where nodes make the transactions: when each call was made that has no answer yet, and so no id.
+    /// The start time of each unanswered call that asks a node to create a transaction. The id of that
+    /// transaction is not known yet.
     open_calls: BTreeMap<Call, Instant>,
-    /// When a node reported the oldest block whose transactions are not read yet.
+    /// The time at which a node reported the oldest block whose transactions have not been read yet.
     unread_since: Option<Instant>,
     counters: Counters,
     committed_by_height: VecDeque<CommittedAt>,
 }
 
-/// Shared by the lanes, which report what they send, and the follower, which reports blocks. Locked once a
-/// batch and once a block.
+/// The state that is shared by the lanes, which report what they send, and the follower, which reports
+/// blocks. It is locked once per batch and once per block.
 pub(super) struct Tracker {
-    /// `None` where nodes make the transactions.
+    /// The signer, or `None` if the nodes create the transactions.
     pub signer: Option<Arc<Signer>>,
     state: Mutex<State>,
-    /// For each account the lowest nonce that is not known to be final.
+    /// The lowest nonce of each account that is not known to be final.
     confirmed: Vec<AtomicU64>,
-    /// Height of the newest block seen.
+    /// The height of the newest block seen so far.
     height: AtomicU64,
     started: OnceLock<Instant>,
     signatures_checked: bool,
@@ -134,7 +139,7 @@ impl Tracker {
         }
     }
 
-    /// The clock of the load starts now.
+    /// Starts the load's clock, and returns the start time.
     pub fn start(&self) -> Instant {
         *self.started.get_or_init(Instant::now)
     }
@@ -149,7 +154,7 @@ impl Tracker {
         let now = Instant::now();
         let state = self.state.lock();
         let mut waiting = LatencyHistogram::default();
-        // One whose nonce the chain has passed is final, though this load's stream has not shown it.
+        // A transfer whose nonce the chain has passed is final, even if this load's stream has not shown it.
         let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
         let age_us = |sent: Instant| now.saturating_duration_since(sent).as_micros() as u64;
         for flight in state.flights.values().filter(waits) {
@@ -171,12 +176,12 @@ impl Tracker {
         }
     }
 
-    /// The lowest nonce of that account that is not known to be final.
+    /// Returns the lowest nonce of this account that is not known to be final.
     pub fn confirmed(&self, account: usize) -> u64 {
         self.confirmed[account].load(Ordering::Relaxed)
     }
 
-    /// The chain reports this as the account's next nonce.
+    /// Records that the chain reports `next` as the account's next nonce.
     pub fn confirm(&self, account: usize, next: u64) {
         self.confirmed[account].fetch_max(next, Ordering::Relaxed);
     }
@@ -189,18 +194,18 @@ impl Tracker {
         self.state.lock().unread_since = since;
     }
 
-    /// How many transfers are in flight.
+    /// Returns the number of transfers in flight.
     pub fn outstanding(&self) -> usize {
         self.state.lock().flights.len()
     }
 
-    /// Whether it was sent, and is neither refused nor final.
+    /// Returns whether the transfer was sent and is neither refused nor final.
     pub fn is_in_flight(&self, id: &Id) -> bool {
         self.state.lock().flights.contains_key(id)
     }
 
-    /// Records transfers before they are sent, so that no block can be earlier. One that is sent again keeps
-    /// its first time, if a node had taken it.
+    /// Records transfers before they are sent, so that their block cannot arrive first. A transfer that is
+    /// sent again keeps its original time if a node had accepted it.
     pub fn sending<'a>(&self, transfers: impl Iterator<Item = (&'a SignedTransfer, usize, u64)>) {
         let sent = Instant::now();
         let mut state = self.state.lock();
@@ -211,7 +216,7 @@ impl Tracker {
         }
     }
 
-    /// A node is asked to make a transaction, whose latency counts from this time on.
+    /// Records a call that asks a node to create a transaction. The transaction's latency counts from `sent`.
     pub fn calling(&self, sent: Instant) -> Call {
         let mut state = self.state.lock();
         let call = Call(state.counters.submitted);
@@ -220,14 +225,15 @@ impl Tracker {
         call
     }
 
-    /// The call has failed; `count` says how.
+    /// Records that a call has failed. `count` updates the counters for that failure.
     pub fn call_failed(&self, call: Call, count: impl FnOnce(&mut Counters)) {
         let mut state = self.state.lock();
         state.open_calls.remove(&call);
         count(&mut state.counters);
     }
 
-    /// The node has answered the call with this transaction. Its block may be known already.
+    /// Records the transaction id with which the node answered a call. The transaction's block may have
+    /// arrived already.
     pub fn sent(&self, call: Call, id: Id) {
         let mut state = self.state.lock();
         let Some(sent) = state.open_calls.remove(&call) else { return };
@@ -246,7 +252,8 @@ impl Tracker {
         matches!(flight.place, Place::Nonce { account, nonce } if nonce < self.confirmed(account))
     }
 
-    /// The call with these has failed. One that becomes final all the same counts as any other.
+    /// Records that the call with these transfers has failed. A transfer that becomes final anyway counts
+    /// like any other.
     pub fn unanswered(&self, ids: impl Iterator<Item = Id>) {
         let mut state = self.state.lock();
         for id in ids {
@@ -260,12 +267,12 @@ impl Tracker {
         }
     }
 
-    /// The node had this one from an earlier call.
+    /// Records that the node already had this transfer from an earlier call.
     pub fn repeated(&self, id: Id) {
         self.state.lock().flights.entry(id).and_modify(|flight| flight.sent = flight.first_sent);
     }
 
-    /// The node refused these.
+    /// Forgets transfers that the node refused.
     pub fn refused(&self, ids: &[Id]) {
         let mut state = self.state.lock();
         for id in ids {
@@ -273,7 +280,8 @@ impl Tracker {
         }
     }
 
-    /// `final_at`: when the first node reported this block.
+    /// Matches a final block with the transfers in flight. `final_at` is the time at which the first node
+    /// reported the block.
     pub fn block(&self, block: &BlockSeen, final_at: Instant) {
         let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
         let mut state = self.state.lock();
@@ -306,8 +314,8 @@ impl Tracker {
         self.height.fetch_max(block.height, Ordering::Relaxed);
     }
 
-    /// Forgets transfers whose nonce the chain has passed and that were in no block. The rest is bounded by
-    /// the number of accounts and the transfers that each may have in flight.
+    /// Forgets late transfers whose nonce the chain has passed and that appeared in no block. The number of
+    /// remaining transfers is bounded by the number of accounts times the limit of transfers in flight.
     pub fn forget_late(&self) {
         let now = Instant::now();
         let State { flights, unclaimed, counters, .. } = &mut *self.state.lock();
