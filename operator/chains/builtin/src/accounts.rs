@@ -10,28 +10,28 @@ use super::mix::Mixed;
 use netsplit_chain_api::load::{SignedTransfer, Wallet, account_count};
 use netsplit_chain_api::{ClientError, Id, RefusalKind, Submission, Submitter};
 
-/// The initial balance of each account: a thousand million transfers of [`AMOUNT`] and [`FEE`] use two
-/// thousandths of it, and a million accounts still fit the ledger's total.
+/// The initial balance of each account. A billion transfers of [`AMOUNT`] plus [`FEE`] use 0.2% of it, and
+/// the total of a million accounts still fits into the ledger.
 pub(super) const BALANCE: u64 = 1_000_000_000_000;
 const AMOUNT: u64 = 1;
 const FEE: u64 = 1;
-/// A load of more accounts leaves the last one to the user.
+/// A load with more accounts than this, and more accounts than nodes, leaves the last account to the user.
 const FEW_ACCOUNTS: usize = 10;
 const HOST_FUNDS: u64 = 1_000_000;
 const PREPARED_AT_ONCE: u64 = 800;
 
-/// Accounts with their keys.
+/// The load's accounts and their keys.
 pub(super) struct LoadWallet {
     chain_id: Hash,
     keys: Vec<SecretKey>,
     addresses: Vec<String>,
-    /// The first so many of `keys`.
+    /// The number of accounts that send transfers. They are the first entries of `keys`.
     senders: usize,
     mixed: Option<Mixed>,
 }
 
 impl LoadWallet {
-    /// The keys alone; they sign for the chain that [`for_chain`](Self::for_chain) names.
+    /// Derives the keys. Call [`for_chain`](Self::for_chain) to set the chain for which they sign.
     pub fn of_plan(plan: &TestnetPlan) -> Self {
         let keys: Vec<_> = (0..account_count(plan))
             .map(|number| derive(plan.seed, Purpose::LoadAccount, &number.to_string()))
@@ -61,7 +61,8 @@ impl LoadWallet {
         )
     }
 
-    /// The account that gets the transfer: each of the others in turn, or the same one if there is no other.
+    /// Returns the recipient of a transfer. An account pays each of the others in turn, or itself if it is
+    /// the only one.
     fn payee(&self, account: usize, nonce: u64) -> usize {
         let others = (self.senders as u64 - 1).max(1);
         let step = 1 + nonce % others;

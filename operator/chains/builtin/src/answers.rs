@@ -1,12 +1,14 @@
-//! Asks several nodes at once, of which some may hang.
+//! Calls several nodes concurrently without waiting for those that hang.
 
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, timeout_at};
 
-/// The answers in the order of the calls, and `None` for those that came too late: more than `grace` after the first
-/// answer that `suffices`, which is given the place of its call. Where that one was slow, the others get as long again.
+/// Returns the answers in the order of the calls, with `None` for each answer that came too late.
+///
+/// The deadline is set by the first answer for which `suffices` returns true, given the index of the call and
+/// the answer. The other calls then get `grace` more time, or as long as that answer took if that is longer.
 pub(crate) async fn gather<T>(
     calls: impl IntoIterator<Item = impl Future<Output = T>>,
     grace: Duration,

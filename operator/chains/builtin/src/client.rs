@@ -24,19 +24,21 @@ use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Connector, NodeState, StartAt, Submission, Submitter,
 };
 
-/// The limit for a new connection.
+/// The time limit for opening a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
-/// An idle or busy connection that answers no ping for the second after the first is dead.
+/// The interval between pings on a connection, whether it is idle or busy.
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(1);
+/// A connection counts as dead if a ping is not answered within this time.
 const KEEPALIVE_LIMIT: Duration = Duration::from_secs(2);
-/// The limit for one answer, and for opening a stream.
+/// The time limit for one answer, and for opening a stream.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
-/// Largest answer: a block's list of ids is far below.
+/// The maximum size of an answer. A block's list of ids is far smaller.
 const ANSWER_BYTES: usize = 16 * 1024 * 1024;
-/// The API's limit for one call.
+/// The API's limit on the number of transactions in one call.
 const MAX_BATCH: usize = 1_000;
 
-/// Connects when first used, and again after a connection is lost. Calls share one HTTP/2 connection.
+/// A client that connects on first use, and reconnects after a connection is lost. All calls share one HTTP/2
+/// connection.
 pub(super) struct NetsplitClient {
     node: String,
     api: NodeClient<Channel>,
@@ -49,7 +51,7 @@ impl fmt::Debug for NetsplitClient {
 }
 
 impl NetsplitClient {
-    /// Must be called within a tokio runtime.
+    /// Creates a client. This must be called within a tokio runtime.
     pub fn new(node: &str, connector: Connector) -> Self {
         Self {
             node: node.to_owned(),
@@ -57,7 +59,7 @@ impl NetsplitClient {
         }
     }
 
-    /// What a spy has heard since the last call.
+    /// Returns the sightings that a spy has made since the last call.
     pub async fn take_sightings(&self) -> Result<Vec<Sighting>, ClientError> {
         let mut api = self.api.clone();
         let answer = called(&self.node, "sightings", api.take_sightings(TakeSightingsRequest {})).await?;
@@ -66,7 +68,7 @@ impl NetsplitClient {
     }
 }
 
-/// To all services of a node; it connects when first used.
+/// Returns a channel for all gRPC services of a node. It connects on first use.
 pub fn channel(connector: Connector) -> Channel {
     // The address is not used: the connector knows where the node is.
     let endpoint = Endpoint::from_static("http://node")
@@ -84,7 +86,7 @@ pub fn channel(connector: Connector) -> Channel {
     }))
 }
 
-/// One call with its deadline.
+/// Awaits the answer to one call, within [`CALL_LIMIT`].
 pub(super) async fn called<T>(
     node: &str,
     call: &'static str,
@@ -109,7 +111,8 @@ pub(super) fn failed(node: &str, call: &'static str, status: Status) -> ClientEr
     }
 }
 
-/// Why a call has failed, in words: the first cause of a broken connection, or else what the node has said.
+/// Returns the reason why a call failed. This is the root cause for a broken connection, and otherwise the
+/// node's message.
 pub(super) fn reason(status: &Status) -> String {
     let causes = std::iter::successors(std::error::Error::source(status), |cause| cause.source());
     match causes.last() {
@@ -145,7 +148,7 @@ impl ChainClient for NetsplitClient {
             Err(elapsed) => return Err(ClientError::unreachable(&self.node, CALL, elapsed)),
         };
         let node = self.node.clone();
-        // Ends with the first error: going on would leave a gap.
+        // The stream ends at the first error, because continuing would leave a gap.
         let blocks = stream::unfold(Some((answer, from_height)), move |open| {
             let node = node.clone();
             async move {

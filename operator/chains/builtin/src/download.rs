@@ -1,4 +1,5 @@
-//! The download that an experiment expects: the first honest node gets a file, and all others fetch it.
+//! Runs the download that an experiment expects. The first honest node gets a file, and all other nodes fetch
+//! it.
 
 use std::time::{Duration, SystemTime};
 
@@ -20,7 +21,8 @@ use crate::{
     files::{File, Files},
 };
 
-/// No file of a user has a slash in its name.
+/// The name of the experiment's file. It cannot collide with a user's file, whose name never contains a
+/// slash.
 const NAME: &str = "netsplit/experiment";
 const POLL: Duration = Duration::from_millis(100);
 
@@ -65,7 +67,7 @@ fn shown(file: File) -> SharedFile {
     SharedFile { id, name, size, bytes, is_whole, is_carried, peers, bytes_per_second, parts, problem }
 }
 
-/// So that no two downloads are of one file.
+/// Returns a seed for the file's content, so that no two downloads use the same file.
 fn new_seed() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64
 }
@@ -91,7 +93,8 @@ impl Trial<'_> {
         self.nodes.iter().filter(|(node, _)| are(node)).map(|(_, files)| files).collect()
     }
 
-    /// The round with leechers is the first, in which honest nodes have earned no credit yet.
+    /// Measures the download with the leechers, if there are any, and then without them. The round with
+    /// leechers comes first, when the honest nodes have not earned any credit yet.
     async fn compare(&self) -> Result<Downloaded, Downloaded> {
         let leechers = self.those(leeches);
         let speeds = self.round(&leechers).await?;
@@ -100,7 +103,7 @@ impl Trial<'_> {
     }
 
     async fn round(&self, leechers: &[&Files]) -> Result<Speeds, Downloaded> {
-        // Also what an operator has left that died.
+        // This also removes a file that a crashed operator left behind.
         self.clear().await;
         let (mut honest, not_begun) = (self.those(PlannedNode::is_honest), |error: ClientError| {
             Downloaded::NotBegun(error.to_string())
@@ -121,7 +124,8 @@ impl Trial<'_> {
         Ok(Speeds { honest: mean(&speeds), leechers: mean(&leeched), took_ms: took.as_millis() as u64 })
     }
 
-    /// The node may be down for a while.
+    /// Waits until a node has the whole file, and returns its speed in bytes per second. The node may be down
+    /// for a while.
     async fn speed(&self, node: &Files, id: &str, began: Instant) -> Result<f64, Downloaded> {
         let size = self.wanted.size.0;
         let mut seen = format!("{} has not answered", node.node);

@@ -1,4 +1,4 @@
-//! What the live page shows of a block, a transaction, an account or a contract.
+//! Looks up a block, a transaction, an account or a contract for the live page.
 
 use async_trait::async_trait;
 use netsplit_chain_api::{Network, NotShown};

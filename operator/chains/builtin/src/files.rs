@@ -12,13 +12,14 @@ use super::answers::gather;
 use super::client::{called, channel, failed};
 use netsplit_chain_api::{ClientError, Connector};
 
-/// The most of one chunk that is added.
+/// The maximum size of one chunk of a file that is added.
 pub const CHUNK_BYTES: usize = 128 << 10;
 
-/// Once a node has answered, the others have this long: one of them may hang.
+/// The time that the other nodes get once one node has answered. It is limited because a node may hang.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Makes one call of each node at once, and does not wait for those that hang. The answers are in the order of `nodes`.
+/// Calls all nodes concurrently, without waiting for those that hang. The answers are in the order of
+/// `nodes`.
 pub async fn ask_all<'a, T, F: Future<Output = Result<T, ClientError>>>(
     nodes: &'a [Files],
     call: impl Fn(&'a Files) -> F,
@@ -54,7 +55,7 @@ impl Files {
             .map_err(|status| failed(&self.node, "the file", status))
     }
 
-    /// Bytes that follow from `seed`, and that nothing compresses.
+    /// Adds a file of incompressible bytes that are derived from `seed`.
     pub async fn add_random(&self, name: &str, size: u64, seed: u64) -> Result<File, ClientError> {
         let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
         let chunks = (0..size).step_by(CHUNK_BYTES).map(move |at| {
@@ -65,7 +66,7 @@ impl Files {
         self.add(name, size, stream::iter(chunks)).await
     }
 
-    /// Begins the download, or says how far it is.
+    /// Starts the download of a file if necessary, and returns its progress.
     pub async fn fetch(&self, id: &str) -> Result<File, ClientError> {
         called(&self.node, "the download", self.api.clone().fetch(FileId { id: id.to_owned() })).await
     }

@@ -1,5 +1,5 @@
-//! `metric` and `query` on the built-in chain. Expressions are those of declared chains, and their `rpc(...)` is a
-//! gRPC call whose messages are written as JSON.
+//! Implements the `metric` and `query` checks for the built-in chain. Expressions use the language of
+//! declared chains, but `rpc(...)` makes a gRPC call whose messages are written as JSON.
 
 use std::sync::{Arc, LazyLock, OnceLock};
 
@@ -23,7 +23,8 @@ use crate::client::{called, channel};
 
 const CALL: &str = "the query";
 const SERVICES: [&str; 2] = ["netsplit.node.v1.Node", "netsplit.ledger.v1.Ledger"];
-/// A query is repeated, and must not change what the run measures.
+/// The methods that change a node's state. A query may not call them, because it is repeated and must not
+/// affect what the run measures.
 const WRITING: [&str; 2] = ["SubmitTransactions", "TakeSightings"];
 
 static METHODS: LazyLock<Vec<MethodDescriptor>> = LazyLock::new(|| {
@@ -34,7 +35,8 @@ static METHODS: LazyLock<Vec<MethodDescriptor>> = LazyLock::new(|| {
 });
 
 pub(crate) fn inspector(plan: &TestnetPlan, network: &Network) -> Result<Arc<dyn Inspector>, ArtifactsError> {
-    // The built-in chain as a user would declare it. Only the ports matter: `get` and `metric` ask the one with HTTP.
+    // Describe the built-in chain as a user would declare it. Only the ports matter here, because `get` and
+    // `metric` call the HTTP port.
     let chain = json!({
         "apiVersion": API_VERSION,
         "kind": "Chain",
@@ -67,7 +69,7 @@ struct Nodes(Vec<Node>);
 struct Node {
     name: String,
     connector: Connector,
-    /// Made when first used, since that needs a runtime.
+    /// The channel is created on first use, because that requires a runtime.
     channel: OnceLock<Channel>,
 }
 
@@ -114,7 +116,7 @@ impl Rpc for Nodes {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
             grpc.unary(tonic::Request::new(request), path, Dynamic(method.output())).await
         });
-        // Numbers stay numbers, and a 0 is not left out.
+        // Keep 64-bit integers as numbers, and include the fields that are 0.
         let options = SerializeOptions::new().stringify_64_bit_integers(false).skip_default_fields(false);
         let json = answer.await?.serialize_with_options(serde_json::value::Serializer, &options);
         json.map_err(|error| ClientError::Malformed {
@@ -125,7 +127,7 @@ impl Rpc for Nodes {
     }
 }
 
-/// Writes any message, and reads one of this type.
+/// A codec that encodes any message, and decodes messages of this type.
 #[derive(Clone)]
 struct Dynamic(MessageDescriptor);
 

@@ -1,18 +1,18 @@
-//! The purposes of keys.
+//! Derives the keys of a built-in testnet from its seed.
 
 use netsplit_core::SecretKey;
 use netsplit_plan::TestnetPlan;
 
 use netsplit_chain_api::load::account_count;
 
-/// What a key is for. The contexts keep the purposes apart: equal inputs give unrelated keys.
+/// The purpose of a key. Each purpose has its own derivation context, so equal inputs give unrelated keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// Identifies a node to its peers.
     Node,
     /// Signs votes.
     Validator,
-    /// Holds the funds that load is paid from.
+    /// Owns the funds from which the load pays.
     LoadAccount,
 }
 
@@ -30,13 +30,14 @@ pub fn validator_key(plan: &TestnetPlan, node: &str) -> SecretKey {
     derive(plan.seed, Purpose::Validator, node)
 }
 
-/// With stake: a funded account that is no candidate, and that no load uses.
+/// Returns the key of the delegator in a testnet with staking. This funded account is not a candidate, and no
+/// load uses it.
 pub fn delegator_key(plan: &TestnetPlan) -> SecretKey {
     derive(plan.seed, Purpose::LoadAccount, "delegator")
 }
 
-/// The account that users begin with. It is the last one of the load, since a further one would change the genesis
-/// of every stored chain.
+/// Returns the key of the funded account that users start with. It is the load's last account, because an
+/// additional account would change the genesis of every stored chain.
 pub fn ready_key(plan: &TestnetPlan) -> SecretKey {
     derive(plan.seed, Purpose::LoadAccount, &(account_count(plan) - 1).to_string())
 }
@@ -46,7 +47,7 @@ pub(super) fn derive(seed: u64, purpose: Purpose, holder: &str) -> SecretKey {
     SecretKey::from_seed(netsplit_chain_api::keys::derive(seed, purpose.context(), holder))
 }
 
-/// The name by which its peers know a node.
+/// Returns the name by which a node's peers know it.
 pub(crate) fn identity(plan: &TestnetPlan, node: &netsplit_plan::PlannedNode) -> String {
     derive(plan.seed, Purpose::Node, &node.name).public().to_string()
 }

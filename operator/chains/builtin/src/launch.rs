@@ -1,4 +1,4 @@
-//! The genesis, and the files and command of each node.
+//! Builds the genesis, and the files and the command of each node.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -37,22 +37,22 @@ const ADMIN_SOCKET: &str = "data/admin.sock";
 const PUBLIC: u32 = 0o644;
 const SECRET: u32 = 0o600;
 
-/// A fixed time (2024-01-01): the same plan gives the same chain, byte for byte. It only has to be before the
-/// first block.
+/// The genesis time (2024-01-01). It is fixed so that the same plan gives the same chain, byte for byte. Any
+/// time before the first block would do.
 const GENESIS_TIME_MS: u64 = 1_704_067_200_000;
 
-// The spec crate may not depend on the node's crates; this crate knows both.
+// The spec crate must not depend on the node's crates, so their constants are compared here.
 const _: () = assert!(spec::MAX_VALIDATORS == netsplit_core::MAX_VALIDATORS as u64);
 const _: () = assert!(spec::Testnet::NEWEST_RULES == PROTOCOL_VERSION);
 
-/// The voting power of each validator without stake.
+/// The voting power of each validator in a testnet without staking.
 const POWER: u64 = 1;
-/// Of all miners together: a few per cent of one core.
+/// The combined hash rate of all miners, which takes a few percent of one core.
 const HASHES_PER_SECOND: u64 = 20_000;
 const MINING_REWARD: u64 = 1 << 20;
 const STAKING_REWARD: u64 = 100;
 
-/// The program of its nodes.
+/// Returns the program that the built-in chain's nodes run.
 pub fn program() -> Program {
     let remedy = "put it beside netsplit: `make install` does".to_owned();
     Program { name: PROGRAM.to_owned(), path: None, variable: None, remedy, knows_version: true }
@@ -78,7 +78,7 @@ impl Launch for Netsplit {
     }
 
     fn ports(&self) -> Ports {
-        // Sessions are TCP; UDP on the same number belongs to discovery.
+        // Sessions use TCP, and discovery uses UDP on the same port number.
         let peer = |protocol| Port { protocol, number: PEER_PORT };
         Ports {
             peer: vec![peer(Protocol::Tcp), peer(Protocol::Udp)],
@@ -92,7 +92,7 @@ impl Launch for Netsplit {
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         hosts_fit(plan, hosts)?;
         let (genesis, _) = genesis(plan)?;
-        // One buffer for all nodes: with many accounts it is the bulk of what is written.
+        // All nodes share one buffer, because with many accounts the genesis is most of what is written.
         let genesis = Bytes::from(genesis.to_json());
         plan.nodes.iter().map(|node| node_artifacts(plan, hosts, node, &genesis)).collect()
     }
@@ -107,13 +107,13 @@ impl Launch for Netsplit {
     }
 }
 
-/// The accounts that the genesis funds for load, with their keys.
+/// Returns the accounts that the genesis funds for the load, with their keys.
 pub fn load_wallet(plan: &TestnetPlan) -> Result<Arc<dyn Wallet>, ArtifactsError> {
     let (genesis, wallet) = genesis(plan)?;
     Ok(Arc::new(wallet.for_chain(genesis.hash())))
 }
 
-/// The genesis of a plan, and the accounts that it funds.
+/// Returns the genesis of a plan, and the accounts that it funds.
 fn genesis(plan: &TestnetPlan) -> Result<(Genesis, LoadWallet), ArtifactsError> {
     let rules = rules(plan);
     let is_staked = matches!(rules, Rules::Stake(_));
@@ -255,7 +255,7 @@ fn node_artifacts(
     Ok(usual.with(additions(plan, node)?))
 }
 
-/// This chain has no templates: all is taken as it is written.
+/// Returns what the node's group adds. The built-in chain has no templates, so all values are used literally.
 fn additions(plan: &TestnetPlan, node: &PlannedNode) -> Result<Additions, ArtifactsError> {
     let own = &node.software;
     let mistake = |field: String, problem: &str| ArtifactsError::Declared {

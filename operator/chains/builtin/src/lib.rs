@@ -38,11 +38,11 @@ pub use self::{
     launch::{load_wallet, program},
 };
 
-/// The chain of this project.
+/// The built-in chain.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Netsplit;
 
-/// A client of the node whose API the connector reaches.
+/// Returns a client of the node whose API the connector reaches.
 pub fn client(node: &str, connector: Connector) -> Arc<dyn Submitter> {
     Arc::new(NetsplitClient::new(node, connector))
 }

@@ -1,5 +1,8 @@
-//! Calls and trades in a load. One account, the host, deploys a counter, creates a token and offers it. Its nonce says
-//! how far that is. No call or trade fails afterwards, unless a user changes what they use.
+//! Generates the contract calls and trades of a mixed load.
+//!
+//! One account, the host, sets these up: it deploys a counter contract, creates a token and offers that token
+//! for sale. The host's nonce shows how far the setup has progressed. Afterwards no call or trade fails,
+//! unless a user changes the state that they rely on.
 
 use netsplit_core::ledger::{
     Amount, COIN, Call, Contract, ContractAction, MAX_FUEL, MarketAction, Token, TokenAction, Value,
@@ -12,13 +15,14 @@ use netsplit_spec::{Load, Mix};
 use super::keys::{Purpose, derive};
 
 const COUNTER: &[u8] = include_bytes!("../../../../contracts/wasm/counter.wasm");
-/// A call burns some 84,000, and the first of a block, which pays for compiling the code, some 518,000.
+/// The fuel limit of a call. A call burns about 84,000 units. The first call in a block burns about 518,000,
+/// because it pays for compiling the code.
 const CALL_FUEL: u64 = 600_000;
 const SYMBOL: &str = "LOADTEST";
 const OFFERED: u64 = 1 << 40;
-/// The host's nonce.
+/// The nonce at which the host makes its first offer.
 const FIRST_OFFER: u64 = 2;
-/// Buyers take from so many offers, the cheapest.
+/// Trades fill only this many of the cheapest offers.
 const TRADED: u64 = 10;
 
 pub(super) struct Mixed {
@@ -39,7 +43,7 @@ impl Mixed {
         })
     }
 
-    /// The host's operation with this nonce, and its fuel.
+    /// Returns the host's setup operation for this nonce and its fuel limit, or `None` after the last one.
     pub fn preparation(&self, nonce: u64) -> Option<(Operation, u64)> {
         let token =
             || Token { name: "Traded by the load".to_owned(), decimals: 0, supply: u64::MAX, minter: None };
@@ -66,7 +70,8 @@ impl Mixed {
         })
     }
 
-    /// The kind of a transaction, and its operation and fuel unless it is a transfer.
+    /// Chooses the kind of a transaction. Unless it is a transfer, this also returns its operation and fuel
+    /// limit.
     pub fn draw(&self, signer: &Address, nonce: u64) -> (&'static str, Option<(Operation, u64)>) {
         let (random, [transfers, calls, trades]) = (created_by(signer, nonce).short(), self.mix.weights());
         let lot = random % (transfers + calls + trades);

@@ -1,4 +1,4 @@
-//! How a node gets its peers: from the topology, or by discovery.
+//! Configures how a node finds its peers, either from the topology or by discovery.
 
 use std::net::SocketAddr;
 
@@ -11,23 +11,28 @@ use netsplit_spec::{Discovery, DiscoveryMethod, LARGEST_MESH, Role};
 use super::keys::{Purpose, derive};
 use netsplit_chain_api::launch::{ArtifactsError, NodeHost, at_port, neighbours};
 
-/// What seeds answer for where the backend has no DNS. `.test` is reserved (RFC 2606).
+/// The DNS name that the seed nodes serve if the backend has no DNS. The `.test` domain is reserved (RFC
+/// 2606).
 const SEED_NAME: &str = "seed.netsplit.test";
-/// Most nodes then have room for a newcomer.
+/// The number of inbound slots per outbound connection. With this many, most nodes have room for a new peer.
 const INBOUND_FOR_EACH_OUTBOUND: usize = 3;
-/// Among so many nodes, a host does not feel the votes that full nodes take.
+/// The largest testnet in which sending all votes to the full nodes puts no noticeable load on the host.
 const FEW_NODES: usize = 32;
 
-/// Where validators need relays, or may after a cut, the full nodes of a small testnet take all votes: a spare path then works at once.
+/// Returns a node's environment variables.
+///
+/// In a small testnet whose validators need relays, or may need them after a cut, the full nodes receive all
+/// votes. A spare path through them then works immediately.
 pub(super) fn environment(plan: &TestnetPlan, node: &PlannedNode) -> Vec<(String, String)> {
     let needs_relay = |one: &PlannedNode| {
         plan.validators().any(|other| other.index != one.index && !one.peers.contains(&other.index))
     };
-    // With discovery, nothing of a node may depend on the number of others: a testnet grows without restarts.
+    // With discovery, a node's settings must not depend on the number of nodes, so that the testnet can grow
+    // without restarts.
     let is_small = plan.discovery.is_none() && plan.nodes.len() <= FEW_NODES;
     let has_long_paths = || {
         let mut full_nodes = plan.nodes.iter().filter(|one| one.role == Role::Full);
-        // Where the default is a mesh, another topology was chosen for its paths.
+        // If the testnet is small enough to default to a mesh, the user chose another topology for its paths.
         plan.validators().any(needs_relay) || plan.nodes.len() <= LARGEST_MESH && full_nodes.any(needs_relay)
     };
     if node.role == Role::Full && is_small && has_long_paths() {

@@ -1,5 +1,5 @@
-//! Scores the spies of a testnet. They pool what they hear, and take the peer from which any of them first
-//! heard of a transfer for its origin: the first-spy estimator.
+//! Scores the spies of a testnet with the first-spy estimator. The spies pool their sightings, and guess that
+//! a transfer originated at the peer from which any of them first heard of it.
 
 use std::{
     collections::HashMap,
@@ -18,20 +18,21 @@ use parking_lot::Mutex;
 use crate::client::NetsplitClient;
 
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// After a transfer's first sighting, all spies have been asked again in this time.
+/// The time after a transfer's first sighting within which all spies have been polled again.
 const SETTLED: Duration = Duration::from_secs(1);
-/// One that no spy hears of may have gone straight into a block.
+/// The time after which a transfer that no spy has heard of is forgotten. It may have gone straight into a
+/// block.
 const FORGOTTEN: Duration = Duration::from_secs(30);
-/// Further transfers are not scored.
+/// The maximum number of transfers that are waiting to be scored. Further transfers are not scored.
 const MAX_OPEN: usize = 100_000;
 
-/// From which peer a spy first heard of a transaction.
+/// A record of the peer from which a spy first heard of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Sighting {
     pub transaction: Id,
-    /// See [`netsplit_chain_api::NodeState::identity`].
+    /// The peer's [`netsplit_chain_api::NodeState::identity`].
     pub peer: String,
-    /// Unix microseconds.
+    /// The time of the sighting, in Unix microseconds.
     pub time_us: u64,
 }
 
@@ -42,7 +43,7 @@ pub(crate) struct Spies {
 
 #[derive(Default)]
 struct Score {
-    /// The identity of the node that took each transfer.
+    /// The identity of the node that accepted each transfer.
     origins: HashMap<Id, (Instant, Arc<str>)>,
     earliest: HashMap<Id, (Instant, Sighting)>,
     guesses: Guesses,
@@ -53,7 +54,7 @@ impl Spies {
         Arc::new(Self { clients, score: Mutex::default() })
     }
 
-    /// A client for the load, which notes the true origins.
+    /// Wraps a client of the load, so that it records the true origin of each transfer.
     pub(crate) fn noting(
         self: &Arc<Self>,
         client: Arc<dyn Submitter>,

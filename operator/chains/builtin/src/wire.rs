@@ -9,12 +9,12 @@ use netsplit_chain_api::{
     Submission,
 };
 
-/// A malformed answer, with what is wrong.
+/// A description of what is wrong with a malformed answer.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Malformed(String);
 
 impl Malformed {
-    /// Turns it into the error of a call to a node.
+    /// Converts this into the error of a call to a node.
     pub fn from(self, node: &str, call: &'static str) -> ClientError {
         ClientError::Malformed { node: node.to_owned(), call, what: self.0 }
     }
@@ -71,7 +71,7 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
     })
 }
 
-/// `expected` is the next height; 0 allows any.
+/// Converts a block. `expected` is the height that it must have, or 0 to allow any height.
 pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malformed> {
     if block.height == 0 || (expected != 0 && block.height != expected) {
         return Err(Malformed(format!("block {} instead of {expected}", block.height)));

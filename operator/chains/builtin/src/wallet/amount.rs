@@ -1,4 +1,4 @@
-//! Amounts as people write them. Nothing is rounded.
+//! Parses amounts as people write them, without any rounding.
 
 use std::str::FromStr;
 
@@ -6,7 +6,7 @@ use netsplit_core::ledger::{Amount, COIN};
 
 use crate::wallet::{Error, Ledger, Result};
 
-/// `12.5GOLD`; without a symbol, coins.
+/// An amount such as `12.5GOLD`. An amount without a symbol is in coins.
 #[derive(Clone, Debug)]
 pub struct Written {
     whole: String,

@@ -1,4 +1,4 @@
-//! Why a command did not do its work, and what that has cost.
+//! The errors of the wallet, which say why a command failed and whether that cost anything.
 
 use netsplit_core::Hash;
 use tonic::{Code, Status};
@@ -20,7 +20,7 @@ pub enum Error {
         "transaction {0} is not final yet, and may still be: look with `netsplit wallet show {0}` before you send it again"
     )]
     NotFinal(Hash),
-    /// It has cost nothing.
+    /// Another transaction has used the nonce, so this one has cost nothing.
     #[error("transaction {id} can never become final: another one of this account has used nonce {nonce}")]
     Replaced { id: Hash, nonce: u64 },
     #[error(

@@ -1,5 +1,8 @@
-//! Accounts in a file. Names and addresses are open, so that only signing needs the passphrase. Each key is sealed with
-//! XChaCha20-Poly1305, under Argon2id of the passphrase in Unicode's form NFKC: keyboards differ in how they spell `é`.
+//! Stores accounts in a file.
+//!
+//! Names and addresses are not encrypted, so only signing needs the passphrase. Each key is encrypted with
+//! XChaCha20-Poly1305, under the Argon2id hash of the passphrase. The passphrase is first normalized to
+//! Unicode NFKC, because keyboards encode characters such as `é` differently.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -36,12 +39,13 @@ pub struct Keys {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Account {
     pub address: Address,
-    /// Base64 of 24 random bytes, which are salt and nonce, and of the sealed seed.
+    /// The Base64 encoding of 24 random bytes, which serve as both salt and nonce, followed by the encrypted
+    /// seed.
     sealed: String,
 }
 
 impl Keys {
-    /// Empty if there is no such file.
+    /// Reads a wallet file. Returns an empty wallet if the file does not exist.
     pub fn read(file: &Path) -> Result<Self, KeyError> {
         let failed = |error| KeyError::File(file.to_owned(), error);
         let keys: Self = match fs::read(file) {
@@ -57,12 +61,13 @@ impl Keys {
         }
     }
 
-    /// Makes an account, and returns when it is durable. All accounts of a file have one passphrase.
+    /// Creates an account, and returns once it is stored durably. All accounts in a file share one
+    /// passphrase.
     pub fn add(file: &Path, name: &str, passphrase: &str) -> Result<Address, KeyError> {
         let failed = |error| KeyError::File(file.to_owned(), error);
         let file = fs::canonicalize(file).or_else(|_| std::path::absolute(file)).map_err(failed)?;
         let folder = file.parent().unwrap_or(&file);
-        // Two commands at once must not lose a key.
+        // Lock the folder, so that two concurrent commands cannot lose a key.
         let lock = fs::create_dir_all(folder).and_then(|()| File::open(folder)).map_err(failed)?;
         lock.lock().map_err(failed)?;
 
@@ -83,7 +88,7 @@ impl Keys {
         write().map(|()| key.public()).map_err(failed)
     }
 
-    /// Any will do for an empty wallet.
+    /// Checks the passphrase against the first account. An empty wallet accepts any passphrase.
     fn check_passphrase(&self, passphrase: &str) -> Result<(), KeyError> {
         match self.accounts.values().next() {
             Some(first) => first.open(passphrase).map(drop),
@@ -99,7 +104,7 @@ impl Account {
         Some(Self { address: key.public(), sealed: BASE64_STANDARD.encode([&salt[..], &seed].concat()) })
     }
 
-    /// The account's key.
+    /// Decrypts the account's key.
     pub fn open(&self, passphrase: &str) -> Result<SecretKey, KeyError> {
         let open = |passphrase: &String| {
             let bytes = BASE64_STANDARD.decode(&self.sealed).ok()?;
@@ -119,7 +124,8 @@ fn normalized(passphrase: &str) -> String {
     ComposingNormalizerBorrowed::new_nfkc().normalize(passphrase).into_owned()
 }
 
-/// The normal form, then those under which earlier programs have sealed a key: they took the bytes as typed.
+/// Returns the encodings of a passphrase to try, starting with the normalized one. The others are for keys
+/// from earlier releases, which used the bytes as they were typed.
 fn spellings(passphrase: &str) -> Vec<String> {
     let mut all = vec![normalized(passphrase)];
     let composed = ComposingNormalizerBorrowed::new_nfc().normalize(passphrase);
@@ -132,7 +138,8 @@ fn spellings(passphrase: &str) -> Vec<String> {
     all
 }
 
-/// The costs are part of the format: 19 MiB, two passes.
+/// Derives the cipher from a passphrase. The Argon2 costs (19 MiB and two passes) are part of the file
+/// format.
 fn cipher(passphrase: &str, salt: &[u8]) -> Option<XChaCha20Poly1305> {
     let mut key = [0; 32];
     Argon2::new(Algorithm::Argon2id, Version::V0x13, Params::new(19 << 10, 2, 1, None).ok()?)

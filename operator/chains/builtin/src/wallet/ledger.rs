@@ -1,4 +1,4 @@
-//! A chain, seen through the one of its nodes that is furthest ahead.
+//! A view of a chain through whichever of its nodes is furthest ahead.
 
 use std::cmp::Reverse;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -15,10 +15,11 @@ use crate::channel;
 use crate::wallet::{Error, Result};
 
 const CALL_LIMIT: Duration = Duration::from_secs(5);
-/// Once a node has answered, the others have this long: one of them may hang.
+/// The time that the other nodes get once one node has answered. It is limited because a node may hang.
 const GRACE: Duration = Duration::from_millis(500);
 const MAX_NODES: usize = 5;
-/// A node is behind if it lacks a block that is so much younger than its own, and the one before.
+/// A node is behind if another node is at least two blocks ahead of it, and the newest blocks of the two are
+/// more than this far apart in time.
 const BEHIND_MS: u64 = 1000;
 
 #[derive(Debug)]
@@ -29,13 +30,15 @@ pub struct Ledger {
     current: AtomicUsize,
 }
 
-/// About the time of the next block: the node's clock, unless a fault of clocks has put the chain ahead of it.
+/// Estimates the time of the next block. This is the node's clock, unless a clock fault has put the chain's
+/// time ahead of it.
 pub(super) fn chain_time_ms(status: &wire::Status) -> u64 {
     status.time_ms.max(status.final_time_ms)
 }
 
 impl Ledger {
-    /// `nodes` are full nodes, the most promising first. If `is_pinned`, only the first is used.
+    /// Connects to a chain. `nodes` are full nodes, with the most promising one first. If `is_pinned` is
+    /// true, only the first one is used.
     pub async fn connect(
         nodes: impl IntoIterator<Item = (String, Connector)>,
         is_pinned: bool,
@@ -51,7 +54,7 @@ impl Ledger {
         &self.nodes[self.current.load(Ordering::Relaxed)].0
     }
 
-    /// Returns the status of the one that is asked from now on.
+    /// Chooses the node for all following calls, and returns its status.
     pub(crate) async fn choose_node(&self) -> Result<wire::Status> {
         let calls = (0..self.nodes.len()).map(|place| self.status_of(place));
         let suffices = |place, answer: &Result<_>| if self.is_pinned { place == 0 } else { answer.is_ok() };
@@ -74,7 +77,7 @@ impl Ledger {
         Ok(status)
     }
 
-    /// By the [chain's time](chain_time_ms).
+    /// Returns the [chain's time](chain_time_ms) plus `duration`, in Unix milliseconds.
     pub async fn time_after(&self, duration: Duration) -> Result<u64> {
         Ok(chain_time_ms(&self.current_status().await?).saturating_add(duration.as_millis() as u64))
     }

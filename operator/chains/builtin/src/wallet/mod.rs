@@ -1,5 +1,5 @@
-//! A user of the built-in chain: keys in an encrypted file, transactions from their trial to their final block, stake,
-//! and swaps between two chains.
+//! The wallet of the built-in chain. It stores keys in an encrypted file, follows transactions from their
+//! trial run to their final block, manages stake, and swaps between two chains.
 
 mod amount;
 mod error;

@@ -1,4 +1,4 @@
-//! What an account has on its way: the ids that a stopped command may not have shown.
+//! Lists an account's unfinished operations, whose ids an interrupted command may not have printed.
 
 use netsplit_core::Address;
 use netsplit_proto::ledger::{Lock, Offer, Transaction};
@@ -6,28 +6,31 @@ use serde::Serialize;
 
 use crate::wallet::{Ledger, Result};
 
-/// The keys are those of `netsplit wallet locks --json`: add, never rename.
+/// The output of `netsplit wallet locks --json`. The JSON keys are stable: add new ones, but never rename
+/// one.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pending {
-    /// Those from or for the account that have not ended.
+    /// The locks from or to the account that have not ended.
     pub locks: Vec<Lock>,
     pub offers: Vec<Offer>,
-    /// Those in the node's mempool, and in mined blocks that are not final.
+    /// The account's transactions that are in the node's mempool, or in mined blocks that are not final.
     pub transactions: Vec<Transaction>,
 }
 
 impl Ledger {
-    /// Whether the node knows of a transaction of the account that is next in line, and not final.
+    /// Returns whether the node knows of a transaction that has the account's next nonce and is not final
+    /// yet.
     pub(super) async fn is_busy(&self, account: &Address) -> Result<bool> {
         let next_nonce = self.holdings(&account.to_string()).await?.next_nonce;
         Ok(self.account(account).await?.nonce < next_nonce)
     }
 
-    /// What is locked or offered, or is sent and not final.
+    /// Returns the account's open locks and offers, and its transactions that are not final yet.
     pub async fn pending(&self, account: &Address) -> Result<Pending> {
         let address = account.to_string();
-        // In the order of a transaction's life, so that one that moves on meanwhile is still found.
+        // Query in the order of a transaction's life cycle, so that one that advances in the meantime is
+        // still found.
         let transactions = self.waiting(&address).await?;
         let mut locks = self.locks().await?;
         locks.retain(|lock| {

@@ -1,4 +1,4 @@
-//! What a chain holds.
+//! Reads the state of a chain.
 
 use netsplit_core::ledger::Lock;
 use netsplit_core::{Address, Hash, Operation, decode, encode};
@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 use crate::wallet::error::optional;
 use crate::wallet::{Error, Ledger, Result};
 
-/// The keys are those of `netsplit wallet show --json`: add, never rename.
+/// The output of `netsplit wallet show --json`. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Debug, Serialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum Found {
@@ -26,7 +26,8 @@ pub enum Found {
     Lock(wire::Lock),
 }
 
-/// What a transaction takes from its signer before its operation runs: the fee, and the price of all this fuel.
+/// The charge to a transaction's signer before its operation runs, which is the fee plus the price of all of
+/// `fuel`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Payment {
     pub fee: u64,
@@ -46,13 +47,13 @@ impl Ledger {
         self.ask(|node| async { client(node).get_holdings(by(key)).await }).await
     }
 
-    /// As of the final block.
+    /// Returns an account as of the newest final block.
     pub(super) async fn account(&self, address: &Address) -> Result<Account> {
         let request = GetAccountRequest { address: address.to_string() };
         self.ask(|node| async { NodeClient::new(node).get_account(request).await }).await
     }
 
-    /// The account's transactions that the node has, and that are not final.
+    /// Returns the account's transactions that the node knows of and that are not final.
     pub(super) async fn waiting(&self, address: &str) -> Result<Vec<wire::Transaction>> {
         Ok(self.ask(|node| async { client(node).list_waiting(by(address)).await }).await?.transactions)
     }
@@ -69,12 +70,12 @@ impl Ledger {
         self.ask(|node| async { client(node).get_lock(by(key)).await }).await
     }
 
-    /// A lock as the state holds it.
+    /// Returns a lock as it is stored in the chain's state.
     pub async fn lock_record(&self, id: &Hash) -> Result<Lock> {
         decode("lock", &self.lock(&id.to_string()).await?.record).map_err(|_| self.malformed())
     }
 
-    /// Also those that have ended.
+    /// Returns all locks, including those that have ended.
     pub(super) async fn locks(&self) -> Result<Vec<wire::Lock>> {
         let mut all: Vec<wire::Lock> = Vec::new();
         loop {
@@ -115,7 +116,7 @@ impl Ledger {
         }
     }
 
-    /// What an operation would do if it were free. One that fails is [`Error::Refused`].
+    /// Simulates an operation as if it were free. Returns [`Error::Refused`] if the operation would fail.
     pub async fn try_out(&self, signer: &Address, operation: &Operation) -> Result<wire::Receipt> {
         self.try_paying(signer, operation, None).await
     }
@@ -136,7 +137,7 @@ impl Ledger {
         receipt.failure.clone().map_or(Ok(receipt), |why| Err(Error::Refused(why)))
     }
 
-    /// A height, an id, an address or a symbol.
+    /// Looks up a height, an id, an address or a token symbol.
     pub async fn find(&self, key: &str) -> Result<Found> {
         if key.parse::<Hash>().is_ok() {
             if let Some(found) = optional(self.transaction(key).await)? {

@@ -1,4 +1,4 @@
-//! Reads and changes the stakes of a testnet, with the keys that its seed gives.
+//! Reads and changes the stakes of a testnet, using the keys that are derived from its seed.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -12,11 +12,12 @@ use serde::Serialize;
 
 use crate::wallet::{Error, Ledger, Result, Sender, Tell};
 
-/// The keys are those of `netsplit stake --json`: add, never rename.
+/// An entry in the output of `netsplit stake --json`. The JSON keys are stable: add new ones, but never
+/// rename one.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Candidate {
-    /// Its address, if it is no node of the testnet.
+    /// The name of the candidate's node, or its address if it is not a node of the testnet.
     pub node: String,
     pub stake: u64,
     pub power: u64,
@@ -26,7 +27,7 @@ pub struct Candidate {
     pub bound_for_ms: u64,
 }
 
-/// Acts as the delegator, or as each candidate itself.
+/// Sends stake transactions, either as the delegator or as each candidate itself.
 #[derive(Debug)]
 pub struct Staker<'a> {
     plan: &'a TestnetPlan,
@@ -39,7 +40,7 @@ impl<'a> Staker<'a> {
         Self { plan, ledger, delegator: delegates.then(|| delegator_key(plan)) }
     }
 
-    /// The largest stake first.
+    /// Returns the candidates, with the largest stake first.
     pub async fn candidates(&self) -> Result<Vec<Candidate>> {
         let names: Vec<_> = self
             .plan
@@ -67,7 +68,7 @@ impl<'a> Staker<'a> {
         Ok(candidates.collect())
     }
 
-    /// Returns when it is final.
+    /// Sends a stake action, and returns once it is final.
     pub async fn act(
         &self,
         candidate: &Candidate,
@@ -84,7 +85,7 @@ impl<'a> Staker<'a> {
             ));
             *amount = candidate.bonded;
         }
-        // A proposer drops what does not apply without a word to its sender.
+        // Check this first, because a proposer drops an inapplicable action without notifying its sender.
         if let Some(why) = obstacle(candidate, action) {
             return Err(Error::Refused(why));
         }
@@ -97,8 +98,9 @@ impl<'a> Staker<'a> {
     }
 }
 
-/// Whether `bonded` is what rounding has left of `amount`. Each bond and unbond loses up to a share, which is worth a
-/// coin at first and grows with rewards. A penalty takes more than is let pass here.
+/// Returns whether `bonded` is below `amount` only because of rounding. Each bond and unbond loses up to one
+/// share, which is worth one coin at first and grows with rewards. A penalty takes more than this function
+/// tolerates.
 fn is_rounded_down(bonded: u64, amount: u64) -> bool {
     bonded > 0 && bonded < amount && amount - bonded <= (amount / 100).max(4)
 }

@@ -1,4 +1,4 @@
-//! The artifacts of a plan, byte for byte.
+//! Tests the artifacts of a plan, byte for byte.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -24,7 +24,7 @@ fn build(plan: &TestnetPlan) -> Vec<NodeArtifacts> {
     Netsplit.build(plan, &hosts(plan)).unwrap()
 }
 
-/// Leaves out the tables that only have the node's defaults.
+/// Removes the TOML tables that contain only the node's defaults.
 fn without_defaults(toml: &str) -> String {
     let defaults = ["[peer.limits]", "[mempool]", "[log]"];
     toml.split_inclusive("\n\n")

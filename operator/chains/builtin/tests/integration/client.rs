@@ -1,4 +1,4 @@
-//! The client against a stand-in node at the wire.
+//! Tests the client against a fake node that speaks the real gRPC API.
 
 use std::io;
 use std::sync::Arc;

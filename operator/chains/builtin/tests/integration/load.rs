@@ -1,4 +1,4 @@
-//! The load generator against fake nodes. With paused time, waits take no time and are exact.
+//! Tests the load generator against fake nodes. Time is paused, so waits are instant and exact.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -106,7 +106,7 @@ async fn keeps_its_rate() {
     let latency = &report.latency;
     assert!(latency.p50_ms > 0.0 && latency.p50_ms <= latency.p90_ms && latency.p90_ms <= latency.p99_ms);
     assert!(latency.p99_ms <= latency.max_ms && latency.p50_ms < 1_000.0, "{report:?}");
-    // A batch each 10 ms and node, and not a call for each transfer.
+    // Each node gets one batch every 10 ms, rather than one call per transfer.
     let batches: usize = net.nodes.iter().map(|node| node.submits()).sum();
     assert!(batches <= 850, "{batches}");
 }
@@ -118,7 +118,7 @@ async fn measures_latency_from_submit_to_final() {
     let report = net.load(LoadConfig::new(500).lasting(Duration::from_secs(20))).finish().await;
     check_sums(&report);
     assert_eq!(report.committed, 10_000, "{report:?}");
-    // Spread evenly over the 400 ms between two blocks, give or take a tick of 10 ms.
+    // The latencies are spread evenly over the 400 ms between two blocks, give or take a tick of 10 ms.
     assert!((190.0..=210.0).contains(&report.latency.p50_ms), "{report:?}");
     assert!((345.0..=365.0).contains(&report.latency.p90_ms), "{report:?}");
     assert!((390.0..=410.0).contains(&report.latency.max_ms), "{report:?}");
@@ -142,7 +142,7 @@ async fn a_new_load_continues_at_the_accounts_nonces() {
 async fn refused_transfers_are_counted_and_sent_again() {
     let net = Net::start(2, 20);
     net.chain.produce(Duration::from_millis(100));
-    // Room for half of the transfers between two blocks.
+    // The mempool has room for half of the transfers between two blocks.
     net.chain.set_capacity(Some(10));
     let load = net.load(LoadConfig::new(200));
     until(&load, "200 refusals", |report| report.refused.get("full").is_some_and(|count| *count >= 200))
@@ -247,7 +247,7 @@ async fn a_hang_counts_what_fell_due_and_its_unanswered_transfers_go_first_after
     let report = load.live().borrow().clone();
     assert!(report.unanswered > 0, "{report:?}");
     assert_eq!(report.waiting.at_least_ms(1_000).total(), 0, "{report:?}");
-    // Five a second, from the third second until the last open call has failed.
+    // Five transfers per second become due, from the third second until the last open call has failed.
     assert!((30..=40).contains(&report.due_in_hangs.at_least_ms(2_000).total()), "{report:?}");
 }
 

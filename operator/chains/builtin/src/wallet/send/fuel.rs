@@ -1,7 +1,8 @@
-//! The limit of fuel that a transaction gets.
+//! Chooses the fuel limit of a transaction.
 //!
-//! Only burnt fuel is paid, but while an operation runs, the price of its whole limit is missing from the account. The
-//! limit is also all that tells two equal commands apart that have taken one nonce, so it has a random part.
+//! The account pays only for the fuel that is burnt, but the price of the whole limit is deducted while the
+//! operation runs. The limit also has a random part, because nothing else distinguishes two identical
+//! commands that have picked the same nonce.
 
 use netsplit_core::ledger::{COIN, FUEL_A_COIN, MAX_FUEL};
 use netsplit_core::{Action, Address};
@@ -11,14 +12,15 @@ use super::gateway::Gateway;
 use crate::wallet::read::Payment;
 use crate::wallet::{Error, Result};
 
-/// Of the random part. Below that it is as many units as the account has coins, so a thousandth of its balance.
+/// The maximum of the random part. Below this cap, the random part is at most one unit of fuel per coin in
+/// the account, which costs a thousandth of its balance.
 const MAX_SPARE: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limits {
     /// The limit to send first.
     pub wanted: u64,
-    /// Costs no coin more than the trial has burnt.
+    /// A limit that costs no more coins than the fuel that the trial run burnt.
     pub least: u64,
 }
 
@@ -27,7 +29,8 @@ impl Limits {
         Self { wanted: fuel, least: fuel }
     }
 
-    /// Twice what a trial burns, if the account's `coins` allow that. Refuses an operation that would fail.
+    /// Chooses twice the fuel that a trial run burns, if the account's `coins` can pay for that. Refuses an
+    /// operation that would fail.
     pub async fn by_trial(
         chain: &impl Gateway,
         signer: &Address,
@@ -35,7 +38,7 @@ impl Limits {
         coins: u64,
     ) -> Result<Self> {
         let Action::Operation(operation) = action else {
-            // Its limit costs nothing.
+            // The fuel limit of any other action costs nothing.
             return Ok(Self::exactly(rand::random()));
         };
         let burnt = chain.trial(signer, operation, None).await?.fuel.min(MAX_FUEL);

@@ -1,4 +1,4 @@
-//! What a sender needs of a chain.
+//! The calls that a sender needs from a chain.
 
 use netsplit_core::{Address, Hash, Operation, SignedTransaction};
 use netsplit_proto::ledger::{Holdings, Receipt, Transaction};
@@ -9,7 +9,7 @@ use crate::wallet::error::optional;
 use crate::wallet::read::Payment;
 use crate::wallet::{Ledger, Result};
 
-/// All calls go to one node, until [`Gateway::choose_again`].
+/// A connection to a chain. All calls go to the same node until [`Gateway::choose_again`] is called.
 pub(super) trait Gateway {
     fn chain_id(&self) -> Hash;
 
@@ -19,10 +19,10 @@ pub(super) trait Gateway {
 
     async fn holdings_of(&self, account: &Address) -> Result<Holdings>;
 
-    /// The account's next nonce as of the final block.
+    /// Returns the account's next nonce as of the newest final block.
     async fn final_nonce(&self, account: &Address) -> Result<u64>;
 
-    /// An operation that fails is [`crate::wallet::Error::Refused`].
+    /// Simulates an operation. Returns [`crate::wallet::Error::Refused`] if it would fail.
     async fn trial(
         &self,
         signer: &Address,
@@ -30,10 +30,10 @@ pub(super) trait Gateway {
         payment: Option<Payment>,
     ) -> Result<Receipt>;
 
-    /// `None` if the node has taken it.
+    /// Submits a transaction. Returns the refusal, or `None` if the node accepted it.
     async fn submit(&self, signed: &SignedTransaction) -> Result<Option<Refused>>;
 
-    /// In the mempool, or in a final block that the node has kept.
+    /// Looks for a transaction in the mempool and in the final blocks that the node still stores.
     async fn look_up(&self, id: &Hash) -> Result<Option<Transaction>>;
 }
 

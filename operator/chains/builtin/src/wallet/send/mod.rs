@@ -1,5 +1,7 @@
-//! A transaction from its trial to its final block. Once a node may have it, only the same bytes are sent again, until
-//! it is proven that they can never become final.
+//! Sends a transaction and follows it from its trial run to its final block.
+//!
+//! Once a node may have received the transaction, only the same bytes are sent again, until it is proven that
+//! they can never become final.
 
 mod fuel;
 mod gateway;
@@ -19,41 +21,46 @@ use crate::wallet::{Error, Ledger, Result};
 
 const FEE: u64 = 1;
 const POLL: Duration = Duration::from_millis(50);
-/// The node may have died or been cut off with it.
+/// The interval at which a transaction is sent again, since the node that received it may have died or been
+/// cut off.
 const SEND_AGAIN: Duration = Duration::from_secs(1);
 const NONCES_TRIED: u64 = 1000;
 
-/// Takes a line for the user while a command works.
+/// A callback that receives progress messages for the user while a command runs.
 pub type Tell<'a> = &'a dyn Fn(&str);
 
-/// An account that signs and sends.
+/// An account that signs and sends transactions.
 #[derive(Clone, Debug)]
 pub struct Sender {
     pub key: SecretKey,
     /// How long to wait for the final block.
     pub patience: Duration,
-    /// The nonce to use. `None` takes the account's next one, and a later one if another transaction is quicker.
+    /// The nonce to use. With `None`, the sender uses the account's next nonce, and moves on to a later one
+    /// if another transaction takes it first.
     pub nonce: Option<u64>,
-    /// The limit of fuel. `None` tries an operation first, and refuses it if it would fail.
+    /// The fuel limit. With `None`, the sender simulates the operation first, and refuses it if it would
+    /// fail.
     pub fuel: Option<u64>,
 }
 
-/// A transaction that a node may have.
+/// A transaction that a node may have received.
 struct Sent {
     signed: SignedTransaction,
     nonce: u64,
-    /// This block was final before it was signed.
+    /// The height of a block that was final before the transaction was signed.
     after: Height,
 }
 
 impl Sender {
-    /// One that takes the next nonce, and the fuel that a trial shows.
+    /// Creates a sender that uses the account's next nonce, and chooses the fuel limit by a trial run.
     pub fn new(key: SecretKey, patience: Duration) -> Self {
         Self { key, patience, nonce: None, fuel: None }
     }
 
-    /// Returns when it is final, which includes that it has failed in its block. `tell` gets its id, and that of what
-    /// it creates, before any node does.
+    /// Sends a transaction and returns once it is final, even if it failed in its block.
+    ///
+    /// The transaction's id, and the id of anything that it creates, are passed to `tell` before any node
+    /// receives the transaction.
     pub async fn send(
         &self,
         ledger: &Ledger,
@@ -115,7 +122,7 @@ impl Sender {
                 {
                     body.nonce = chain.holdings_of(&signer).await?.next_nonce.max(body.nonce + 1);
                 }
-                // Other transactions of the account wait, and hold a part of its coins.
+                // The account's other pending transactions have reserved some of its coins.
                 RefusalCode::InsufficientFunds if body.gas_limit > limits.least => {
                     body.gas_limit = limits.least;
                 }
@@ -127,7 +134,7 @@ impl Sender {
 }
 
 impl Sent {
-    /// Waits through any outage.
+    /// Waits until the transaction is final, however long the nodes are unreachable.
     async fn follow(&self, chain: &impl Gateway) -> Result<Transaction> {
         let mut last_sent = Instant::now();
         loop {
@@ -143,7 +150,7 @@ impl Sent {
     async fn look(&self, chain: &impl Gateway, last_sent: &mut Instant) -> Result<Option<Transaction>> {
         if last_sent.elapsed() >= SEND_AGAIN {
             chain.choose_again().await?;
-            // A refusal now says nothing: mostly the node has it.
+            // Ignore a refusal here, which usually means that the node already has the transaction.
             chain.submit(&self.signed).await?;
             *last_sent = Instant::now();
         }
@@ -154,7 +161,8 @@ impl Sent {
         if let Some(found) = chain.look_up(&id).await? {
             return Ok(found.receipt.is_some().then_some(found));
         }
-        // Only a node that has every block since the signing proves that none of them holds it.
+        // Only a node that has every block since the signing can prove that none of them contains the
+        // transaction.
         let status = chain.status().await?;
         if status.first_height <= self.after.max(1) && status.joined_height <= self.after {
             Err(Error::Replaced { id, nonce: self.nonce })

@@ -1,4 +1,4 @@
-//! A sender against a chain that loses, delays and forgets, under virtual time.
+//! Tests a sender in virtual time, against a chain that loses, delays and forgets transactions.
 
 use std::cell::RefCell;
 
@@ -14,27 +14,29 @@ use crate::wallet::read::Payment;
 #[derive(Clone, Copy)]
 enum Fate {
     Final,
-    /// The node takes it, and dies.
+    /// The node accepts the transaction and then dies.
     Lost,
-    /// It becomes final, but the node's answer never comes.
+    /// The transaction becomes final, but the node's answer never arrives.
     Unanswered,
     /// Another transaction gets its nonce.
     Overtaken,
-    /// It becomes final, and the node skips that block by a snapshot.
+    /// The transaction becomes final, but the node skips that block by restoring a snapshot.
     Skipped,
     Refused(RefusalCode),
 }
 
 #[derive(Default)]
 struct Chain {
-    /// One for each submission; further ones are lost.
+    /// The fate of each submission, in order. Further submissions are lost.
     fates: Vec<Fate>,
     coins: u64,
-    /// What an operation pays beside its fee, and the fuel that it burns.
+    /// The amount that an operation pays in addition to its fee.
     price: u64,
+    /// The fuel that an operation burns.
     burns: u64,
     submitted: RefCell<Vec<SignedTransaction>>,
-    /// By nonce; `None` where the node does not find ours.
+    /// The id of the final transaction for each nonce, or `None` if the node does not find the sender's
+    /// transaction.
     finals: RefCell<Vec<Option<Hash>>>,
     first_height: RefCell<u64>,
 }
@@ -100,7 +102,7 @@ impl Chain {
         Self { fates: fates.to_vec(), coins: 1_000_000, ..Self::default() }
     }
 
-    /// Also checks that the user was told each id that a node has got.
+    /// Sends a transaction, and checks that each id that a node received was reported to the user.
     async fn send(&self, nonce: Option<u64>) -> Result<Transaction> {
         let sender = Sender { nonce, ..Sender::new(SecretKey::from_seed([1; 32]), Duration::from_secs(10)) };
         let action = Operation::Token(TokenAction::Burn(Amount::new(1, COIN))).into();
@@ -110,7 +112,7 @@ impl Chain {
         ended
     }
 
-    /// The different transactions that were submitted.
+    /// Returns the distinct transactions that were submitted.
     fn bodies(&self) -> Vec<TransactionBody> {
         let mut all = self.submitted.borrow().clone();
         all.dedup();

@@ -1,8 +1,11 @@
-//! Swaps between two chains. The maker locks on the first chain, and the taker on the second, for half as long. The
-//! maker's claim there shows the secret, with which either party claims the first lock for the taker.
+//! Atomic swaps between two chains.
 //!
-//! All that a party needs is on the chains or follows from its key, so it can stop and go on at any time. This file
-//! reads and sends; `rules` decides.
+//! The maker locks funds on the first chain, and the taker locks funds on the second chain for half as long.
+//! The maker's claim on the second chain reveals the secret. With that secret, either party can claim the
+//! first lock for the taker.
+//!
+//! Everything that a party needs is on the chains or is derived from its key, so it can stop and resume at
+//! any time. This file reads the chains and sends transactions, and `rules` makes the decisions.
 
 mod rules;
 #[cfg(test)]
@@ -20,7 +23,7 @@ use crate::wallet::error::optional;
 use crate::wallet::{Error, Ledger, Result, Sender, Tell};
 
 const POLL: Duration = Duration::from_millis(200);
-/// What a party must have on each chain, for claims and refunds.
+/// The number of coins that a party must have on each chain, to pay for claims and refunds.
 const FEES: u64 = 10;
 
 /// One party's side of swaps between two chains.
@@ -33,22 +36,23 @@ pub struct Swap<'a> {
     pub second: &'a Ledger,
 }
 
-/// What is paid on each of the two chains.
+/// The amounts that are paid on the two chains.
 #[derive(Debug)]
 pub struct Amounts {
     pub first: Amount,
     pub second: Amount,
 }
 
-/// It saves fees and failed claims. No money depends on it.
+/// What a party remembers from its last step. This only avoids fees and failed claims. The safety of the
+/// funds does not depend on it.
 struct LastStep {
     second_height: Height,
-    /// Whether its transaction has not become final in time.
+    /// Whether the last step's transaction failed to become final in time.
     is_overdue: bool,
 }
 
-/// Up to a second later, at a millisecond of this process: the secret follows from the time, and two offers at once
-/// need two secrets.
+/// Rounds a time up, by less than a second, to a millisecond that depends on the process id. The secret is
+/// derived from this time, and two simultaneous offers need different secrets.
 fn own_millisecond(time_ms: u64) -> u64 {
     let own = u64::from(std::process::id()) % 1000;
     time_ms.saturating_add((own + 1000 - time_ms % 1000) % 1000)
@@ -70,7 +74,7 @@ fn second_id(first: &Lock) -> Hash {
 }
 
 impl Swap<'_> {
-    /// The maker's lock, to be sent to the first chain.
+    /// Returns the operation that creates the maker's lock. The caller sends it to the first chain.
     pub async fn offer(&self, to: Address, amounts: Amounts, lasts: Duration) -> Result<Operation> {
         let expires_ms = own_millisecond(self.first.time_after(lasts).await?);
         let secret = secret(&self.sender.key, &self.first.chain_id, expires_ms);
@@ -85,7 +89,8 @@ impl Swap<'_> {
         self.lock(self.first, terms).await
     }
 
-    /// The taker's lock, to be sent to the second chain. The taker names both amounts, too.
+    /// Returns the operation that creates the taker's lock. The caller sends it to the second chain. The
+    /// taker also states both amounts, which must match the offer.
     pub async fn accept(&self, id: &Hash, amounts: Amounts) -> Result<Operation> {
         let first = self.first.lock_record(id).await?;
         let now = Times {
@@ -123,7 +128,8 @@ impl Swap<'_> {
         Ok(Operation::Lock(LockAction::Lock(Box::new(terms))))
     }
 
-    /// Claims or refunds when it is due, through any outage; the caller sets the deadline.
+    /// Claims or refunds a lock when that is due, and keeps trying through any outage. The caller sets the
+    /// deadline.
     pub async fn finish(&self, id: &Hash, tell: Tell<'_>) -> Result<Ending> {
         let first = self.first.lock_record(id).await?;
         let party = Party::of(&self.sender.key.public(), &first)
@@ -137,14 +143,15 @@ impl Swap<'_> {
             match self.step(id, party, &mut last, tell).await {
                 Ok(Some(ending)) => return Ok(ending),
                 Ok(None) => {}
-                // The other party may have been quicker, or a node is gone.
+                // The other party may have acted first, or a node may be down.
                 Err(error) => tell(&error.to_string()),
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// `second_height` is that of the last look.
+    /// Reads both chains. `second_height` is the second chain's final height at the previous call, and is
+    /// updated.
     async fn look(&self, id: &Hash, second_height: &mut Height) -> Result<View> {
         let (here, there) = tokio::try_join!(self.first.choose_node(), self.second.choose_node())?;
         let is_second_moving = std::mem::replace(second_height, there.final_height) < there.final_height;

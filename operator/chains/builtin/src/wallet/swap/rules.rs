@@ -1,14 +1,17 @@
-//! Who gets the money: what a party does next, from what it sees. No input or output, and no memory.
+//! Decides a party's next step in a swap, and thereby who gets the money. The rules depend only on what the
+//! party currently sees. They do no I/O and keep no state.
 //!
-//! A view may be old, and any transaction that was ever sent may still become final. So the maker takes her lock back
-//! only when a final block of the second chain shows that no claim of hers can succeed there.
+//! A view may be out of date, and any transaction that was ever sent may still become final. The maker
+//! therefore refunds her lock only when a final block of the second chain shows that no claim of hers can
+//! succeed there.
 
 use netsplit_core::ledger::{Amount, Lock, LockState, Terms};
 use netsplit_core::{Address, Hash, Height};
 
-/// How long the taker has for his claim after the maker has given notice.
+/// The number of blocks in which the taker can still claim after the maker has given notice of a refund.
 pub(super) const NOTICE_BLOCKS: u32 = 50;
-/// A claim that comes too late shows the secret for nothing, so none is sent this close to the end.
+/// No claim is sent within this time of the lock's expiry, because a late claim would reveal the secret for
+/// nothing.
 const MARGIN_MS: u64 = 2000;
 
 /// How a swap has ended for one party.
@@ -22,7 +25,7 @@ pub enum Ending {
     Lost,
     /// This party has both amounts.
     HasBoth,
-    /// The taker has locked nothing, and it is too late for that.
+    /// The taker has not locked anything, and it is too late to do so.
     NeverAccepted,
 }
 
@@ -32,7 +35,7 @@ pub(super) enum Party {
     Taker,
 }
 
-/// A final block. It is read before the lock of its chain, and from the same node.
+/// A chain's newest final block. It is read before that chain's lock, and from the same node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Head {
     pub height: Height,
@@ -48,25 +51,25 @@ pub(super) struct View {
     /// The taker's lock.
     pub second: Option<Lock>,
     pub second_head: Head,
-    /// Whether the second chain has made a block since the last look.
+    /// Whether the second chain has made a block since the previous view.
     pub is_second_moving: bool,
-    /// By the second chain's time.
+    /// The current time on the second chain.
     pub now_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     End(Ending),
-    /// For the taker, with the secret that the second chain shows.
+    /// Claim the first lock for the taker, with the secret that was revealed on the second chain.
     ClaimFirst {
         secret: Hash,
     },
-    /// For the maker, which shows the secret.
+    /// Claim the second lock for the maker, which reveals the secret.
     ClaimSecond,
-    /// Its notice, or the refund itself.
+    /// Give notice of the first lock's refund, or refund it once the notice has run out.
     RefundFirst,
     RefundSecond,
-    /// With the reason, for the user.
+    /// Wait, and show this reason to the user.
     Wait(&'static str),
 }
 
@@ -121,10 +124,11 @@ impl View {
             && self.second.as_ref().is_some_and(|second| self.now_ms + MARGIN_MS < second.terms.expires_ms)
     }
 
-    /// Whether a later block of the second chain can hold a claim of the maker that succeeds.
+    /// Returns whether a claim by the maker could still succeed in a later block of the second chain.
     fn may_be_paid(&self) -> bool {
         match &self.second {
-            // The node may be behind the one that has shown the lock. Any lock that she claims ends before her own.
+            // This node may be behind the node that showed the taker's lock. Any lock that the maker claims
+            // expires before her own.
             None => self.second_head.time_ms < self.first.terms.expires_ms,
             Some(second) => {
                 second.state == LockState::Open
@@ -135,7 +139,7 @@ impl View {
     }
 }
 
-/// Whether the taker has locked what the maker wants, and until an earlier time.
+/// Returns whether the taker has locked what the maker wants, in a lock that expires before the maker's.
 fn answers(second: &Lock, first: &Lock) -> bool {
     second.terms.to == first.from
         && second.terms.expires_ms < first.terms.expires_ms
@@ -151,14 +155,15 @@ fn is_due(lock: &Lock, head: Head) -> bool {
     }
 }
 
-/// The present on each chain. After a fault of clocks one can be far ahead of the other.
+/// The current time on each chain. After a clock fault, one can be far ahead of the other.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Times {
     pub first_ms: u64,
     pub second_ms: u64,
 }
 
-/// The taker's lock of `amount`, for half of the time that is left on both chains; `None` if that is too little.
+/// Returns the terms of the taker's lock of `amount`, which lasts for half of the time that is left on both
+/// chains. Returns `None` if too little time is left.
 pub(super) fn answer(first: &Lock, amount: Amount, now: Times) -> Option<Terms> {
     let half_ms = first.terms.expires_ms.saturating_sub(now.first_ms.max(now.second_ms)) / 2;
     let leaves_time =
@@ -174,7 +179,7 @@ pub(super) fn answer(first: &Lock, amount: Amount, now: Times) -> Option<Terms> 
 }
 
 impl Party {
-    /// Which party of the swap an account is.
+    /// Returns the role of an account in the swap, if it has one.
     pub fn of(account: &Address, first: &Lock) -> Option<Self> {
         if *account == first.from {
             Some(Self::Maker)

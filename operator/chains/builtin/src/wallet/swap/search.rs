@@ -1,8 +1,10 @@
-//! Every order in which a swap between two of these wallets can go, under the ledger's own rules for locks.
+//! Explores every possible order of events in a swap between two of these wallets, under the ledger's real
+//! rules for locks. The model covers these failures:
 //!
-//! - Outage: a chain or a party takes no step while the clock goes on.
-//! - Late finality: what was sent once can come in any later block, and a block can have any time since its parent's.
-//! - Restart: a party has no memory, and may next ask a node that is any number of blocks behind.
+//! - Outage: a chain or a party takes no step while time passes.
+//! - Late finality: a sent transaction can appear in any later block, and a block can have any time since its
+//!   parent's.
+//! - Restart: a party keeps no state, and may next query a node that is any number of blocks behind.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,7 +16,8 @@ use netsplit_core::{Address, Domain, Hash, Operation, encode};
 
 use super::rules::{self, Ending, Head, NOTICE_BLOCKS, Party, Step, View};
 
-/// The taker's lock ends at 20 s or at 30 s, by when he accepts; the maker's at the last of these.
+/// The times in the model. The taker's lock expires at 20 s or 30 s, depending on when he accepts. The
+/// maker's lock expires at the last of these times.
 const TIMES_MS: [u64; 4] = [0, 20_000, 30_000, 40_000];
 const END_MS: u64 = 40_000;
 const SECRET: Hash = Hash::from_bytes([7; 32]);
@@ -28,7 +31,8 @@ enum Stage {
     Refunded,
 }
 
-/// A final block, and the lock after it. Heights only count for the notice, which begins at 0.
+/// A final block, and the state of the lock after it. Heights matter only for the notice, which begins at
+/// height 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Block {
     height: u64,
@@ -46,18 +50,18 @@ enum Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Chain {
     newest: Block,
-    /// What a node has that is behind.
+    /// The newest block of a node that is behind.
     lagging: Block,
-    /// By [`Move`].
+    /// Whether each [`Move`] has been sent.
     is_sent: [bool; 3],
-    /// The time of the clock at which its lock was signed.
+    /// The time at which this chain's lock was signed.
     signed_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct World {
     now_ms: u64,
-    /// By the party that pays on it.
+    /// The two chains, indexed by the party that pays on each.
     chains: [Chain; 2],
 }
 
@@ -75,7 +79,7 @@ fn address(party: Party) -> Address {
 
 struct Search {
     first: Lock,
-    /// What the ledger has answered.
+    /// A cache of the ledger's results.
     executed: HashMap<(usize, u64, Block, Move), Stage>,
     /// The rules under test.
     next: fn(&View, Party) -> Step,
@@ -114,7 +118,8 @@ impl Search {
         Some(Lock { from: address(payer), terms, state })
     }
 
-    /// The lock after a block with one transaction, by the ledger.
+    /// Executes a block with one transaction on the real ledger, and returns the state of the lock
+    /// afterwards.
     fn execute(&mut self, payer: Party, chain: &Chain, block: Block, sent: Move) -> Stage {
         let key = (payer as usize, chain.signed_ms, block, sent);
         if let Some(stage) = self.executed.get(&key) {
@@ -152,7 +157,7 @@ impl Search {
         stage
     }
 
-    /// All that one chain can do next.
+    /// Returns all possible next states of one chain.
     fn chain_steps(&mut self, payer: Party, chain: Chain, now_ms: u64) -> Vec<Chain> {
         let newest = chain.newest;
         let mut blocks = Vec::new();
@@ -172,7 +177,7 @@ impl Search {
         grown.chain([Chain { lagging: newest, ..chain }]).collect()
     }
 
-    /// What each party would do, for each pair of nodes that it may ask.
+    /// Returns what each party would do, for each pair of nodes that it might query.
     fn party_steps(&self, world: &World) -> Vec<(Party, Step)> {
         let [first, second] = &world.chains;
         let head = |block: Block| Head { height: block.height, time_ms: block.time_ms };
@@ -233,8 +238,8 @@ impl Search {
         all
     }
 
-    /// The stages in which swaps end, or the shortest way to a wrong world. No step leads back, so a world without a
-    /// next one is where a swap ends once all outages have.
+    /// Returns the stages in which swaps end, or the shortest path to an incorrect state. No step leads back
+    /// to an earlier state, so a state without successors is where a swap ends once all outages are over.
     fn run(&mut self) -> Result<BTreeSet<String>, String> {
         let chain = |stage| {
             let block = Block { height: 0, time_ms: 0, stage };

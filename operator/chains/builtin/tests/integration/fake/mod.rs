@@ -1,5 +1,5 @@
-//! A fake node: the real API over in-memory connections, a list as its chain, and switches for everything
-//! that can go wrong between a client and a node.
+//! A fake node. It serves the real API over in-memory connections, keeps its chain in a list, and has
+//! switches for everything that can go wrong between a client and a node.
 
 #![allow(dead_code, reason = "each test program uses its own part")]
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
@@ -40,16 +40,16 @@ struct Inner {
     blocks: Vec<Block>,
     first_height: u64,
     waiting: Vec<Waiting>,
-    /// Ids in blocks and in the mempool.
+    /// The ids of the transactions in blocks and in the mempool.
     known: HashSet<Bytes>,
-    /// How many transactions of a signer are in blocks, which is its next nonce.
+    /// The number of each signer's transactions in blocks, which is also its next nonce.
     nonces: HashMap<Address, u64>,
     capacity: Option<usize>,
     final_at_ms: u64,
     executed_root: Bytes,
     /// The first transaction of each block fails.
     fails_first: bool,
-    /// The time of its nodes' clocks.
+    /// The time that the clocks of the chain's nodes show.
     time_ms: u64,
 }
 
@@ -80,8 +80,8 @@ impl Chain {
         result
     }
 
-    /// Adds a block with all waiting transactions that have their signer's next nonce. Its id is `salt` and
-    /// its height.
+    /// Adds a block with all waiting transactions that have their signer's next nonce. The block's id
+    /// consists of its height and `salt`.
     pub fn make_block(&self, salt: u8) -> u64 {
         self.change(|inner| {
             let height = inner.blocks.len() as u64 + 1;
@@ -104,7 +104,7 @@ impl Chain {
         })
     }
 
-    /// Makes blocks for ever.
+    /// Spawns a task that makes blocks forever.
     pub fn produce(self: &Arc<Self>, every: Duration) -> tokio::task::JoinHandle<()> {
         let chain = Arc::clone(self);
         tokio::spawn(async move {
@@ -116,7 +116,7 @@ impl Chain {
         })
     }
 
-    /// As when its nodes have lost their data.
+    /// Deletes all blocks, as if the nodes had lost their data.
     pub fn wipe(&self) {
         self.change(|inner| inner.blocks.clear());
     }
@@ -126,7 +126,7 @@ impl Chain {
         self.change(|inner| inner.first_height = first_height);
     }
 
-    /// Most transactions that may wait.
+    /// Sets the maximum number of transactions in the mempool.
     pub fn set_capacity(&self, capacity: Option<usize>) {
         self.change(|inner| inner.capacity = capacity);
     }
@@ -146,7 +146,7 @@ impl Chain {
         self.change(|inner| inner.final_at_ms = at_ms);
     }
 
-    /// The state root that its nodes report after each block.
+    /// Sets the state root that the nodes report after each block.
     pub fn set_executed_root(&self, root: [u8; 32]) {
         self.change(|inner| inner.executed_root = Bytes::copy_from_slice(&root));
     }
@@ -190,7 +190,7 @@ impl Inner {
         if self.capacity.is_some_and(|capacity| self.waiting.len() >= capacity) {
             return refuse(RefusalCode::MempoolFull);
         }
-        // A gap waits until it is filled.
+        // A transaction behind a nonce gap waits until the gap is filled.
         self.known.insert(id.clone());
         self.waiting.push(Waiting { signer: transaction.signer(), nonce, id: id.clone() });
         Outcome::Accepted(id)
@@ -207,7 +207,7 @@ pub enum Link {
     Silent,
 }
 
-/// One node over a chain. Its server ends with the runtime.
+/// One node of a fake chain. Its server runs until the runtime shuts down.
 pub struct FakeNode {
     name: String,
     link: watch::Sender<Link>,
@@ -219,9 +219,9 @@ pub struct FakeNode {
 struct Shared {
     name: String,
     chain: Arc<Chain>,
-    /// Streams break after so many blocks; 0 for never.
+    /// The number of blocks after which a stream breaks, or 0 for no limit.
     stream_limit: AtomicU64,
-    /// Its streams show no block above this height.
+    /// The highest block that the node's streams deliver.
     last_height: AtomicU64,
     streams: AtomicUsize,
     calls: AtomicUsize,
@@ -264,22 +264,22 @@ impl FakeNode {
         self.shared.stream_limit.store(blocks, Ordering::Relaxed);
     }
 
-    /// As behind a cut: it answers, and gets no more blocks.
+    /// Makes the node behave as if it were partitioned: it still answers, but gets no more blocks.
     pub fn fall_behind(&self) {
         self.shared.last_height.store(self.shared.chain.height(), Ordering::Relaxed);
     }
 
-    /// How many block streams were opened.
+    /// Returns the number of block streams that were opened.
     pub fn streams(&self) -> usize {
         self.shared.streams.load(Ordering::Relaxed)
     }
 
-    /// How many batches were submitted.
+    /// Returns the number of batches that were submitted.
     pub fn submits(&self) -> usize {
         self.shared.calls.load(Ordering::Relaxed)
     }
 
-    /// How many connections were refused.
+    /// Returns the number of connections that were refused.
     pub fn refused(&self) -> usize {
         self.refused.load(Ordering::Relaxed)
     }
@@ -307,7 +307,8 @@ impl FakeNode {
                     changed = link.changed() => changed.unwrap(),
                 }
             }
-            // A silent link stays so for this connection: lost bytes are not sent again.
+            // This connection stays silent even if the link comes back, because lost bytes are not sent
+            // again.
             link.wait_for(|link| *link == Link::Down).await.unwrap();
         });
         let mut incoming = self.incoming.clone();
