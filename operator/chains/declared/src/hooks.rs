@@ -1,4 +1,5 @@
-//! Hooks make the calls that a chain needs to run: after a node's start, to connect nodes, and for blocks on demand.
+//! Runs the hooks of a Chain, which are the calls that it needs after a node starts, to connect nodes, and to
+//! produce blocks on demand.
 
 use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
@@ -19,11 +20,11 @@ use crate::{
     variables::Variables,
 };
 
-/// How soon a call that has failed is made again, and a new process is noticed.
+/// The interval at which a failed call is retried and new processes are noticed.
 const AGAIN: Duration = Duration::from_millis(100);
-/// For `afterStart` and `prepare`.
+/// The time limit for `afterStart` and `prepare`.
 const SETUP_LIMIT: Duration = Duration::from_mins(1);
-/// For `connect` and `produce`.
+/// The time limit for `connect` and `produce`.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
 
 type Processes = watch::Receiver<Vec<Option<Process>>>;
@@ -36,9 +37,9 @@ pub(crate) struct Hooks {
 
 #[derive(Default)]
 struct State {
-    /// By node, the process that has answered, and has had `afterStart`.
+    /// The process of each node that has answered and has completed `afterStart`.
     started: BTreeMap<usize, Process>,
-    /// The variables with the nodes' addresses, and those addresses.
+    /// The nodes' last known addresses, and the variables that were built from them.
     located: Option<(Vec<IpAddr>, Variables)>,
     /// The error of each hook whose last call has failed, by the name of its field in the Chain.
     last_error_by_hook: BTreeMap<&'static str, Complaint>,
@@ -49,13 +50,14 @@ impl Hooks {
         Self { chain, nodes, state: Mutex::default() }
     }
 
-    /// The node's process, if it takes calls.
+    /// Returns the node's current process, if that is ready for calls.
     fn started(&self, processes: &Processes, node: usize) -> Option<Process> {
         let now = processes.borrow().get(node).copied().flatten();
         now.filter(|now| self.state.lock().started.get(&node) == Some(now))
     }
 
-    /// Here `host` is a node's address also in a pod, where it changes with the pod.
+    /// Returns the variables for hooks. In these, `host` is always a node's IP address, even in a pod, where
+    /// the address changes with the pod.
     fn variables(&self, processes: &Processes) -> Variables {
         let unknown = IpAddr::from([0, 0, 0, 0]);
         let address =
@@ -72,7 +74,7 @@ impl Hooks {
         variables
     }
 
-    /// Whether it has succeeded.
+    /// Evaluates a hook on a node, records any error, and returns whether it succeeded.
     async fn call(&self, node: usize, expression: &Expression, with: With<'_>) -> bool {
         let ended = self.nodes[node].run(expression, with).await;
         let mut state = self.state.lock();
@@ -92,11 +94,12 @@ impl Hooks {
         ended.is_ok()
     }
 
-    /// Starts each process of one node, and keeps it connected to those that it dials.
+    /// Runs `afterStart` for each new process of one node, and keeps the node connected to the peers that it
+    /// dials.
     async fn supervise_node(&self, processes: &Processes, node: usize) {
         let expressions = &self.chain.expressions;
         let dials = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
-        // By peer, the two processes that were connected.
+        // The pair of processes that was last connected, for each peer.
         let mut connected: BTreeMap<usize, [Process; 2]> = BTreeMap::new();
         loop {
             match (self.started(processes, node), &expressions.connect) {
@@ -154,7 +157,7 @@ impl Hooks {
         }
     }
 
-    /// Returns the height that the first node has afterwards.
+    /// Runs `prepare` on the first node, and returns that node's height afterwards.
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
         *self.chain.prepared_height.lock() = None;
         while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
@@ -168,13 +171,15 @@ impl Hooks {
         }
     }
 
-    /// A node that still fetches the blocks of `prepare` would fork the chain without any fault.
+    /// Returns whether a node has reached this height. If a node produced a block while it is still fetching
+    /// the blocks of `prepare`, it would fork the chain without any fault.
     async fn has_reached(&self, node: usize, height: u64) -> bool {
         height == 0 || self.nodes[node].heights().await.is_ok_and(|heights| heights.newest >= height)
     }
 
-    /// Each validator has one turn in a round, so every side of a split gets its share. One that is down or
-    /// still at its last block gives its turn to the next.
+    /// Runs `produce` once per block time. Each validator has one turn per round, so every side of a
+    /// partition gets its share of blocks. A validator that is down, or still busy with its previous block,
+    /// loses its turn to the next one.
     async fn produce(&self, processes: &Processes, produce: &Expression, prepared_height: u64) {
         let plan = &self.chain.plan;
         let validators: Vec<usize> = plan.validators().map(|node| node.index).collect();
@@ -204,7 +209,7 @@ impl Hooks {
     }
 }
 
-/// The order of one round.
+/// Returns the pseudo-random order of the validators in one round.
 fn drawn(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
     let lot = |node: &usize| {
         *blake3::hash([seed, round, *node as u64].map(u64::to_le_bytes).as_flattened()).as_bytes()

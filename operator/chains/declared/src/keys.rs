@@ -1,4 +1,4 @@
-//! A node's keys, from the testnet's seed.
+//! Derives a node's keys from the testnet's seed.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use minijinja::Value;
 use netsplit_spec::declaration::KeyKind;
 use sha3::{Digest as _, Keccak256};
 
-/// What templates know of one key, all in hex.
+/// Returns the fields of one key that templates can use, all in hex.
 pub(crate) fn derive(seed: u64, chain: &str, key: &str, kind: KeyKind, node: &str) -> Value {
     // Stored testnets depend on this text.
     let context = format!("netsplit testnet v1 {chain} {key} key");
@@ -23,7 +23,7 @@ pub(crate) fn derive(seed: u64, chain: &str, key: &str, kind: KeyKind, node: &st
             let key = k256::SecretKey::from_slice(&secret).expect("all but one in 2^127 hashes are keys");
             let public = key.public_key();
             let point = public.to_sec1_point(false);
-            // Without the byte that names the encoding.
+            // Skip the byte that identifies the encoding.
             let coordinates = &point.as_bytes()[1..];
             parts.insert("public", hex::encode(coordinates));
             parts.insert("compressed", hex::encode(public.to_sec1_point(true).as_bytes()));

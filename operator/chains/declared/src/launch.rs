@@ -1,4 +1,4 @@
-//! A node's files and commands, from the templates.
+//! Renders a node's files and commands from the Chain's templates.
 
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
@@ -17,7 +17,7 @@ use netsplit_spec::{
 use crate::{Declared, language::Templates, variables::Variables};
 
 impl Launch for Declared {
-    /// Renders all templates, so it also finds their mistakes.
+    /// Renders all templates to find the programs, so this also reports errors in the templates.
     fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError> {
         let chain = &self.0.declaration;
         let hosts = sample_hosts(plan);
@@ -48,7 +48,7 @@ impl Launch for Declared {
                 "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
             )
         };
-        // Where each group has its own, any of them will do.
+        // If every group has its own image, any of them can serve as the default.
         let of_groups: Option<Vec<&String>> =
             self.0.plan.nodes.iter().map(|node| node.software.image.as_ref()).collect();
         let image = chain.image.as_ref().or(of_groups.and_then(|images| images.first().copied()));
@@ -89,7 +89,7 @@ impl Launch for Declared {
 }
 
 impl Declared {
-    /// Renders all templates for sample addresses, and refuses more than a start does.
+    /// Renders all templates with sample addresses, more strictly than starting a testnet does.
     pub(crate) fn validate_templates(&self) -> Result<(), ArtifactsError> {
         let chain = &self.0.declaration;
         let plan = &self.0.plan;
@@ -107,7 +107,7 @@ impl Declared {
         hosts_fit(plan, hosts)?;
         let chain = &self.0.declaration;
         let variables = Variables::of(chain, plan, Some(hosts));
-        // Such as the genesis: rendered once, and one buffer for all nodes.
+        // Files that are the same for all nodes, such as the genesis, are rendered once and share one buffer.
         let mut common = BTreeMap::new();
         for (path, file) in
             chain.files.iter().filter(|(_, file)| file.template.as_deref().is_none_or(Templates::is_common))
@@ -192,7 +192,7 @@ impl Declared {
     }
 }
 
-/// Addresses for rendering before the real ones are known.
+/// Returns sample addresses for rendering before the real ones are known.
 fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
     let host = |node: &PlannedNode| {
         NodeHost::local(Ipv4Addr::from(0x0a00_0001 + node.index as u32).into(), PathBuf::from("/"))

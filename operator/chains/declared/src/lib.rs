@@ -1,7 +1,8 @@
-//! A chain that its user declares in YAML: any node that answers over HTTP.
+//! A chain that the user declares in YAML. It works with any node that has an HTTP API.
 //!
-//! Templates become a node's files and commands, and expressions read its blocks. Both are MiniJinja. This crate
-//! runs no command: it hands them to a backend, and an expression reaches nothing but the node that it is about.
+//! Templates produce a node's files and commands, and expressions read its blocks. Both are written in
+//! MiniJinja. This crate does not run any command itself, but passes the commands to a backend. An expression
+//! can reach only the node for which it is evaluated.
 //!
 //! # Where to change what
 //!
@@ -46,15 +47,16 @@ struct Shared {
     declaration: Arc<Declaration>,
     plan: TestnetPlan,
     expressions: Expressions,
-    /// Without addresses, which are not known yet.
+    /// The testnet's variables, without the nodes' addresses, which are not known yet.
     variables: Variables,
-    /// By node, what its `identity` must be.
+    /// The value that `identity` must have, for each node.
     expected: Vec<Option<String>>,
-    /// The names of the nodes that have told their identities.
+    /// The names of the nodes that have reported their identities, by identity.
     names: Mutex<HashMap<String, String>>,
-    /// The newest call that proves `send` or a hook wrong.
+    /// The latest error that shows that `send` or a hook is declared incorrectly.
     unusable: Mutex<Option<Complaint>>,
-    /// The height that `prepare` has left; `None` while it runs, and 0 where it does not run.
+    /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
+    /// all.
     prepared_height: Mutex<Option<u64>>,
     trace: Option<Trace>,
 }
@@ -66,7 +68,7 @@ impl std::fmt::Debug for Declared {
 }
 
 impl Declared {
-    /// Fails for an expression that cannot be right. `trace` is told of each evaluation.
+    /// Compiles the Chain's expressions, and fails if one is invalid. `trace` is called for each evaluation.
     pub fn new(plan: &TestnetPlan, trace: Option<Trace>) -> Result<Self, ArtifactsError> {
         let unknown = || ArtifactsError::UnknownChain(plan.chain.as_str().to_owned());
         let declaration = plan.declaration.clone().ok_or_else(unknown)?;
@@ -91,8 +93,8 @@ impl Declared {
         })))
     }
 
-    /// Fails for an unknown filter, test, function or argument anywhere in the Chain or in the templates of the
-    /// testnet's groups, and for a missing field in what can be evaluated without a node.
+    /// Fails for an unknown filter, test, function or argument anywhere in the Chain or in the templates of
+    /// the testnet's groups, and for a missing field in what can be evaluated without a node.
     ///
     /// Call this for a new testnet only: a stored one must start even if an earlier release accepted more.
     pub fn validate(&self) -> Result<(), ArtifactsError> {
@@ -100,7 +102,8 @@ impl Declared {
         self.validate_templates()
     }
 
-    /// As [`Chain::inspector`]; with `rpc`, that answers the calls of `rpc(...)`.
+    /// Returns an inspector like [`Chain::inspector`]. If `rpc` is given, it answers the `rpc(...)` calls in
+    /// place of JSON-RPC.
     pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
         let node = |index| Node::new(Arc::clone(&self.0), index, network).with_rpc(rpc.cloned());
         Arc::new(Nodes((0..self.0.plan.nodes.len()).map(node).collect()))

@@ -1,4 +1,4 @@
-//! What templates and expressions know of a testnet. docs/reference/chain.md lists it.
+//! The variables that describe a testnet to templates and expressions. `docs/reference/chain.md` lists them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,11 +22,11 @@ pub(crate) struct Variables {
 }
 
 impl Variables {
-    /// `hosts` has one entry a node.
+    /// Builds the variables of a testnet. `hosts` has one entry per node.
     pub fn of(chain: &Declaration, plan: &TestnetPlan, hosts: Option<&[NodeHost]>) -> Self {
         let own = |node: &PlannedNode| fields(chain, plan, node, hosts.map(|hosts| &hosts[node.index]));
         let own: Vec<Map> = plan.nodes.iter().map(own).collect();
-        // A neighbour has no neighbours: values cannot form a cycle.
+        // A neighbour does not list its own neighbours, because values cannot form a cycle.
         let peers: Vec<Value> = own.iter().cloned().map(Value::from_object).collect();
         let with_peers = |(node, mut fields): (&PlannedNode, Map)| {
             let of = |index: &usize| peers[*index].clone();
@@ -66,7 +66,8 @@ impl Variables {
         self.nodes[index].clone()
     }
 
-    /// All variables: `node` if it is about one, and further ones.
+    /// Returns the scope of one evaluation. It contains the global variables, `further`, and `node` if a node
+    /// is given.
     pub fn scope(&self, node: Option<usize>, further: &[(&'static str, Value)]) -> Value {
         let mut own = further.to_vec();
         own.extend(node.map(|index| ("node", self.node(index))));
@@ -98,7 +99,8 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
     all
 }
 
-/// Made for each evaluation, so it copies no map.
+/// The variables of one evaluation. A scope is created for every evaluation, so it shares the map of globals
+/// instead of copying it.
 #[derive(Debug)]
 struct Scope {
     globals: Arc<Map>,

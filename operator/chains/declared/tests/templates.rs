@@ -1,4 +1,4 @@
-//! What a Chain's templates give, and which mistakes are found before a node starts.
+//! Tests the output of a Chain's templates, and the errors that are found before a node starts.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -10,7 +10,7 @@ use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};
 use serde_json::Value;
 
-/// Two validators and a full node of the last chain in `chain`.
+/// Plans two validators and a full node of the Chain `name`, which the YAML text `chain` defines.
 fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
@@ -35,7 +35,7 @@ fn build(chain: &str, name: &str) -> Result<Vec<NodeArtifacts>, String> {
     Declared::new(&plan, None).and_then(|chain| chain.build(&plan, &hosts)).map_err(|error| error.to_string())
 }
 
-/// `command` stands in line 6, and `height` in line 7.
+/// Builds the nodes of a minimal Chain, in which `command` is on line 6 and `height` is on line 7.
 fn own(command: &str, height: &str) -> Result<Vec<NodeArtifacts>, String> {
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: mine}}\nspec:\n  block: {{id: get('/id')}}\n  \
@@ -53,7 +53,8 @@ fn each_bundled_chain_renders() {
     }
 }
 
-/// The file has what commit 8a47f1d gave these nodes. Testnets that it has stopped hold that chain.
+/// The file contains what commit 8a47f1d generated for these nodes. Stopped testnets from that commit still
+/// contain that chain.
 #[test]
 fn cometbft_has_the_genesis_keys_and_peers_of_stored_testnets() {
     let nodes = build(bundled::find("cometbft").unwrap().text, "cometbft").unwrap();
@@ -154,7 +155,7 @@ fn the_chains_in_the_docs_and_scenarios_are_valid() {
     for text in [
         include_str!("../../../../docs/guides/bring-your-own-node.md"),
         include_str!("../../../../docs/reference/findings/etcd-diverges.yaml"),
-        // This test reads no files beside the Chain.
+        // This test does not read the files that the Chain refers to.
         &include_str!("../../../../e2e/chains/flawed.yaml").replace("{from: flawed.py}", "pass"),
     ] {
         assert_eq!(validate_first(text), Ok(()));

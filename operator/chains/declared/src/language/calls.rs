@@ -1,7 +1,8 @@
-//! The functions by which an expression calls its node.
+//! The functions with which an expression calls its node.
 //!
-//! MiniJinja cannot wait. So a call whose answer is not there yet ends the evaluation; the caller gets the
-//! answer, and evaluates again. That needs no thread, and can be given up at any time.
+//! MiniJinja cannot await. A call whose answer is not known yet therefore aborts the evaluation. The caller
+//! then fetches the answer and evaluates the expression again. This needs no extra thread, and can be
+//! cancelled at any time.
 
 use std::sync::Arc;
 
@@ -13,15 +14,15 @@ use minijinja::{
 use parking_lot::Mutex;
 use serde_json::{Map, Value as Json};
 
-/// No variable of a user can have this name.
+/// The name of the variable that contains the [`Answers`]. No user variable can have this name.
 const ANSWERS: &str = "the answers";
 
-/// The functions that ask the node.
+/// The functions that send a request to the node.
 pub(super) const CALLS: [&str; 5] = ["rpc", "get", "post", "put", "metric"];
 
 pub(super) const MIXED_PARAMETERS: &str = "JSON-RPC takes parameters by position or by name, not both";
 
-/// What an expression asks its node.
+/// A request from an expression to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Request {
     Rpc { method: String, params: Json },
@@ -41,14 +42,14 @@ impl std::fmt::Display for Request {
     }
 }
 
-/// The answers that one expression has had so far, in the order of its calls.
+/// The answers that one expression has received so far, in the order of its calls.
 #[derive(Debug, Default)]
 pub(crate) struct Answers(Mutex<Replay>);
 
 #[derive(Debug, Default)]
 struct Replay {
     known: Vec<Value>,
-    /// How many of them this evaluation has taken.
+    /// The number of known answers that the current evaluation has consumed.
     taken: usize,
     wanted: Option<Request>,
 }
@@ -56,17 +57,17 @@ struct Replay {
 impl Object for Answers {}
 
 impl Answers {
-    /// To be put among the variables of an evaluation.
+    /// Returns the variable that must be added to the scope of an evaluation.
     pub fn variable(self: &Arc<Self>) -> (&'static str, Value) {
         (ANSWERS, Value::from_dyn_object(Arc::clone(self)))
     }
 
-    /// The call at which the last evaluation has ended, if it has.
+    /// Returns the request at which the last evaluation was aborted, if it was.
     pub fn wanted(&self) -> Option<Request> {
         self.0.lock().wanted.take()
     }
 
-    /// Adds the answer to that call, for the next evaluation.
+    /// Adds the answer to the [wanted](Self::wanted) request, for the next evaluation.
     pub fn add(&self, answer: Value) {
         let mut replay = self.0.lock();
         replay.known.push(answer);
@@ -91,7 +92,7 @@ fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>)
     Err(refused("it waits for an answer"))
 }
 
-/// Refuses what is undefined, which would be sent as `null`.
+/// Converts a value to JSON. Refuses undefined values, which would be sent as `null`.
 fn json(value: &Value) -> Result<Json, Error> {
     match value.kind() {
         ValueKind::Undefined => {
@@ -113,7 +114,7 @@ fn path(path: &str) -> Result<String, Error> {
     Err(refused(format!("`{path}` is no path: a call reaches only the node itself, so begin it with `/`")))
 }
 
-/// By position, or by name.
+/// Converts the arguments of `rpc` to JSON-RPC parameters, which are either all positional or all named.
 fn params(arguments: Vec<Value>) -> Result<Json, Error> {
     match arguments.as_slice() {
         [named] if named.is_kwargs() => {

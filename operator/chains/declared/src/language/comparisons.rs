@@ -1,6 +1,8 @@
-//! Comparisons as a `query` has them. MiniJinja orders values of different kinds by their kind, so the text `"1"`
-//! is above every number, and `null` is below: a check of such an answer would always pass. Here it is an error.
-//! Arithmetic that would round a whole number is guarded in the same way.
+//! Strict comparisons for a `query`.
+//!
+//! MiniJinja orders values of different kinds by their kind, so the string `"1"` is greater than every number
+//! and `null` is less. A check of such an answer would always pass, so this module makes the comparison an
+//! error. It guards arithmetic that would round an integer in the same way.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -12,7 +14,8 @@ use minijinja::{
 
 use super::{fields, numbers};
 
-/// Functions that return their two arguments, if those suit the operator. No expression can spell these names.
+/// The names of the guard functions, which return their two arguments if these are valid for the operator.
+/// The names contain spaces, so no expression can use them.
 const GUARD_OF_ORDER: &str = "can order";
 const GUARD_OF_EQUALITY: &str = "can equate";
 const GUARD_OF_SEARCH: &str = "can search";
@@ -71,7 +74,7 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
         can_search(wanted, list)?;
         minijinja::tests::is_in(state, wanted, list)
     });
-    // As in `select('gt', 5)`.
+    // Guard the comparison tests too, which are used as in `select('gt', 5)`.
     let mut add_test = |names: &[&'static str], guard: Guard, predicate: fn(&Value, &Value) -> bool| {
         for name in names {
             environment.add_test(*name, move |left: Value, right: Value| {
@@ -103,8 +106,8 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
     Ok(value.unwrap_or_default())
 }
 
-/// MiniJinja has no hook for its operators. Each operator moves behind the end of the program, after its guard,
-/// so that the targets of all other jumps stay as they are.
+/// Inserts a guard before each operator, since MiniJinja has no hook for operators. The guard and the
+/// operator are appended to the program and reached by a jump, so the targets of all other jumps stay valid.
 fn add_guards(program: &mut Instructions<'_>) {
     use Instruction::{
         Add, CallFunction, CompareAndPreserve, Div, Eq, Gt, Gte, In, IntDiv, Jump, LoadConst, Lt, Lte, Mul,
@@ -119,7 +122,8 @@ fn add_guards(program: &mut Instructions<'_>) {
         let guard = match instruction {
             Lt | Lte | Gt | Gte => GUARD_OF_ORDER,
             Eq | Ne if asks_for_none => continue,
-            // The first operator of `a < b < c` cannot be read, so it gets the guard that suits any.
+            // The first operator of `a < b < c` cannot be inspected, so it gets the guard that is valid for
+            // any operator.
             Eq | Ne | CompareAndPreserve(_) => GUARD_OF_EQUALITY,
             In => GUARD_OF_SEARCH,
             Add | Sub | IntDiv | Rem | Pow => GUARD_OF_ARITHMETIC,
@@ -137,7 +141,8 @@ fn add_guards(program: &mut Instructions<'_>) {
     }
 }
 
-/// Numbers in texts would be ordered by their first digits.
+/// Checks that two values can be ordered. Strings that spell numbers are refused, because they would be
+/// ordered by their first digits.
 fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
     numbers::can_compare(left, right)?;
     let spells_number = |text: &str| text.starts_with("0x") || text.parse::<f64>().is_ok();
@@ -150,7 +155,8 @@ fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
     if can { guard_items(left, right, can_order) } else { Err(mismatch(left, right)) }
 }
 
-/// MiniJinja makes 0 of null, unless the user has chosen a default.
+/// Refuses to convert `null` to a number unless the user has given a default. MiniJinja would convert it to
+/// 0.
 fn can_convert(value: &Value, default: Option<&Value>, named: &Kwargs) -> Result<(), Error> {
     if value.is_none() && default.is_none() && !named.has("default") {
         return Err(Error::new(ErrorKind::InvalidOperation, "null is no number"));
@@ -158,7 +164,7 @@ fn can_convert(value: &Value, default: Option<&Value>, named: &Kwargs) -> Result
     Ok(())
 }
 
-/// Two lists are compared item by item.
+/// Applies a guard to each pair of items if both values are lists, which are compared item by item.
 fn guard_items(left: &Value, right: &Value, guard: Guard) -> Result<(), Error> {
     if left.kind() != ValueKind::Seq || right.kind() != ValueKind::Seq {
         return Ok(());
@@ -166,7 +172,7 @@ fn guard_items(left: &Value, right: &Value, guard: Guard) -> Result<(), Error> {
     left.try_iter()?.zip(right.try_iter()?).try_for_each(|(left, right)| guard(&left, &right))
 }
 
-/// `wanted in list`: some item must be of a kind that can equal it.
+/// Checks `wanted in list`. At least one item must be of a kind that can equal `wanted`.
 fn can_search(wanted: &Value, list: &Value) -> Result<(), Error> {
     if !matches!(list.kind(), ValueKind::Seq | ValueKind::Iterable) {
         return Ok(());
@@ -179,8 +185,10 @@ fn can_order_all(items: &Value, named: &Kwargs) -> Result<(), Error> {
     keys.windows(2).try_for_each(|pair| can_order(&pair[0], &pair[1]))
 }
 
-/// An API may answer `false` in place of a value, so to ask for that is fine. A `null` here is an answer, and no
-/// written `none`.
+/// Checks that two values are of kinds that can be equal.
+///
+/// Comparing with `false` is allowed, because an API may return `false` in place of a value. A `null` that
+/// reaches this function comes from an answer, and is not a literal `none`.
 fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     use ValueKind::{Bool, Iterable, Map, Number, Seq, String};
     numbers::can_compare(left, right)?;
@@ -196,7 +204,8 @@ fn can_equate(left: &Value, right: &Value) -> Result<(), Error> {
     }
 }
 
-/// In Jinja, every text that is not empty is true, including `"false"` and `"0"`.
+/// Implements a strict `bool` filter. In Jinja, every non-empty string is true, including `"false"` and
+/// `"0"`.
 fn to_bool(state: &State, value: &Value) -> Result<bool, Error> {
     match value.as_str().map(str::to_ascii_lowercase).as_deref() {
         None => filters::bool(state, value),

@@ -1,17 +1,19 @@
-//! Makes a missing field an error. MiniJinja gives it the value `undefined`, which most filters and tests accept:
-//! `peers | sum(attribute='lagg')` is 0 and `status.haltd is not true` is true, whatever the node reports.
+//! Makes a missing field an error. MiniJinja gives it the value `undefined`, which most filters and tests
+//! accept: `peers | sum(attribute='lagg')` is 0 and `status.haltd is not true` is true, whatever the node
+//! reports.
 //!
-//! [`super::rewrite`] applies the two guards wherever an expression reads a field. The filters that read a field of
-//! each item themselves are wrapped here.
+//! [`super::rewrite`] applies the two guards wherever an expression reads a field. The filters that read a
+//! field of each item themselves are wrapped here.
 
 use minijinja::{
     Environment, Error, ErrorKind, State, Value, filters,
     value::{Kwargs, Rest, ValueOrKwargs},
 };
 
-/// A filter that returns its input unless that is missing. Its argument describes the input.
+/// The name of a filter that returns its input, or fails if the input is missing. The filter's argument
+/// describes the input for the error message.
 pub(super) const VALUE_GUARD: &str = "__required";
-/// The same for each item of its input.
+/// The name of a filter that does the same for each item of its input.
 pub(super) const ITEMS_GUARD: &str = "__all_required";
 
 /// The filters and tests by which an expression states that a field may be missing.
@@ -49,7 +51,8 @@ pub(super) fn add_to(environment: &mut Environment<'static>) {
     }
 }
 
-/// An `if` without an `else` also gives `undefined`, on purpose. Only MiniJinja can tell the two apart.
+/// Returns whether a value is missing. An `if` without an `else` also gives `undefined`, but on purpose, and
+/// only MiniJinja can distinguish the two.
 fn is_missing(state: &State, value: &Value) -> bool {
     value.is_undefined() && filters::bool(state, value).is_err()
 }
@@ -58,7 +61,8 @@ fn missing(what: &str, remedy: &str) -> Error {
     Error::new(ErrorKind::UndefinedError, format!("{what} is missing; if it is optional, {remedy}"))
 }
 
-/// `arguments` begin with the filter's input. Wrong ones are left for the filter itself to report.
+/// Checks that each item has the attribute that a filter reads. `arguments` begins with the filter's input.
+/// Invalid arguments are left for the filter itself to report.
 fn require_attribute(filter: &str, arguments: &[Value]) -> Result<(), Error> {
     let (positional, named) = match arguments.split_last() {
         Some((last, others)) if last.is_kwargs() => (others, Kwargs::try_from(last.clone())?),
@@ -101,7 +105,7 @@ pub(super) fn values(items: &Value, field: Option<&str>) -> Result<Vec<Value>, E
 mod tests {
     use crate::language::{Expression, QUERY, json};
 
-    /// Returns the result as a query, and as a field of a Chain.
+    /// Evaluates an expression twice, as a query and as a field of a Chain.
     fn evaluate(text: &str) -> [Result<bool, String>; 2] {
         let answer = br#"{"it": {"halted": true, "one": [{"lag": 1}], "none": [],
             "peers": [{"lag": 90, "tip": {"id": "a"}, "note": 7}, {"lag": 0, "tip": {"id": "b"}}]}}"#;

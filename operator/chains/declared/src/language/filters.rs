@@ -1,4 +1,4 @@
-//! The filters that a Chain has beside MiniJinja's own.
+//! The filters that a Chain can use in addition to MiniJinja's own.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use minijinja::{Environment, Error, ErrorKind, Value};
@@ -35,7 +35,8 @@ fn not_a(what: &str, value: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::InvalidOperation, format!("`{shown}` is not {what}"))
 }
 
-/// Nothing has no bytes: its hash would be the same on every node, and look like agreement.
+/// Returns the bytes of a value. An empty or missing value is an error, because its hash would be the same on
+/// every node and look like agreement.
 fn bytes(value: &Value) -> Result<Vec<u8>, Error> {
     match value.as_bytes() {
         Some([]) => Err(not_a("a value", value)),
@@ -45,7 +46,7 @@ fn bytes(value: &Value) -> Result<Vec<u8>, Error> {
     }
 }
 
-/// MiniJinja's own leaves out an item without a value.
+/// Implements a strict `join` filter. MiniJinja's own filter omits an item that has no value.
 fn join(items: &Value, between: Option<&str>) -> Result<String, Error> {
     let text = |item: Value| {
         if item.is_undefined() || item.is_none() {
@@ -59,7 +60,8 @@ fn join(items: &Value, between: Option<&str>) -> Result<String, Error> {
     Ok(items.try_iter()?.map(text).collect::<Result<Vec<_>, _>>()?.join(between.unwrap_or_default()))
 }
 
-/// A number as `0x1a`; bytes and text as their digits.
+/// Implements the `hex` filter. A number becomes `0x1a`, and bytes and strings become hex digits without a
+/// prefix.
 fn to_hex(value: &Value) -> Result<String, Error> {
     if value.is_number() {
         let number = u128::try_from(number(value)?).map_err(|_| not_a("a number of 0 or more", value))?;

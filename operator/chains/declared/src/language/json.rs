@@ -1,4 +1,5 @@
-//! JSON as values of the language. Whole numbers keep every digit: rounded, two balances could look equal.
+//! Parses JSON into MiniJinja values. Integers keep every digit, because two different balances could look
+//! equal after rounding.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +8,15 @@ use serde_json::value::RawValue;
 
 use super::numbers;
 
-/// A whole number beyond 2^127 becomes the text of its digits.
+/// Parses JSON. An integer beyond 2^127 becomes a string of its digits.
 pub(crate) fn parse(bytes: &[u8]) -> serde_json::Result<Value> {
     // This also limits the depth.
     let value: Value = serde_json::from_slice(bytes)?;
     if may_be_rounded(&value) { exact(serde_json::from_slice(bytes)?) } else { Ok(value) }
 }
 
-/// The parser makes a float of each whole number beyond 64 bits, and of each one that ends in `.0`.
+/// Returns whether a value contains a number that the parser may have rounded. The parser turns an integer
+/// into a float if it exceeds 64 bits or ends in `.0`.
 fn may_be_rounded(value: &Value) -> bool {
     let items = || value.try_iter().into_iter().flatten();
     match value.kind() {
@@ -24,7 +26,8 @@ fn may_be_rounded(value: &Value) -> bool {
     }
 }
 
-/// The digits before the decimal point, if the text is a whole number that may not fit into a float.
+/// Returns the digits before the decimal point, if the text is an integer that a float may not represent
+/// exactly.
 fn large_whole_number(text: &str) -> Option<&str> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = whole.trim_start_matches('-');

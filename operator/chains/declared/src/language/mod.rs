@@ -1,4 +1,4 @@
-//! MiniJinja, as a Chain has it: strict about what is undefined, and with limited fuel.
+//! Configures MiniJinja for Chains, with strict handling of undefined values and with limited fuel.
 
 mod calls;
 mod comparisons;
@@ -23,19 +23,20 @@ pub(crate) use self::{
 };
 use crate::variables::{GLOBALS, Variables};
 
-/// Instructions of one evaluation: some 20 ms. A template has room for 1,000 for each of 1,000 nodes.
+/// The maximum number of instructions in one evaluation, which take about 20 ms. This allows a template 1,000
+/// instructions for each of 1,000 nodes.
 const FUEL: u64 = 1_000_000;
 
-/// The fields whose values a verdict compares, or that give `it` to those.
+/// The fields whose values a verdict compares, and the field that provides `it` to them.
 const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
 
 /// The [`Expression::field`] of an experiment's `query`.
 const QUERY: &str = "the query";
 
-/// Renders what a node needs to start. It tolerates a missing field where MiniJinja does, so that a stored testnet
-/// starts even if validation refuses its Chain.
+/// The environment that renders what a node needs to start. It tolerates a missing field wherever MiniJinja
+/// does, so that a stored testnet starts even if validation refuses its Chain.
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(environment);
-/// Evaluates the source that [`rewrite`] gives.
+/// The environment that evaluates the source that [`rewrite`] produces.
 static EXPRESSIONS: LazyLock<Environment<'static>> = LazyLock::new(strict_environment);
 
 fn strict_environment() -> Environment<'static> {
@@ -51,7 +52,7 @@ fn environment() -> Environment<'static> {
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
     environment.set_fuel(Some(FUEL));
-    // Errors then name what is undefined.
+    // In debug mode, errors name the undefined value.
     environment.set_debug(true);
     environment.set_syntax(
         SyntaxConfig::builder().keep_trailing_newline(true).build().expect("the default delimiters"),
@@ -61,7 +62,7 @@ fn environment() -> Environment<'static> {
     environment
 }
 
-/// An error without MiniJinja's name for the place, which a user does not know.
+/// Formats an error without MiniJinja's name for its location, which would mean nothing to a user.
 fn explain(error: &Error) -> String {
     match error.detail() {
         Some(detail) => format!("{}: {detail}", error.kind()),
@@ -76,10 +77,10 @@ fn did_you_mean<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Op
 
 /// One field of a Chain that is an expression.
 pub(crate) struct Expression {
-    /// Below `spec`: `block.id`.
+    /// The field's path below `spec`, such as `block.id`.
     pub field: &'static str,
     pub text: String,
-    /// How a problem with it begins.
+    /// The location with which an error message about the expression begins.
     place: String,
     strict: rewrite::Rewritten,
     /// The compiled form of `strict`.
@@ -87,7 +88,8 @@ pub(crate) struct Expression {
 }
 
 impl Expression {
-    /// `own` are its variables beside `node` and those of the testnet.
+    /// Compiles a field of a Chain. `own` lists the variables that it may use in addition to `node` and the
+    /// testnet's variables.
     fn new(
         chain: &Declaration,
         field: &'static str,
@@ -101,7 +103,7 @@ impl Expression {
         Ok(Self { place, ..compiled })
     }
 
-    /// That of an experiment's `query`. The error is a sentence.
+    /// Compiles an experiment's `query`. The error is a message for the user.
     pub fn of_query(text: &str) -> Result<Self, String> {
         let expression = Self::compile(QUERY, text, &[])?;
         let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
@@ -139,12 +141,12 @@ impl Expression {
         Ok(Self { field, text: text.trim().to_owned(), place: String::new(), strict, compiled })
     }
 
-    /// Fails, with a sentence, for an unknown filter, test, function or argument.
+    /// Checks for an unknown filter, test, function or argument. The error is a message for the user.
     pub fn validate(&self) -> Result<(), String> {
         self.strict.wrong_call.as_ref().map_or(Ok(()), |(problem, _)| Err(problem.clone()))
     }
 
-    /// The error is a sentence.
+    /// Evaluates the expression with these variables. The error is a message for the user.
     pub fn evaluate(&self, scope: Value) -> Result<Value, String> {
         let value = if self.field == QUERY {
             comparisons::evaluate(&self.strict.source, scope)
@@ -168,13 +170,13 @@ impl Expression {
         ArtifactsError::Declared { place: self.place.clone(), problem }
     }
 
-    /// `chain.yaml:12: Chain/mine: spec.height`.
+    /// Returns the location of the expression, such as `chain.yaml:12: Chain/mine: spec.height`.
     pub fn place(&self) -> &str {
         &self.place
     }
 }
 
-/// All of a Chain.
+/// All expressions of a Chain.
 pub(crate) struct Expressions {
     pub height: Expression,
     pub final_height: Option<Expression>,
@@ -231,9 +233,10 @@ impl Expressions {
         })
     }
 
-    /// Checks the names that each expression calls, and evaluates those without calls for each of `nodes` nodes.
+    /// Checks the names that each expression calls. Also evaluates the expressions that cannot call a node,
+    /// once for each of the `nodes` nodes.
     pub fn validate(&self, variables: &Variables, nodes: usize) -> Result<(), ArtifactsError> {
-        // Destructured, so that a new field cannot be forgotten.
+        // Destructure `self`, so that a new field cannot be forgotten.
         let Self {
             height,
             final_height,

@@ -1,10 +1,12 @@
-//! Whole numbers of up to 2^127 in magnitude. MiniJinja calculates with them exactly, but rounds them as soon as a
-//! float is involved. Rounded, two different balances could look equal, so these functions refuse that.
+//! Exact arithmetic for integers of up to 2^127 in magnitude.
+//!
+//! MiniJinja calculates with such integers exactly, but rounds them as soon as a float is involved. Two
+//! different balances could look equal after rounding, so these functions refuse to round.
 
 use minijinja::{Error, ErrorKind, Value};
 
 const MAX_MAGNITUDE: u128 = 1 << 127;
-/// From here on a float cannot represent every whole number.
+/// The magnitude from which a float cannot represent every integer.
 const FLOAT_LIMIT: f64 = (1_u64 << 53) as f64;
 
 /// Reads `26`, `-26` or `0x1a`. Returns `None` for any other text, and for a number that is out of range.
@@ -20,7 +22,8 @@ pub(super) fn parse(text: &str) -> Option<Value> {
     })
 }
 
-/// The filter `number`: a whole number as APIs write it, such as `26`, `26.0`, `"26"` or `"0x1a"`.
+/// Implements the `number` filter, which reads an integer as APIs write it, such as `26`, `26.0`, `"26"` or
+/// `"0x1a"`.
 pub(crate) fn number(value: &Value) -> Result<Value, Error> {
     let number = match value.as_str() {
         Some(text) => parse(text.trim()),
@@ -30,8 +33,11 @@ pub(crate) fn number(value: &Value) -> Result<Value, Error> {
     number.ok_or_else(|| not_whole(value))
 }
 
-/// The whole number that a float was written as: `1e24` is 10^24, although no float has that value. A large float
-/// with more significant digits than a float preserves has probably been rounded, so it has none.
+/// Returns the integer that a float was written as. For example, `1e24` gives 10^24, although no float has
+/// exactly that value.
+///
+/// Returns `None` for a large float with more significant digits than a float preserves, because it has
+/// probably been rounded.
 fn from_float(value: &Value) -> Option<Value> {
     let float = as_float(value).filter(|_| is_float(value))?;
     let text = float.to_string();
@@ -55,12 +61,13 @@ fn is_large_integer(value: &Value) -> bool {
     value.is_integer() && is_large(value)
 }
 
-/// Whether the value is a float that is too large to have kept all digits of a whole number.
+/// Returns whether the value is a float that is too large to have kept all digits of an integer.
 pub(super) fn may_be_rounded(value: &Value) -> bool {
     is_float(value) && is_large(value)
 }
 
-/// Replaces a float such as `1e18` with the whole number, if the other operand is whole and either one is large.
+/// Replaces a float such as `1e18` with the integer, if the other operand is an integer and either of them is
+/// large.
 pub(super) fn align(left: Value, right: Value) -> (Value, Value) {
     if left.is_integer() == right.is_integer() || !(is_large(&left) || is_large(&right)) {
         return (left, right);
@@ -68,7 +75,8 @@ pub(super) fn align(left: Value, right: Value) -> (Value, Value) {
     (from_float(&left).unwrap_or(left), from_float(&right).unwrap_or(right))
 }
 
-/// Refuses to compare a large whole number with a float that it would be rounded to. They may or may not be equal.
+/// Refuses to compare a large integer with the float that it would be rounded to, because they may or may not
+/// be equal.
 pub(super) fn can_compare(left: &Value, right: &Value) -> Result<(), Error> {
     for (whole, float) in [(left, right), (right, left)] {
         if is_large_integer(whole)
@@ -82,8 +90,8 @@ pub(super) fn can_compare(left: &Value, right: &Value) -> Result<(), Error> {
     Ok(())
 }
 
-/// Refuses an operation that would round a whole number. A number that is out of range is a text of digits, which
-/// `+` would concatenate and `*` would repeat.
+/// Refuses an operation that would round an integer. It also refuses a number that is out of range, because
+/// that is a string of digits, which `+` would concatenate and `*` would repeat.
 pub(super) fn can_calculate(left: &Value, right: &Value) -> Result<(), Error> {
     let is_out_of_range = |text: &str| {
         let digits = text.strip_prefix('-').unwrap_or(text);
@@ -100,7 +108,8 @@ pub(super) fn can_calculate(left: &Value, right: &Value) -> Result<(), Error> {
     Ok(())
 }
 
-/// A small product such as `wei * 1e-18` is an ordinary fraction.
+/// Checks a multiplication like [`can_calculate`], but allows a small product such as `wei * 1e-18`, which is
+/// an ordinary fraction.
 pub(super) fn can_multiply(left: &Value, right: &Value) -> Result<(), Error> {
     match as_float(left).zip(as_float(right)) {
         Some((left, right)) if (left * right).abs() < FLOAT_LIMIT => Ok(()),
@@ -108,7 +117,8 @@ pub(super) fn can_multiply(left: &Value, right: &Value) -> Result<(), Error> {
     }
 }
 
-/// Replaces the operator `/`, which always rounds to a float. A small quotient is an ordinary fraction.
+/// Replaces the operator `/`, which always rounds to a float. A small quotient is allowed, because it is an
+/// ordinary fraction.
 pub(super) fn divide(left: Value, right: Value) -> Result<Value, Error> {
     let (left, right) = align(left, right);
     let Some((dividend, divisor)) = as_float(&left).zip(as_float(&right)).filter(|pair| pair.1 != 0.0) else {
@@ -136,7 +146,8 @@ pub(super) fn exact_sum(items: &[Value], sum: Value) -> Result<Value, Error> {
     }
 }
 
-/// Checks the result of the filter `int`, which takes whatever it cannot read as an integer through a float.
+/// Checks the result of the `int` filter, which converts through a float whatever it cannot parse as an
+/// integer.
 pub(super) fn exact_int(input: &Value, base: u32, result: Value) -> Result<Value, Error> {
     if may_be_rounded(input) {
         return number(input);

@@ -1,9 +1,10 @@
-//! Rewrites an expression or a template into its strict form, and checks each name that it calls on the way.
+//! Rewrites an expression or a template into its strict form, and checks the name of each filter, test and
+//! function that it calls.
 //!
-//! MiniJinja has no hook for reading a field. So the syntax tree is printed as source again, with a guard of
-//! [`super::fields`] after everything that can give a missing value: `a.b is true` becomes
-//! `a.b|__required("the field `b`") is true`. Only the input of `default` and `defined` gets no guard, so a missing
-//! value reaches no other filter, test, operator or list.
+//! MiniJinja has no hook for reading a field. This module therefore prints the syntax tree as source again,
+//! and adds a guard from [`super::fields`] after everything that can give a missing value. For example,
+//! `a.b is true` becomes ``a.b|__required("the field `b`") is true``. Only the input of `default` and
+//! `defined` gets no guard, so a missing value cannot reach any other filter, test, operator or list.
 
 use std::collections::HashSet;
 
@@ -25,15 +26,15 @@ use super::{
 #[derive(Default)]
 pub(super) struct Rewritten {
     pub source: String,
-    /// The first unknown name or argument, as a sentence, and its line.
+    /// The error message for the first unknown name or argument, and its line.
     pub wrong_call: Option<(String, usize)>,
     /// The number of line breaks in `source`.
     lines: usize,
-    /// Slices are printed as `a[[start, stop, step]]`. See [`variables_of_expression`].
+    /// Whether slices are printed as `a[[start, stop, step]]`. See [`variables_of_expression`].
     has_slices_as_items: bool,
 }
 
-/// What may be missing in a value, because its consumer handles that.
+/// The part of a value that may be missing, because its consumer handles that case.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Optional {
     Nothing,
@@ -41,7 +42,7 @@ enum Optional {
     Items,
 }
 
-/// How tightly printed source binds.
+/// The precedence of printed source, from loosest to tightest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Binding {
     Operator,
@@ -49,30 +50,32 @@ enum Binding {
     Postfix,
 }
 
-/// The value of the whole expression may be missing: its caller reports what it wanted instead.
+/// Rewrites an expression. The value of the whole expression gets no guard, because the caller reports what
+/// it expected instead.
 pub(super) fn expression(text: &str) -> Result<Rewritten, Error> {
     let mut rewritten = Rewritten::default();
     rewritten.source = rewritten.print(&machinery::parse_expr(text)?, Optional::Value, Binding::Operator);
     Ok(rewritten)
 }
 
-/// Each statement stays in its line, so that errors name the line of the original.
+/// Rewrites a template. Each statement stays on its line, so that errors name the line of the original.
 pub(super) fn template(text: &str) -> Result<Rewritten, Error> {
     let mut rewritten = Rewritten::default();
     rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
     Ok(rewritten)
 }
 
-/// The variables and functions that an expression uses.
+/// Returns the variables and functions that an expression uses.
 ///
-/// MiniJinja's own list omits everything that is sliced, such as `a` in `a[1:]`. So it gets a source without slices.
+/// MiniJinja's own list omits everything that is sliced, such as `a` in `a[1:]`, so this passes it a source
+/// without slices.
 pub(super) fn variables_of_expression(text: &str) -> Result<HashSet<String>, Error> {
     let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
     let source = rewritten.print(&machinery::parse_expr(text)?, Optional::Value, Binding::Operator);
     Ok(TEMPLATES.compile_expression_owned(source)?.undeclared_variables(false))
 }
 
-/// The same for a template, without the variables that it sets itself.
+/// Returns the variables and functions that a template uses, except for the variables that it sets itself.
 pub(super) fn variables_of_template(text: &str) -> Result<HashSet<String>, Error> {
     let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
     rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
@@ -94,7 +97,8 @@ impl Rewritten {
         self.print(expr, Optional::Nothing, Binding::Filter)
     }
 
-    /// For `a` in `a.b`. MiniJinja itself refuses to look into a missing value, and names it.
+    /// Prints the `a` in `a.b`. It needs no guard, because MiniJinja itself refuses to read a field of a
+    /// missing value, and names that value.
     fn base(&mut self, expr: &Expr<'_>) -> String {
         self.print(expr, Optional::Value, Binding::Postfix)
     }
@@ -207,7 +211,7 @@ impl Rewritten {
         format!("{callee}({})", self.arguments(&call.args, Optional::Nothing))
     }
 
-    /// Each item ends with a comma, which a tuple of one item needs.
+    /// Prints the items of a list or tuple. Each item ends with a comma, which a tuple of one item requires.
     fn items(&mut self, items: &[Expr<'_>], of_list: Optional) -> String {
         let optional = if of_list == Optional::Items { Optional::Value } else { Optional::Nothing };
         items.iter().map(|item| self.print(item, optional, Binding::Operator) + ",").collect()
@@ -253,7 +257,7 @@ impl Rewritten {
                 self.write(emit.span(), &format!("{{{{ {value} }}}}"));
             }
             Stmt::ForLoop(each) => {
-                // A variable has its guard where it is used.
+                // The loop variable is guarded where it is used.
                 let items = self.print(&each.iter, Optional::Items, Binding::Filter);
                 let condition =
                     each.filter_expr.as_ref().map(|condition| format!(" if {}", self.operand(condition)));
@@ -321,7 +325,8 @@ impl Rewritten {
         self.write(span, &format!("{{% end{tag} %}}"));
     }
 
-    /// Line breaks are written in comments, where they do not change the output.
+    /// Appends text on the line of `span`. Line breaks are written inside comments, where they do not change
+    /// the output.
     fn write(&mut self, span: Span, text: &str) {
         while self.lines + 1 < usize::from(span.start_line) {
             self.source.push_str("{#\n#}");
@@ -386,7 +391,7 @@ fn target(expr: &Expr<'_>) -> String {
     }
 }
 
-/// MiniJinja understands the escapes of JSON.
+/// Returns a string literal. MiniJinja understands JSON's escapes.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }

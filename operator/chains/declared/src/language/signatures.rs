@@ -1,11 +1,13 @@
-//! The filters, tests and functions of the language, and the arguments that they take. MiniJinja looks a name up only
-//! when the evaluation reaches it, which for most expressions is after a node has answered.
+//! The filters, tests and functions of the language, and the arguments that they take.
+//!
+//! These tables allow checking names in advance. MiniJinja looks up a name only when the evaluation reaches
+//! it, which for most expressions is after a node has answered.
 
 use std::ops::RangeInclusive;
 
 use super::did_you_mean;
 
-/// What kind of name is called.
+/// The kind of name that is called.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Filter,
@@ -23,7 +25,8 @@ pub(super) struct Arguments<'a> {
     pub has_splat: bool,
 }
 
-/// Names separated by spaces, how many positional arguments they take, and their keyword arguments.
+/// A space-separated list of names, the number of positional arguments that they take, and their keyword
+/// arguments.
 type Signature = (&'static str, RangeInclusive<usize>, &'static [&'static str]);
 
 const MANY: usize = usize::MAX;
@@ -92,7 +95,7 @@ impl Kind {
     }
 }
 
-/// Fails, with a sentence, for an unknown name and for arguments that the name does not take.
+/// Checks that a name is known and takes these arguments. The error is a message for the user.
 pub(super) fn check(kind: Kind, name: &str, arguments: Arguments<'_>) -> Result<(), String> {
     let noun = kind.noun();
     let signature = kind.signatures().iter().find(|(names, ..)| names.split(' ').any(|known| known == name));

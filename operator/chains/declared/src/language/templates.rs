@@ -1,5 +1,7 @@
-//! Templates of files and of commands. A command is split into words as a shell would, but what a `{{ }}` gives
-//! is never split, and no quote in it counts.
+//! Renders the templates of files and commands.
+//!
+//! A command is split into words as a shell would split it. However, the value of a `{{ }}` is never split,
+//! and quotes in it have no special meaning.
 
 use std::{
     cell::{Cell, RefCell},
@@ -14,13 +16,15 @@ use netsplit_spec::{Declaration, split_command};
 
 use super::{EXPRESSIONS, TEMPLATES, environment, explain, rewrite};
 
-/// Of all that is rendered for one testnet.
+/// The limits on the total size and time of all templates that are rendered for one testnet.
 const MAX_BYTES: usize = 64 << 20;
 const MAX_TIME: Duration = Duration::from_secs(20);
 
-/// What splits or joins words. In a value each is replaced until the command is split.
+/// The characters that split or join words. Within a value, each is replaced by a stand-in until the command
+/// has been split.
 const SPECIAL: [char; 8] = [' ', '\t', '\n', '\r', '\'', '"', '\\', '#'];
-/// Unicode keeps these for such uses within a program. The last one stands for an empty value.
+/// The stand-ins, which are noncharacters that Unicode reserves for internal use. The last one represents an
+/// empty value.
 const STAND_INS: [char; 9] = [
     '\u{fdd0}', '\u{fdd1}', '\u{fdd2}', '\u{fdd3}', '\u{fdd4}', '\u{fdd5}', '\u{fdd6}', '\u{fdd7}',
     '\u{fdd8}',
@@ -51,12 +55,12 @@ fn restore(word: &str) -> String {
     word.chars().filter_map(original).collect()
 }
 
-/// Renders the templates of one testnet, within limits on all of them together.
+/// Renders the templates of one testnet, and limits their total size and time.
 pub(crate) struct Templates<'a> {
     chain: &'a Declaration,
     began: Instant,
     bytes_left: Cell<usize>,
-    /// How the place of a mistake begins, while templates of a group are rendered.
+    /// The start of an error's location, while the templates of a group are being rendered.
     group: RefCell<Option<String>>,
     is_validating: bool,
 }
@@ -72,12 +76,13 @@ impl<'a> Templates<'a> {
         }
     }
 
-    /// Also refuses unknown names, even in a branch that is not taken, and missing fields.
+    /// Creates a renderer that also refuses missing fields and unknown names. It refuses an unknown name even
+    /// in a branch that is not taken.
     pub fn validating(chain: &'a Declaration) -> Self {
         Self { is_validating: true, ..Self::new(chain) }
     }
 
-    /// The mistakes that `render` finds are in this group of a testnet, not in the chain.
+    /// Calls `render`, and attributes its errors to this group of a testnet instead of to the Chain.
     pub fn of_group<T>(&self, testnet: &str, group: &str, render: impl FnOnce() -> T) -> T {
         self.group.replace(Some(format!("Testnet/{testnet}: group `{group}`")));
         let rendered = render();
@@ -85,17 +90,17 @@ impl<'a> Templates<'a> {
         rendered
     }
 
-    /// Whether a template gives the same for every node.
+    /// Returns whether a template gives the same result for every node.
     pub fn is_common(template: &str) -> bool {
         rewrite::variables_of_template(template).is_ok_and(|names| !names.contains("node"))
     }
 
-    /// `field` is where the template stands, below `spec`.
+    /// Renders a template. `field` is the template's path below `spec`.
     pub fn text(&self, field: &str, template: &str, scope: &Value) -> Result<String, ArtifactsError> {
         self.render(&TEMPLATES, field, template, scope)
     }
 
-    /// A program and its arguments.
+    /// Renders a command, and splits it into a program and its arguments.
     pub fn command(&self, field: &str, template: &str, scope: &Value) -> Result<Vec<String>, ArtifactsError> {
         let line = self.render(&COMMANDS, field, template, scope)?;
         let words = split_command(&line).map_err(|error| self.mistake(field, error.to_string()))?;
@@ -131,7 +136,8 @@ impl<'a> Templates<'a> {
             .template_from_str(&strict.source)
             .and_then(|it| it.render_captured_to(scope.clone(), io::sink()).map(drop));
         match checked {
-            // The template itself has stayed within the limit.
+            // Ignore it if only the guarded form runs out of fuel, since the template itself stayed within
+            // the limit.
             Err(error) if error.kind() != ErrorKind::OutOfFuel => Err(self.failure(field, template, &error)),
             _ => Ok(text),
         }
@@ -144,7 +150,8 @@ impl<'a> Templates<'a> {
         template: &str,
         scope: &Value,
     ) -> Result<String, ArtifactsError> {
-        // Validation renders each template twice, once with guards, and must not refuse what would start in time.
+        // Validation renders each template twice, once with guards. It gets more time, so that it does not
+        // refuse a testnet that would start in time.
         let max_time = if self.is_validating { 3 * MAX_TIME } else { MAX_TIME };
         if self.began.elapsed() > max_time {
             return Err(

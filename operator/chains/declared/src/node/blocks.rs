@@ -1,4 +1,4 @@
-//! A node's heights and blocks, and its branch above the final one.
+//! Reads a node's heights and blocks, and tracks its branches above the final block.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use netsplit_chain_api::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id
 
 use super::{Node, With, history::Transactions, values};
 
-/// The most blocks above the final one that are read.
+/// The maximum number of blocks above the final one that are read.
 const MAX_UNFINAL: u64 = 256;
 const GENESIS: Id = Id([0; 32]);
-/// Only what every block has.
+/// A query for only the fields that every block has.
 pub(super) const BARE: BlocksQuery =
     BlocksQuery { from: StartAt::Next, transaction_ids: false, state_roots: false };
 
-/// How far a node is.
+/// The heights of a node's newest block and of its newest final block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Heights {
     pub newest: u64,
@@ -23,16 +23,16 @@ pub(crate) struct Heights {
 
 pub(super) struct Block {
     pub seen: BlockSeen,
-    /// `None` for the first block, and for a chain that does not tell.
+    /// The parent's id. It is `None` for the first block, and if the chain does not report parents.
     pub parent: Option<Id>,
-    /// `None` if their list was not read.
+    /// The digest of the block's transactions, or `None` if their list was not read.
     pub transactions: Option<Transactions>,
 }
 
 impl Node {
     pub async fn heights(&self) -> Result<Heights, ClientError> {
         let expressions = &self.chain.expressions;
-        // First, so that it is not above the newest.
+        // Read the final height first, so that it cannot be above the newest height.
         let told = match &expressions.final_height {
             Some(told) => Some(self.read(told, With::default(), values::number).await?.0),
             None => None,
@@ -47,7 +47,7 @@ impl Node {
         Ok(Heights { newest, last_final: told.unwrap_or(by_depth) })
     }
 
-    /// The block that the node has at this height now.
+    /// Reads the block that the node currently has at this height.
     pub(super) async fn block(&self, height: u64, query: BlocksQuery) -> Result<Block, ClientError> {
         let expressions = &self.chain.expressions;
         let mut own = vec![("height", Value::from(height))];
@@ -92,7 +92,8 @@ impl Node {
         Ok(Block { seen, parent, transactions: listed })
     }
 
-    /// A block that is not the parent of the one above it, twice the same id, or the like.
+    /// Returns the error for answers that contradict each other, such as a block that is not the parent of
+    /// the next one, or two blocks with the same id.
     pub(super) fn inconsistent(&self, field: &'static str, what: String) -> ClientError {
         ClientError::Unusable { node: self.name().to_owned(), call: field, what }
     }
@@ -101,9 +102,9 @@ impl Node {
 /// The blocks that a node has had above its final one.
 #[derive(Default)]
 pub(super) struct Branches {
-    /// Its branch when it was read last, from the final block on.
+    /// The node's best branch at the last read, starting at the final block.
     best: BTreeMap<u64, Id>,
-    /// Also those that have lost.
+    /// The blocks of all branches, including those that have lost.
     all: BTreeMap<(u64, Id), MinedBlock>,
 }
 
@@ -116,7 +117,8 @@ impl Branches {
         self.best.get(&height).copied()
     }
 
-    /// Reads from the tip down to a block that is known. If the branch changes meanwhile, nothing is kept.
+    /// Reads the node's branch from its tip down to a known block. If the branch changes during the read, the
+    /// result is discarded.
     pub async fn update(&mut self, node: &Node, heights: Heights) -> Result<(), ClientError> {
         let lowest = heights.last_final.max(heights.newest.saturating_sub(MAX_UNFINAL)).max(1);
         let mut read: Vec<Block> = Vec::new();

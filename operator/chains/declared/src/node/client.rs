@@ -1,4 +1,5 @@
-//! A declared node as the observer and the load see it: its status, and a stream of its final blocks.
+//! The client of a declared node, which gives the observer and the load its status and a stream of its final
+//! blocks.
 
 use std::{
     sync::{
@@ -25,21 +26,21 @@ use super::{
     history, values,
 };
 
-/// How long an answer may be an error or useless before that counts: a node may tell a height before it can show
-/// the block, or change its branch between two calls.
+/// The time for which errors and unusable answers are retried. A node may report a height before it can
+/// return that block, or switch branches between two calls.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The same for the state of a block: a node may report a height before it has executed that block.
+/// The retry time for the state of a block. A node may report a height before it has executed that block.
 const STATE_PATIENCE: Duration = Duration::from_secs(5);
 /// The shortest and the longest pause between two attempts.
 const AGAIN: Duration = Duration::from_millis(25);
 const AGAIN_AT_LATEST: Duration = Duration::from_millis(200);
 
-/// Whether the node shows a block, but not the state after it.
+/// Returns whether the error means that the node returned a block, but not the state after it.
 pub(super) fn lacks_state(error: &ClientError) -> bool {
     error.call() == "block.state" && !matches!(error, ClientError::Unreachable { .. })
 }
 
-/// How long this error may last before it counts.
+/// Returns the time for which this error is retried before it is reported.
 pub(super) fn patience_for(error: &ClientError) -> Duration {
     if lacks_state(error) { STATE_PATIENCE } else { PATIENCE }
 }
@@ -49,12 +50,15 @@ pub(crate) struct Client(Arc<Inner>);
 
 pub(super) struct Inner {
     pub node: Arc<Node>,
-    /// `None` where no block is without finality, or those blocks do not matter.
+    /// The node's branches. This is `None` if finality is instant, or if blocks that are not final do not
+    /// matter.
     pub branches: Option<tokio::sync::Mutex<Branches>>,
-    /// Until the node cannot be reached: another process may answer then.
+    /// The node's cached identity and version. They are cleared when the node is unreachable, because a
+    /// different process may answer afterwards.
     introduction: Mutex<Option<Introduction>>,
     pub memory: Mutex<Memory>,
-    /// It has shown a final block. From then on a lower height is the node's own.
+    /// Whether the node has shown a final block. From then on, its heights are reported unchanged, even if
+    /// they fall below the height of `prepare`.
     has_begun: AtomicBool,
 }
 
@@ -85,7 +89,7 @@ impl Client {
     }
 }
 
-/// Decides whether a failed attempt is made again.
+/// Decides whether a failed attempt is retried.
 pub(super) struct Patience<'a> {
     client: &'a Inner,
     first_failure: Option<Instant>,
@@ -111,11 +115,11 @@ impl Inner {
         Patience { client: self, first_failure: None }
     }
 
-    /// A node shows no block before it has all those of `prepare`. Otherwise the testnet would be up, and a
-    /// fault would begin, while `produce` still leaves that node out.
+    /// Returns the node's heights, which count as 0 until it has all blocks of `prepare`. Otherwise the
+    /// testnet would count as up, and a fault could begin, while `produce` still skips that node.
     pub async fn heights(&self) -> Result<Heights, ClientError> {
         let heights = self.node.heights().await;
-        // A node that was killed in the middle of an answer has withheld nothing.
+        // A node that was killed in the middle of an answer is not withholding anything.
         let heights = heights.inspect_err(|_| {
             let mut memory = self.memory.lock();
             memory.withholds_since = None;
@@ -152,13 +156,14 @@ impl Inner {
     async fn status(&self) -> Result<NodeState, ClientError> {
         let node = &self.node;
         let mut state = NodeState { name: node.name().to_owned(), ..NodeState::default() };
-        // Locked first, so that older heights never replace newer ones.
+        // Take the lock before reading the heights, so that older heights never replace newer ones.
         let mut branches = match &self.branches {
             Some(branches) => Some(branches.lock().await),
             None => None,
         };
         let mut heights = self.heights().await?;
-        // A block counts as final once its state is there. Otherwise the stream would seem to lag behind the node.
+        // A block counts as final only once its state is available. Otherwise the stream would seem to lag
+        // behind the node.
         let last_executed = self.memory.lock().last_executed;
         heights.last_final = heights.last_final.min(last_executed.unwrap_or(u64::MAX));
         if let Some(branches) = &mut branches {
@@ -223,7 +228,7 @@ impl ChainClient for Client {
             StartAt::Next => heights.last_final + 1,
         };
         let follower = Follower::new(Arc::clone(&self.0), query, next);
-        // Ends with the first error: going on would leave a gap.
+        // The stream ends at the first error, because continuing would leave a gap.
         let blocks = stream::try_unfold(follower, |mut follower| async move {
             let block = follower.block().await?;
             Ok(Some((block, follower)))

@@ -17,30 +17,32 @@ use super::{
     history::Fields,
 };
 
-/// Between two questions for a node's height; a block is seen this much later at most.
+/// The interval at which a node's height is polled. A block is seen at most this much later.
 const POLL: Duration = Duration::from_millis(50);
-/// The same in a testnet of more than [`FEW`] nodes.
+/// The polling interval in a testnet with more than [`FEW`] nodes.
 const POLL_OF_MANY: Duration = Duration::from_millis(90);
 const FEW: usize = 16;
-/// Blocks that are asked for at the same time, and before the first of them is passed on.
+/// The number of blocks that are requested concurrently.
 const AT_ONCE: usize = 4;
+/// The maximum number of blocks that are read before the first of them is delivered.
 const PIECE: u64 = 32;
-/// A block is timed by the question that showed it, if the one before was this recent.
+/// A block gets the time of the poll that showed it, provided that the previous poll was at most this long
+/// ago.
 const RECENT: Duration = Duration::from_millis(500);
-/// How often the last final block of a node that stands still is read again.
+/// The interval at which the last final block is read again while a node makes no progress.
 const READ_AGAIN: Duration = Duration::from_millis(500);
 const REMEMBERED: usize = 4_096;
 
-/// What outlasts a stream, and so a restart of the node.
+/// The state that outlives a stream, and therefore also a restart of the node.
 #[derive(Default)]
 pub(super) struct Memory {
     /// The newest final blocks that were read, by height.
     pub blocks: BTreeMap<u64, Fields>,
-    /// Since when the node tells its height, but does not show a final block below it.
+    /// The time since which the node has reported a final height without returning a block at or below it.
     pub withholds_since: Option<Instant>,
     /// The height of the last block with a state, while the next one has none yet.
     pub last_executed: Option<u64>,
-    /// By final height, when the last poll was sent that the node answered with it.
+    /// For each final height, the time at which the last poll that returned this height was sent.
     polled_at: BTreeMap<u64, Instant>,
 }
 
@@ -54,8 +56,9 @@ impl Memory {
         }
     }
 
-    /// For how long a block that is dated at this time may have been final unseen: since the last poll that did not show
-    /// it. Polls that have failed since then, and the wait for the block's state, are part of that time.
+    /// Returns how long a block with the time `dated_at` may have been final before it was noticed. This
+    /// counts from the last poll that did not show the block, so it includes later failed polls and the wait
+    /// for the block's state.
     fn poll_lag_ms(&self, height: u64, dated_at: Instant) -> u64 {
         let last_without = self.polled_at.range(..height).next_back();
         last_without
@@ -63,14 +66,14 @@ impl Memory {
     }
 }
 
-/// One request a poll, however many blocks the node makes.
+/// Streams the node's final heights. This takes one request per poll, however many blocks the node makes.
 pub(super) async fn final_heights(client: Arc<Inner>) -> Result<HeightStream, ClientError> {
     let first = client.node.heights().await?.last_final;
     let polls = stream::try_unfold(first, move |told| {
         let client = Arc::clone(&client);
         async move {
             sleep(poll_pause(&client)).await;
-            // A node may tell any number.
+            // Limit the step, because a node may report any number.
             let now = client.heights().await?.last_final.clamp(told, told.saturating_add(REMEMBERED as u64));
             Ok::<_, ClientError>(Some((stream::iter((told..now).map(|below| Ok(below + 1))), now)))
         }
@@ -89,11 +92,12 @@ pub(super) struct Follower {
     next: u64,
     /// The height that was read last, and when.
     last_read: Option<(u64, Instant)>,
-    /// The node has been below the block before `next` since that was read, and may have replaced it.
+    /// Whether the node's final height has fallen below the block before `next` since that block was read. If
+    /// so, the node may have replaced it.
     has_fallen: bool,
-    /// When the node last had no final block that was not read.
+    /// The last time at which all of the node's final blocks had been read.
     caught_up_at: Option<Instant>,
-    /// Not passed on yet.
+    /// The blocks that have been read but not delivered yet.
     read: VecDeque<BlockSeen>,
 }
 
@@ -110,7 +114,7 @@ impl Follower {
         }
     }
 
-    /// The next block, or an earlier one that the node has replaced.
+    /// Returns the next block, or an earlier one that the node has replaced.
     pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
         let client = Arc::clone(&self.client);
         let pause = poll_pause(&client);
@@ -129,7 +133,9 @@ impl Follower {
         }
     }
 
-    /// A node that hides its final blocks would seem to stand still, and to agree.
+    /// Returns `Ok(error)` if the error may be retried, and fails if the node has withheld a final block for
+    /// too long. A node that hides its final blocks would otherwise seem to be stalled, and to agree with the
+    /// others.
     fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
         let patience = patience_for(&error);
         if self.client.memory.lock().withholds_since.is_none_or(|since| since.elapsed() <= patience) {
@@ -151,20 +157,21 @@ impl Follower {
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
         let first = self.next;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
-        // A block without a time is dated when it is passed on.
+        // A block without a time is timestamped when it is delivered.
         let dated_at = if was_caught_up { answered_at } else { Instant::now() };
         let awaits_state = read.as_ref().is_err_and(lacks_state);
-        // Each block has its own time for its state, since a node's execution may be behind all the time.
+        // Each block gets its own time limit for its state, because a node's execution may always lag behind.
         let read = if awaits_state && self.next > first { Ok(()) } else { read };
         {
-            // A node that is merely slow is not watched meanwhile, which has its own consequences.
+            // A node that is merely slow does not count as withholding. It is unobserved in the meantime,
+            // which has its own consequences.
             let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
             let mut memory = client.memory.lock();
             memory.note_poll(heights.last_final, asked_at);
             for block in &mut self.read {
                 block.poll_lag_ms = memory.poll_lag_ms(block.height, dated_at);
             }
-            // Counted from the failure: the node may have been paused since it was asked.
+            // Count from the failure, because the node may have been paused since the request was sent.
             memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or_else(Instant::now));
             if self.query.state_roots {
                 memory.last_executed = awaits_state.then_some(self.next - 1);
@@ -239,7 +246,8 @@ impl Follower {
         Ok(())
     }
 
-    /// A final block that the node has replaced is passed on again, which shows the fork.
+    /// Reads a final block again. If the node has replaced it, the new block is delivered, which reveals the
+    /// fork.
     async fn read_again(&mut self, height: u64) -> Result<(), ClientError> {
         let Some(known) = self.id_at(height) else { return Ok(()) };
         let node = &self.client.node;
@@ -252,7 +260,8 @@ impl Follower {
     }
 
     fn pass_on(&mut self, block: Block) {
-        // A stream without states is a second look at known blocks, and must not replace what the audit compares with.
+        // A stream without states only rereads known blocks, and must not overwrite the fields that the final
+        // audit compares against.
         if self.query.state_roots || self.id_at(block.seen.height) != Some(block.seen.id) {
             let blocks = &mut self.client.memory.lock().blocks;
             blocks.insert(block.seen.height, Fields::of(&block));
@@ -263,7 +272,7 @@ impl Follower {
         self.read.push_back(block.seen);
     }
 
-    /// A block that loses may be gone before the next status.
+    /// Updates the node's branches, because a losing block may be gone before the next status call.
     async fn see_branch(&self, heights: Heights) {
         let Some(mut branches) = self.client.branches.as_ref().and_then(|branches| branches.try_lock().ok())
         else {

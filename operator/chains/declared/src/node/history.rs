@@ -1,4 +1,4 @@
-//! What a node has shown of its final blocks, and the audit that reads them again.
+//! Records the fields of a node's final blocks, and reads them again for the final audit.
 
 use std::sync::Arc;
 
@@ -10,10 +10,11 @@ use netsplit_plan::experiment::{BlockField, Replaced};
 use super::{Node, With, blocks::Block, client::Inner, shorten, values};
 use crate::language::Expression;
 
-/// Blocks that are requested at the same time.
+/// The number of blocks that are requested concurrently.
 const AT_ONCE: usize = 4;
 
-/// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not show it.
+/// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not
+/// show it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fields {
     pub id: Option<Id>,
@@ -23,7 +24,7 @@ pub(super) struct Fields {
     state: Option<Arc<str>>,
 }
 
-/// Stands for a list of transactions, since thousands of those lists would take too much memory.
+/// A digest of a list of transactions. Keeping thousands of the lists themselves would take too much memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Transactions {
     count: usize,
@@ -57,8 +58,8 @@ impl Fields {
         }
     }
 
-    /// The first field that has another value `now`. A node that prunes the bodies of blocks may show a block without
-    /// transactions, so that is no difference.
+    /// Returns the first field that has a different value in `now`. A block without transactions does not
+    /// count as a difference, because a node that prunes block bodies may return that.
     fn difference(&self, height: u64, now: &Self) -> Option<Replaced> {
         let transactions = now.transactions.filter(|list| list.count > 0);
         let (field, (was, is)) = [
@@ -74,7 +75,7 @@ impl Fields {
     }
 }
 
-/// Both values as text, if both are known and differ.
+/// Returns both values as text, if both are known and they differ.
 fn changed<T: PartialEq + ToString>(was: Option<T>, is: Option<T>) -> Option<(String, String)> {
     let (was, is) = was.zip(is).filter(|(was, is)| was != is)?;
     Some((shorten(&was.to_string()), shorten(&is.to_string())))
@@ -103,7 +104,8 @@ pub(super) async fn replaced_block(
 }
 
 impl Node {
-    /// Reads each field by itself: a node may have pruned the state or the body of a block, and still show the rest.
+    /// Reads each field of a block separately, because a node may have pruned the block's state or body and
+    /// still return the rest.
     async fn fields_again(&self, height: u64, was: &Fields, with_state: bool) -> Result<Fields, ClientError> {
         let expressions = &self.chain.expressions;
         let mut own = vec![("height", Value::from(height))];
@@ -135,7 +137,8 @@ impl Node {
     }
 }
 
-/// APIs have no common error for pruned data, so any answer without a value counts as that. Silence does not.
+/// Returns `None` if the data seems to be pruned. APIs have no common error for pruned data, so any answer
+/// without a value counts as pruned. A node that does not answer at all is still an error.
 fn unless_pruned<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match read {
         Ok(value) => Ok(Some(value)),

@@ -1,4 +1,5 @@
-//! HTTP/1.1 to one port of one node, on connections that a backend makes. No redirect is followed.
+//! An HTTP/1.1 client for one port of one node, over connections that a backend opens. It does not follow
+//! redirects.
 
 use std::{
     io,
@@ -24,20 +25,20 @@ use hyper_util::{
 use netsplit_chain_api::{Connector, Io};
 use tokio::time::timeout;
 
-/// The limit for a new connection.
+/// The time limit for opening a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
-/// Less than the time after which common servers close an idle connection.
+/// The time for which an idle connection is kept. It is shorter than the idle timeout of common servers.
 const IDLE_LIMIT: Duration = Duration::from_secs(2);
-/// Connections kept for later calls.
+/// The maximum number of idle connections that are kept for later calls.
 const IDLE_MOST: usize = 64;
 pub(super) const MAX_ANSWER_BYTES: usize = 16 << 20;
 
 pub(super) type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 pub(super) enum HttpError {
-    /// No connection, or a lost one.
+    /// The connection could not be opened, or was lost.
     Unreachable(Cause),
-    /// The request cannot be made of its parts.
+    /// The path or a header does not form a valid request.
     Malformed(String),
     TooLarge,
 }
@@ -47,7 +48,7 @@ pub(super) struct Answer {
     pub body: Bytes,
 }
 
-/// Calls may run at the same time, each on a connection of its own.
+/// An HTTP client. Calls may run concurrently, each on its own connection.
 pub(super) struct Http {
     client: Client<Connect, Full<Bytes>>,
     authorization: Option<String>,
@@ -63,9 +64,9 @@ impl Http {
         Self { client, authorization }
     }
 
-    /// The body is JSON.
+    /// Sends a request. The body, if any, must be JSON.
     pub async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer, HttpError> {
-        // The connector knows where the node is. Servers that check the name take this one.
+        // The connector knows where the node is. Servers that check the host name accept `localhost`.
         let uri = Uri::builder().scheme("http").authority("localhost").path_and_query(path).build();
         let uri = uri.map_err(|error| HttpError::Malformed(error.to_string()))?;
         let mut request = Request::builder().method(method).uri(uri);
@@ -112,7 +113,7 @@ impl tower::Service<Uri> for Connect {
     }
 }
 
-/// A backend's connection, for hyper.
+/// Adapts a backend's connection for hyper.
 struct Stream(TokioIo<Box<dyn Io>>);
 
 impl Connection for Stream {

@@ -1,4 +1,5 @@
-//! The `metric` and `query` of an experiment: scrapes, and expressions that no Chain declares.
+//! Implements an experiment's `metric` and `query` checks, which scrape metrics and evaluate expressions that
+//! are not part of the Chain.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,10 +19,10 @@ const WANTED: &str = "a value: what is empty or missing is no agreement";
 /// Answers `rpc(...)` for nodes that do not speak JSON-RPC.
 #[async_trait]
 pub trait Rpc: Send + Sync {
-    /// Fails, with a sentence, for a call that no node would understand.
+    /// Checks that a node would understand this call. The error is a message for the user.
     fn check(&self, method: &str, params: &Json) -> Result<(), String>;
 
-    /// `node` is an index.
+    /// Calls a method on the node with the index `node`.
     async fn call(&self, node: usize, method: &str, params: &Json) -> Result<Json, ClientError>;
 }
 
@@ -29,7 +30,7 @@ pub trait Rpc: Send + Sync {
 pub(crate) struct Nodes(pub Vec<Node>);
 
 impl Node {
-    /// The answer as a server of JSON-RPC would give it.
+    /// Makes a call through `rpc`, and returns the answer in the form that a JSON-RPC server would use.
     pub(super) async fn call_through(
         &self,
         rpc: &Arc<dyn Rpc>,
@@ -70,7 +71,7 @@ impl Inspector for Nodes {
         let expression = Expression::of_query(expression)?;
         expression.validate()?;
         let Some(node) = self.0.first() else { return Ok(()) };
-        // Without answers it gets as far as its first call.
+        // Without any answers, the evaluation stops at the first call.
         let answers = Arc::new(Answers::default());
         let ended = expression.evaluate(node.chain.variables.scope(Some(node.index), &[answers.variable()]));
         match (answers.wanted(), &node.rpc) {
@@ -131,7 +132,8 @@ fn canonical(value: &Value) -> Value {
     }
 }
 
-/// Whether any part of it says something; `None` if a part is undefined, as a misspelled field is.
+/// Returns whether any part of a value is not empty. Returns `None` if a part is undefined, as a misspelled
+/// field is.
 fn has_content(value: &Value) -> Option<bool> {
     let of_parts =
         |parts: Vec<Value>| parts.iter().try_fold(false, |any, part| Some(has_content(part)? || any));

@@ -1,4 +1,4 @@
-//! One running node: evaluates expressions, and makes their calls.
+//! Evaluates expressions for one running node, and makes their calls.
 
 mod blocks;
 mod client;
@@ -35,27 +35,28 @@ use crate::{
     variables::Variables,
 };
 
-/// The most calls of one expression.
+/// The maximum number of calls in one expression.
 const MAX_CALLS: usize = 32;
-/// For an expression that reads. A node that is slower is not watched: what it finalizes would be seen too late.
+/// The time limit for an expression that only reads. A slower node counts as unobserved, because its final
+/// blocks would be seen too late.
 const READ_LIMIT: Duration = Duration::from_secs(2);
 const SEND_LIMIT: Duration = Duration::from_secs(5);
 /// Larger answers are parsed on a thread that may block.
 const SMALL_ANSWER: usize = 128 << 10;
-/// So many characters of a request, an answer or a value are shown.
+/// The maximum number of characters that are shown of a request, an answer or a value.
 const SHOWN: usize = 300;
 
-/// Is told of each evaluation.
+/// A callback that is called for each evaluation.
 pub type Trace = Arc<dyn Fn(Step) + Send + Sync>;
 
-/// One evaluation of an expression, for people.
+/// A readable record of one evaluation of an expression.
 #[derive(Clone, Debug)]
 pub struct Step {
     pub node: String,
-    /// Below `spec`: `block.id`.
+    /// The field's path below `spec`, such as `block.id`.
     pub field: &'static str,
     pub exchanges: Vec<Exchange>,
-    /// The value, or why there is none.
+    /// The value, or the reason why there is none.
     pub outcome: Result<String, String>,
 }
 
@@ -75,7 +76,7 @@ fn shorten(text: &str) -> String {
     shown
 }
 
-/// A value, and how it came about.
+/// The value of an expression, and the calls that produced it.
 pub(crate) struct Evaluated {
     pub value: Value,
     calls: Vec<(Request, Bytes)>,
@@ -100,13 +101,13 @@ enum Failure {
     Unusable(String),
 }
 
-/// What an expression is evaluated with, beside the testnet's variables.
+/// The inputs of an evaluation, in addition to the testnet's variables.
 #[derive(Clone, Copy)]
 pub(crate) struct With<'a> {
     pub own: &'a [(&'static str, Value)],
-    /// In place of those without addresses.
+    /// Variables that replace the testnet's default ones, which have no addresses.
     pub variables: Option<&'a Variables>,
-    /// What gave `it`, for messages.
+    /// The evaluation that produced `it`, which error messages quote.
     pub source: Option<&'a Evaluated>,
     pub limit: Duration,
 }
@@ -122,7 +123,7 @@ pub(crate) struct Node {
     pub index: usize,
     api: Http,
     metrics: Http,
-    /// In place of JSON-RPC at `api`.
+    /// A handler that replaces JSON-RPC on the `api` port.
     rpc: Option<Arc<dyn Rpc>>,
     last_sent: Mutex<Option<Id>>,
 }
@@ -146,12 +147,13 @@ impl Node {
         &self.chain.plan.nodes[self.index].name
     }
 
-    /// For an expression whose value does not matter.
+    /// Evaluates an expression whose value does not matter.
     pub async fn run(&self, expression: &Expression, with: With<'_>) -> Result<Evaluated, ClientError> {
         self.read(expression, with, |_| Ok(())).await.map(|((), evaluated)| evaluated)
     }
 
-    /// `convert` says what a value should have been, if it is of no use.
+    /// Evaluates an expression and converts its value. If the value is unusable, the error of `convert` says
+    /// what was expected.
     pub async fn read<T>(
         &self,
         expression: &Expression,
@@ -268,7 +270,8 @@ impl Node {
     }
 }
 
-/// What a call gives an expression: JSON as values, anything else as text.
+/// Converts an answer to the value that the expression receives. JSON is parsed, and anything else becomes a
+/// string.
 fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Value, Failure> {
     let text = || String::from_utf8_lossy(body);
     let refused = |why: &str| {
@@ -276,7 +279,7 @@ fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Valu
     };
     let json = crate::language::json::parse(body).ok();
     let field = |name| json.as_ref()?.get_attr(name).ok().filter(|value| !value.is_undefined());
-    // Some servers send an error of JSON-RPC with status 200, others with 500.
+    // Some servers send a JSON-RPC error with status 200, and others with status 500.
     if let (Request::Rpc { .. }, Some(error)) = (request, field("error").filter(|error| !error.is_none())) {
         return Err(refused(&format!("the error {error}")));
     }
@@ -306,7 +309,8 @@ fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Valu
     }
 }
 
-/// A number that no earlier call gave, also in another process: the time in microseconds, or the next one.
+/// Returns a number that no earlier call has returned, not even in another process. It is the current time in
+/// microseconds, or the next unused number.
 pub(crate) fn unique() -> Value {
     static LAST: AtomicU64 = AtomicU64::new(0);
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;

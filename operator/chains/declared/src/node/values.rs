@@ -1,12 +1,14 @@
-//! What the values of expressions mean. An empty or missing value means nothing: it would be the same on every
-//! node, and look like agreement. Each error is what was wanted instead.
+//! Converts the values of expressions to Rust types.
+//!
+//! An empty or missing value is an error, because it would be the same on every node and look like agreement.
+//! Each error describes what was expected instead.
 
 use minijinja::{Value, value::ValueKind};
 use netsplit_chain_api::Id;
 
 use super::shorten;
 
-/// A value, for a message.
+/// Formats a value for a message.
 pub(super) fn shown(value: &Value) -> String {
     match value.kind() {
         ValueKind::Undefined => "nothing".to_owned(),
@@ -30,12 +32,12 @@ pub(super) fn text(value: &Value) -> Result<String, &'static str> {
         ValueKind::String | ValueKind::Number => value.to_string(),
         _ => String::new(),
     };
-    // What `| string` and `~` make of nothing.
+    // `| string` and `~` turn an absent value into one of these strings.
     let is_empty = ["", "0x", "none", "null"].iter().any(|empty| text.trim().eq_ignore_ascii_case(empty));
     if is_empty { Err("a text or a number") } else { Ok(text) }
 }
 
-/// 64 digits stay as they are; anything else is hashed.
+/// Converts a value to an id. A string of 64 hex digits is used as it is, and anything else is hashed.
 pub(super) fn id(value: &Value) -> Result<Id, &'static str> {
     let text = text(value).map_err(|_| "an id")?;
     let mut id = [0; 32];
@@ -43,7 +45,7 @@ pub(super) fn id(value: &Value) -> Result<Id, &'static str> {
     Ok(Id(if is_hash { id } else { blake3::hash(text.as_bytes()).into() }))
 }
 
-/// APIs write an empty list as `null`, too.
+/// Converts a list. `null` counts as an empty list, because some APIs write it that way.
 fn list<T>(value: &Value, item: fn(&Value) -> Result<T, &'static str>) -> Option<Vec<T>> {
     match value.kind() {
         ValueKind::None => Some(Vec::new()),
@@ -56,7 +58,8 @@ pub(super) fn ids(value: &Value) -> Result<Vec<Id>, &'static str> {
     list(value, id).ok_or("a list of ids")
 }
 
-/// A peer that has not said its name yet has an empty one.
+/// Converts a list of peer names. It skips empty names, which belong to peers that have not introduced
+/// themselves yet.
 pub(super) fn peers(value: &Value) -> Result<Vec<String>, &'static str> {
     let names = list(value, |one| if one.as_str() == Some("") { Ok(None) } else { text(one).map(Some) });
     Ok(names.ok_or("a list of names")?.into_iter().flatten().collect())

@@ -1,3 +1,5 @@
+//! Tests that rewriting preserves the meaning of expressions and templates.
+
 use super::*;
 use crate::language::{EXPRESSIONS, json};
 

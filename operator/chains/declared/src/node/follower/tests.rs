@@ -1,3 +1,5 @@
+//! Tests the polling of a node whose execution lags behind its blocks.
+
 use std::io;
 
 use async_trait::async_trait;
