@@ -1,5 +1,5 @@
-//! What a report needs to stand alone: when the run was, by which program, of which spec, and how it is
-//! repeated.
+//! The metadata that makes a report self-contained: when the run started, which version and spec it used, and
+//! how to repeat it.
 
 use std::{fmt::Write as _, path::PathBuf};
 
@@ -10,41 +10,43 @@ use netsplit_spec::{API_VERSION, Experiment, Matrix, MatrixRow, Testnet};
 use serde::Serialize;
 use serde_json::json;
 
-/// The folder beside the report that holds the spec. In a folder of its own, no search for the testnet of
-/// another experiment finds it.
+/// The subfolder of a report that contains the spec. The spec has its own folder so that the search for
+/// another experiment's testnet does not find it.
 pub const FOLDER: &str = "repeat";
 pub const SPEC: &str = "spec.yaml";
 pub const TABLE: &str = "links.csv";
 const ELSEWHERE: &str = "# Its programs are not in this folder.";
-/// A longer matrix gets a file: a spec has no room for the 10,000 rows that a table may have.
+/// A longer matrix is written to its own file, because a spec has no room for the 10,000 rows that a table
+/// may have.
 const MOST_ROWS: usize = 200;
 
-/// The key `about` of `report.json`. Keys are stable: add, never rename.
+/// The value of `about` in `report.json`. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct About {
     /// What `netsplit --version` prints.
     pub version: String,
-    /// RFC 3339, in UTC; absent if the run never began.
+    /// The start of the run in RFC 3339 format, in UTC. It is absent if the run never began.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<String>,
-    /// As text, since a number of 64 bits loses digits in many readers of JSON. Absent if the run ended
-    /// before its testnet was known.
+    /// The testnet's seed. It is a string, because many JSON parsers lose digits of a 64-bit number. It is
+    /// absent if the run ended before its testnet was known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<String>,
     /// The command line of this run.
     pub command: String,
-    /// The command that repeats the run in the report's folder.
+    /// The command that repeats the run when it is run in the report's folder.
     pub repeat: String,
     /// The testnet and the experiment as they were read, in YAML.
     pub spec: String,
-    /// The table that `spec` names.
+    /// The CSV table of links to which `spec` refers, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub table: Option<String>,
 }
 
 impl About {
-    /// `program` is how a command about the run's place begins.
+    /// Describes a run. `program` is the start of a command line that targets the place where the run
+    /// happened.
     pub fn of(
         program: &str,
         started_ms: u64,
@@ -55,7 +57,7 @@ impl About {
         let table = testnet.as_mut().and_then(take_long_matrix);
         let mut spec = String::new();
         let mut repeat = format!("{program} run {FOLDER}/{SPEC}");
-        // The paths of a spec on standard input begin at the working directory.
+        // Relative paths in a spec that is read from standard input start at the working directory.
         if let Some(folder) = programs_folder(experiment, testnet.as_ref()) {
             repeat =
                 format!("(cd {} && {program} run -) < {FOLDER}/{SPEC}", quoted(&folder.to_string_lossy()));
@@ -75,7 +77,8 @@ impl About {
     }
 }
 
-/// A spec for a file of another name, whose first lines may say how to run it.
+/// Adapts a spec for a file with a different name. If the spec begins with a comment on how to run it, the
+/// comment is updated.
 pub fn renamed(spec: &str, name: &str) -> String {
     let Some((_, rest)) = spec.strip_prefix(ELSEWHERE).and_then(|rest| rest.split_once('\n')) else {
         return spec.to_owned();
@@ -83,7 +86,7 @@ pub fn renamed(spec: &str, name: &str) -> String {
     format!("{ELSEWHERE} Here:\n{}", rest.replacen(&format!("< {FOLDER}/{SPEC}"), &format!("< {name}"), 1))
 }
 
-/// A file with these experiments, their testnet and its chain.
+/// Returns a YAML file with these experiments, their testnet and its Chain.
 pub fn yaml_of(testnet: Option<&Testnet>, experiments: &[Experiment]) -> Result<String> {
     let chain = testnet.and_then(|testnet| testnet.declaration.as_ref());
     let chain = chain.map(|chain| document("Chain", &chain.name, chain));
@@ -95,7 +98,7 @@ pub fn yaml_of(testnet: Option<&Testnet>, experiments: &[Experiment]) -> Result<
     Ok(documents.join("---\n"))
 }
 
-/// Where relative paths of programs and scripts begin, if there are any.
+/// Returns the folder at which the relative paths of programs and scripts start, if there are any such paths.
 fn programs_folder<'a>(experiment: &'a Experiment, testnet: Option<&'a Testnet>) -> Option<&'a PathBuf> {
     let of_testnet = testnet.and_then(|testnet| testnet.folder.as_ref());
     of_testnet.or(experiment.folder.as_ref()).or_else(|| testnet?.declaration.as_ref()?.folder.as_ref())
@@ -105,12 +108,12 @@ fn timestamp(unix_ms: u64) -> Timestamp {
     Timestamp::from_millisecond(unix_ms as i64).unwrap_or(Timestamp::MAX)
 }
 
-/// `2027-01-15T08:00:00.250Z`, as the logs of nodes write a time.
+/// Formats a time like `2027-01-15T08:00:00.250Z`, as the nodes' logs do.
 pub fn instant(unix_ms: u64) -> String {
     format!("{:.3}", timestamp(unix_ms))
 }
 
-/// Of the same: `08:00:00.250`.
+/// Formats a time of day in UTC, like `08:00:00.250`.
 pub fn time_of_day(unix_ms: u64) -> String {
     timestamp(unix_ms).strftime("%H:%M:%S%.3f").to_string()
 }
@@ -122,7 +125,7 @@ fn document(kind: &str, name: &str, fields: &impl Serialize) -> Result<String> {
     serde_saphyr::to_string(&document).context("cannot write the spec as YAML")
 }
 
-/// Replaces the rows by the name of [`TABLE`]; returns them as its text.
+/// Replaces a long link matrix with a reference to the file [`TABLE`], and returns the content of that file.
 fn take_long_matrix(testnet: &mut Testnet) -> Option<String> {
     let matrix = testnet.links.as_mut()?.matrix.as_mut()?;
     let table = match matrix {
@@ -133,7 +136,7 @@ fn take_long_matrix(testnet: &mut Testnet) -> Option<String> {
     Some(table)
 }
 
-/// No name of a region and no value needs quotes.
+/// Formats the rows as CSV. Neither region names nor values need quotes.
 fn csv(rows: &[MatrixRow]) -> String {
     let mut columns: Vec<&str> =
         rows.iter().flat_map(|row| row.links.fields()).map(|(name, _)| name).collect();
@@ -158,7 +161,7 @@ pub mod tests {
 
     use super::*;
 
-    /// Of the sample outcomes.
+    /// Returns the metadata for the sample outcomes.
     pub fn about() -> About {
         let text = "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {name: quickstart}\n\
                     spec: {seed: 18446744073709551615, consensus: {bft: {blockTime: 1s}}, \
@@ -180,7 +183,8 @@ pub mod tests {
         netsplit_spec::parse_with(&text, "", &files, &[]).unwrap()
     }
 
-    /// Writes a report for each experiment of the file, and reads its spec.
+    /// Writes a report for each experiment in the file, and checks that its spec parses to the same
+    /// documents.
     fn assert_repeats(file: &Path) {
         let all = read(file);
         for document in &all {

@@ -1,30 +1,30 @@
-//! Charts over the time of a run, as SVG: axes, bands for faults, one line for each series.
+//! Draws SVG charts over the time of a run, with axes, a band for each fault, and a line for each series.
 
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
 
-/// In SVG units; the page scales it.
+/// The chart's size and margins in SVG units. The page scales the chart.
 const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 240.0;
 const LEFT: f64 = 56.0;
 const RIGHT: f64 = 12.0;
 const TOP: f64 = 22.0;
 const BOTTOM: f64 = 28.0;
-/// The most names below a chart.
+/// The maximum number of lines for which a legend is shown.
 const NAMED: usize = 12;
 
-/// The width of a character in the name of a band, at most.
+/// The maximum width of a character in the name of a band.
 const LETTER: f64 = 7.0;
 
-/// One line. A point without a value is a gap.
+/// One line of a chart. A point without a value is a gap.
 pub struct Line {
     pub name: String,
-    /// Seconds since the start, and the value.
+    /// The points, each with the seconds since the start and the value.
     pub points: Vec<(f64, Option<f64>)>,
 }
 
-/// A fault, behind the lines. Seconds.
+/// The period of a fault in seconds, which is drawn behind the lines.
 pub struct Band {
     pub name: String,
     pub from: f64,
@@ -34,14 +34,14 @@ pub struct Band {
 pub struct Chart<'a> {
     pub title: &'a str,
     pub unit: &'a str,
-    /// Seconds.
+    /// The duration of the run in seconds.
     pub lasts: f64,
     pub lines: Vec<Line>,
     pub bands: &'a [Band],
 }
 
 impl Chart<'_> {
-    /// Empty if no line has a point.
+    /// Renders the chart. The result is empty if no line has a value.
     pub fn render(&self) -> Markup {
         let values = || self.lines.iter().flat_map(|line| &line.points).filter_map(|(_, value)| *value);
         if values().next().is_none() {
@@ -92,7 +92,8 @@ impl Chart<'_> {
     }
 }
 
-/// The bands whose names have room: those of repeated or overlapping faults would cover each other.
+/// Returns the bands that have room for their names. The names of repeated or overlapping faults would
+/// otherwise cover each other.
 fn named(bands: &[Band], x: impl Fn(f64) -> f64) -> Vec<&Band> {
     let mut named: Vec<&Band> = bands.iter().collect();
     named.sort_by(|a, b| a.from.total_cmp(&b.from));
@@ -126,7 +127,7 @@ fn path(points: &[(f64, Option<f64>)], x: impl Fn(f64) -> f64, y: impl Fn(f64) -
 const ROUND: [(f64, u32); 8] =
     [(1.0, 5), (2.0, 4), (3.0, 3), (4.0, 4), (5.0, 5), (6.0, 3), (8.0, 4), (10.0, 5)];
 
-/// The smallest round number that is not below `value`, and the number of steps of its axis.
+/// Returns the smallest round number that is not below `value`, and the number of steps of its axis.
 fn round(value: f64) -> (f64, u32) {
     if value <= 0.0 {
         return (1.0, 5);
@@ -145,7 +146,8 @@ fn number(value: f64) -> String {
     if value >= 10.0 || value.fract() == 0.0 { format!("{value:.0}") } else { format!("{value:.1}") }
 }
 
-/// Far apart around the circle, readable on light and dark.
+/// Returns the colour of one line. The colours are spread around the colour wheel, and are readable on light
+/// and dark backgrounds.
 fn colour(place: usize, of: usize) -> String {
     let hue = (210 + place * 360 / of.max(1)) % 360;
     format!("hsl({hue} 65% 48%)")

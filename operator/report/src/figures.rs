@@ -1,22 +1,22 @@
-//! The figures of a run that can be set beside those of another. They are taken from its JSON, of which only
-//! what is needed is read: it may be that of an earlier release, or of a later one.
+//! Extracts the figures of a run that can be compared with those of another run. Only the necessary keys of
+//! the run's JSON are read, because an earlier or a later release may have written it.
 
 use std::{collections::BTreeMap, fmt};
 
 use serde::Serialize;
 use serde_json::Value;
 
-/// What a figure is about.
+/// The quantity that a figure measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Kind {
-    /// Milliseconds.
+    /// A recovery time in milliseconds.
     Recovery,
-    /// Milliseconds.
+    /// A latency in milliseconds.
     Latency,
-    /// Transfers a second.
+    /// A throughput in transfers per second.
     Throughput,
-    /// Bytes.
+    /// A memory size in bytes.
     Memory,
 }
 
@@ -36,7 +36,7 @@ impl Kind {
         self == Self::Throughput
     }
 
-    /// Without the unit.
+    /// Formats a value without its unit.
     fn number(self, value: f64) -> String {
         match self {
             Self::Recovery | Self::Latency => format!("{value:.0}"),
@@ -64,11 +64,11 @@ impl fmt::Display for Kind {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Figure {
     pub kind: Kind,
-    /// `latency p99`.
+    /// The figure's name, such as `latency p99`.
     pub name: String,
 }
 
-/// A figure that was not measured is absent, never 0.
+/// Returns the figures of a run. A figure that was not measured is absent, never 0.
 pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
     let mut figures = BTreeMap::new();
     let mut add = |kind, name: &str, value: Option<f64>| {
@@ -83,7 +83,7 @@ pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
         }
     }
     let load = &outcome["load"];
-    // Without a final transfer the latencies are written as 0.
+    // If no transfer became final, the latencies are written as 0.
     if load["committed"].as_u64().is_some_and(|committed| committed > 0) {
         add(Kind::Latency, "latency p50", load["latency"]["p50Ms"].as_f64());
         add(Kind::Latency, "latency p99", load["latency"]["p99Ms"].as_f64());
@@ -93,7 +93,8 @@ pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
     figures
 }
 
-/// The name of what an expectation has measured. It leaves out the limit, which may change between releases.
+/// Returns the name of the figure that an expectation measures. The name omits the limit, which may change
+/// between releases.
 fn recovery(text: &str) -> Option<String> {
     let name = match text.split(' ').next()? {
         "recover" => "recovery",
@@ -103,30 +104,31 @@ fn recovery(text: &str) -> Option<String> {
     Some(text.split('`').nth(1).map_or_else(|| name.to_owned(), |fault| format!("{name} after {fault}")))
 }
 
-/// Unknown if that of any node is: it may be the largest.
+/// Returns the highest peak memory of any node. Returns `None` if any node's peak is unknown, because that
+/// one may be the highest.
 fn largest_node(outcome: &Value) -> Option<f64> {
     let peaks = outcome["nodes"].as_array()?.iter().map(|node| node["peakMemoryBytes"].as_f64());
     peaks.collect::<Option<Vec<f64>>>()?.into_iter().reduce(f64::max)
 }
 
-/// The values of one figure over several runs. The keys are stable: add, never rename.
+/// The values of one figure over several runs. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Spread {
     pub median: f64,
     pub min: f64,
     pub max: f64,
-    /// Ascending.
+    /// All values, in ascending order.
     pub values: Vec<f64>,
 }
 
 impl Spread {
-    /// `None` without a value.
+    /// Returns the spread of these values, or `None` if there are none.
     pub fn of(mut values: Vec<f64>) -> Option<Self> {
         values.sort_by(f64::total_cmp);
         Some(Self { min: *values.first()?, max: *values.last()?, median: median(&values), values })
     }
 
-    /// `412 ms (380 to 455)`.
+    /// Formats the spread like `412 ms (380 to 455)`.
     pub fn text(&self, kind: Kind) -> String {
         let median = format!("{}{}", kind.number(self.median), kind.unit());
         if self.values.len() == 1 {
@@ -136,7 +138,7 @@ impl Spread {
     }
 }
 
-/// Of values that are sorted, and at least one.
+/// Returns the median of a slice, which must be sorted and not empty.
 pub fn median(sorted: &[f64]) -> f64 {
     f64::midpoint(sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
 }

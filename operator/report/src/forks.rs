@@ -1,4 +1,4 @@
-//! Who has mined the blocks, and the deepest forks as trees.
+//! Renders who mined the blocks, and draws the deepest forks as trees.
 
 use maud::{Markup, html};
 use netsplit_engine::forks::{Fork, Mining};

@@ -1,4 +1,5 @@
-//! The graph that formed: nodes on a circle in the order of the spec, and what differs from the topology.
+//! Draws the peer graph that formed, and its differences from the topology. The nodes are on a circle, in the
+//! order of the spec.
 
 use std::f64::consts::TAU;
 
@@ -11,9 +12,10 @@ use netsplit_engine::{
 use super::html::{FINE, OFF, SOFT, UNSURE};
 
 const RADIUS: f64 = 190.0;
-/// More names would overlap; each node still has its name as a tooltip.
+/// The maximum number of labelled nodes, since more labels would overlap. Each node still has its name as a
+/// tooltip.
 const MAX_LABELS: usize = 80;
-/// Differences of each kind that are named.
+/// The maximum number of differences of each kind that are listed by name.
 const MAX_NAMED: usize = 10;
 
 pub fn render(graph: &Graph, nodes: &[NodeOutcome]) -> Markup {
@@ -40,7 +42,7 @@ pub fn render(graph: &Graph, nodes: &[NodeOutcome]) -> Markup {
                     path.off d=(path(&graph.missing)) fill="none" stroke=(OFF) stroke-dasharray="5 4" {}
                     path.unsure d=(path(&graph.extra)) fill="none" stroke=(UNSURE) stroke-width="2" {}
                     @for (index, node) in nodes.iter().enumerate() {
-                        // Names on the left are turned over, so that none stands on its head.
+                        // Labels on the left are flipped, so that none is upside down.
                         @let (side, flip, anchor) = if turn(index) > 0.25 { (-1.0, 180.0, "end") } else { (1.0, 0.0, "start") };
                         g transform=(format!("rotate({:.1})", 360.0 * turn(index) + flip)) {
                             circle cx=(side * RADIUS) fill=(FINE) r=((400 / nodes.len()).clamp(1, 6)) { title { (node.name) } }

@@ -1,7 +1,8 @@
-//! The page: self-contained, no script, readable on a phone and in the dark.
+//! Renders the HTML report of a run. The page is self-contained, has no scripts, and is readable on a phone
+//! and in dark mode.
 //!
-//! Jenkins forbids styles within a page, and with some logins does not serve the file beside it either. So the
-//! page has both, and its drawings have their colours and sizes as attributes, too.
+//! Jenkins forbids inline styles, and with some login setups it does not serve the adjacent stylesheet
+//! either. The page therefore has both, and its drawings also set their colours and sizes as attributes.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use netsplit_engine::outcome::{FaultOutcome, NodeOutcome, Point, RunOutcome};
@@ -16,7 +17,7 @@ use super::{
 };
 
 pub const STYLE: &str = include_str!("style.css");
-/// Its light colours, for drawings on a page without styles.
+/// The colours of the stylesheet's light theme, for drawings on a page without styles.
 pub const FINE: &str = "#12804a";
 pub const OFF: &str = "#c22f2f";
 pub const UNSURE: &str = "#a36a00";
@@ -68,7 +69,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
     page(phase, &outcome.experiment, &note, &sections)
 }
 
-/// The frame of each page. `note` stands below the title.
+/// Wraps content in the frame that all pages share. `note` appears below the title.
 pub(crate) fn page(phase: &str, title: &str, note: &Markup, sections: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
@@ -113,7 +114,7 @@ fn expectations(outcome: &RunOutcome) -> Markup {
     }
 }
 
-/// One of the summary's tables.
+/// Renders one of the summary's tables as HTML.
 pub fn table(columns: &[&str], rows: &[Vec<String>]) -> Markup {
     html! {
         table {
@@ -186,8 +187,8 @@ fn charts(outcome: &RunOutcome) -> Markup {
     }
 }
 
-/// Finalized transfers a second at the last of these points, over the second before: blocks come less often
-/// than points.
+/// Returns the finalized transfers per second at the last of these points. The rate is averaged over the
+/// preceding second, because blocks are less frequent than points.
 fn rate(points: &[Point]) -> Option<f64> {
     let (last, before) = points.split_last()?;
     let first = before.iter().rev().find(|point| point.at_ms + 1_000 <= last.at_ms).or(before.first())?;
@@ -196,7 +197,8 @@ fn rate(points: &[Point]) -> Option<f64> {
     (span > 0.0).then(|| count as f64 / span)
 }
 
-/// A pause between two blocks is no gap in the line; a longer one is.
+/// Returns the points of the latency chart. The usual pause between two blocks leaves no gap in the line, but
+/// a longer pause does.
 fn latency(points: &[Point]) -> Vec<(f64, Option<f64>)> {
     let lasts_ms = points.last().map_or(0, |point| point.at_ms);
     let pause_ms = (4 * lasts_ms / points.len().max(1) as u64).max(2_000);
@@ -355,7 +357,7 @@ mod tests {
         assert!(page.contains("FAILED") && page.contains("class=\"band\""));
     }
 
-    /// A block each second and four points, and no block for five seconds.
+    /// The series has one block and four points per second, except for five seconds without a block.
     #[test]
     fn lines_of_the_load_have_no_gap_between_blocks() {
         let point = |n: u64| Point {

@@ -1,7 +1,8 @@
-//! JUnit's XML for pipelines: one case for each expectation, and one for each fault's proof.
+//! Writes JUnit XML for CI pipelines, with one test case for each expectation and one for each fault's proof.
 //!
-//! GitLab shows the text of an element and not its `message`, reads nothing outside of cases, and keeps one
-//! of several cases with the same name. Jenkins drops a suite whose name and timestamp it has seen.
+//! The format works around two readers. GitLab shows an element's text but not its `message`, reads nothing
+//! outside of test cases, and keeps only one of several cases with the same name. Jenkins drops a suite whose
+//! name and timestamp it has already seen.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,21 +13,21 @@ use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, Te
 
 use super::About;
 
-/// The cases that get the lines of the logs, which are the same for all.
+/// The maximum number of cases that include the log lines, which are the same for all cases.
 const CASES_WITH_LOGS: usize = 10;
-/// Stands for a tab until the document is serialized, because quick-junit deletes tabs. XML forbids this character,
-/// so it has no other use in the document.
+/// Stands for a tab until the document is serialized, because quick-junit deletes tabs. XML forbids this
+/// character, so it has no other use in the document.
 const TAB_PLACEHOLDER: &str = "\u{ffff}";
 
 struct Case<'a> {
     name: String,
     outcome: Outcome,
     reason: Option<&'a Reason>,
-    /// What was seen.
+    /// A description of what was observed.
     detail: String,
 }
 
-/// What a run is called, and where its report is if that is not beside the file.
+/// The names of a run in the JUnit file, and the folder of its report if that is not next to the file.
 pub struct Names<'a> {
     pub suite: &'a str,
     pub class: &'a str,
@@ -39,8 +40,8 @@ pub fn render(outcome: &RunOutcome, about: &About) -> Result<String> {
     document([run_suite(outcome, about, &names)])
 }
 
-/// Returns the `testsuite` of a run that never started. Its case is an error, since a pipeline shows a file with
-/// skipped cases as green.
+/// Returns the `testsuite` of a run that never started. Its case is an error, since a pipeline shows a file
+/// with skipped cases as green.
 pub fn not_run(name: &str, why: &str) -> TestSuite {
     let detail = sanitize(&format!("not run: {why}"));
     let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
@@ -52,7 +53,7 @@ pub fn not_run(name: &str, why: &str) -> TestSuite {
     suite
 }
 
-/// A case of a command that makes many runs.
+/// A test case of a command that makes many runs, such as `explore` or `sweep`.
 pub struct Plain {
     pub name: String,
     pub outcome: Outcome,
@@ -60,7 +61,7 @@ pub struct Plain {
     pub detail: String,
 }
 
-/// The `testsuite` of such cases. `context` goes with each one that has not passed.
+/// Returns the `testsuite` for [`Plain`] cases. `context` is added to each case that failed or is invalid.
 pub fn plain(name: &str, cases: &[Plain], context: &str, lasted_ms: u64) -> TestSuite {
     let mut suite = empty_suite(name, lasted_ms);
     for case in cases {
@@ -78,7 +79,8 @@ pub fn plain(name: &str, cases: &[Plain], context: &str, lasted_ms: u64) -> Test
 /// Returns the `testsuite` of one run.
 pub fn run_suite(outcome: &RunOutcome, about: &About, names: &Names<'_>) -> TestSuite {
     let mut suite = empty_suite(names.suite, outcome.verdict.lasted_ms);
-    // The format has neither fractions of a second nor a zone, and `set_timestamp` would write both.
+    // JUnit timestamps have neither fractions of a second nor a time zone, but `set_timestamp` would write
+    // both.
     if let Some(timestamp) = about.started_at.as_deref().and_then(|time| time.split('.').next()) {
         suite.extra.insert("timestamp".into(), timestamp.into());
     }
@@ -120,14 +122,14 @@ pub fn document(suites: impl IntoIterator<Item = TestSuite>) -> Result<String> {
     report.add_test_suites(suites);
     report.time = Some(report.test_suites.iter().filter_map(|suite| suite.time).sum::<Duration>());
     let xml = report.to_string().context("cannot write the report as JUnit XML")?;
-    // The root element has no `skipped` attribute. That distinguishes this file from those of other programs that
-    // use quick-junit, which must not be recognized as part of a report and removed.
+    // The root element has no `skipped` attribute. That distinguishes this file from those of other programs
+    // that use quick-junit, which must not be recognized as part of a report and removed.
     let xml = xml.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
     Ok(xml.replace(TAB_PLACEHOLDER, "\t"))
 }
 
-/// Replaces control characters other than newlines and tabs with spaces, and likewise the two noncharacters that XML
-/// forbids. Every text passes through this function, because it may quote a program's output.
+/// Replaces control characters other than newlines and tabs with spaces, and likewise the two noncharacters
+/// that XML forbids. Every text passes through this function, because it may quote a program's output.
 fn sanitize(text: &str) -> String {
     let is_replaced =
         |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}');
@@ -198,7 +200,7 @@ fn test_case(case: &Case<'_>, class: &str, context: &str) -> TestCase {
     element
 }
 
-/// What a reader of one case has to know about the run.
+/// Returns what the reader of a single case needs to know about the run.
 fn context(outcome: &RunOutcome, about: &About, folder: Option<&str>) -> String {
     let first_reason = outcome.verdict.reasons.first().map(|reason| format!(": {reason}"));
     let lines = [
@@ -212,7 +214,7 @@ fn context(outcome: &RunOutcome, about: &About, folder: Option<&str>) -> String 
     lines.into_iter().flatten().collect::<Vec<_>>().join("\n")
 }
 
-/// The relevant log lines of each node.
+/// Returns the relevant log lines of each node.
 fn log_lines(outcome: &RunOutcome) -> String {
     let lines =
         outcome.logs.iter().flat_map(|log| log.lines.iter().map(|line| format!("{}: {line}\n", log.node)));

@@ -1,6 +1,8 @@
-//! A run's report: one HTML file for people, JSON and JUnit for programs, the spec that repeats the run, and
-//! the nodes' logs of a run that did not pass. A [`suite`] sums up several runs, and [`compare`] sets two reports
-//! side by side. A [`search`] and a [`sweep`] have a page each, above the reports of their runs.
+//! Writes the report of a run. A report has one HTML file for people, JSON and JUnit files for programs, and
+//! the spec that repeats the run. If the run did not pass, it also has the nodes' logs.
+//!
+//! A [`suite`] summarizes several runs, and [`compare`] compares two reports. A [`search`] and a [`sweep`]
+//! each have a page that links to the reports of their runs.
 //!
 //! # Where to change what
 //!
@@ -45,13 +47,13 @@ pub use self::{
 use self::{folder::RunFolder, logs::Log};
 
 const HTML: &str = "report.html";
-/// The page's styles once more: Jenkins allows none within a page.
+/// A separate copy of the page's styles, because Jenkins does not allow inline styles.
 const STYLES: &str = "report.css";
-/// The data of one run.
+/// The name of the file with the data of one run.
 pub const JSON: &str = "report.json";
 const JUNIT: &str = "junit.xml";
 
-/// `report.json`.
+/// The content of `report.json`.
 #[derive(Serialize)]
 struct Data<'a> {
     about: &'a About,
@@ -59,11 +61,12 @@ struct Data<'a> {
     outcome: &'a RunOutcome,
 }
 
-/// Writes the report into a new temporary folder, for when its own takes none; returns that folder.
+/// Writes the report into a new temporary folder, and returns that folder. This is the fallback if the
+/// report's own folder cannot be written.
 pub fn write_elsewhere(outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<PathBuf> {
     let name = format!("netsplit-report-{}-{}", outcome.experiment, std::process::id());
     let other = std::env::temp_dir().join(name);
-    // A new folder, so that no other user can have put a link there.
+    // The folder must be new, so that no other user can have placed a symbolic link in it.
     let made = fs::DirBuilder::new().mode(0o700).create(&other);
     made.with_context(|| format!("cannot make {}", other.display()))?;
     write(&other, outcome, about, logs)?;
@@ -75,7 +78,8 @@ pub fn write(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> R
     write_with(dir, outcome, about, logs, Some(junit::render(outcome, about)?))
 }
 
-/// The same without JUnit: a pipeline that collects all such files would count the run twice.
+/// Writes the report like [`write()`], but without a JUnit file. A pipeline that collects all JUnit files
+/// would otherwise count the run twice.
 pub fn write_in_suite(dir: &Path, outcome: &RunOutcome, about: &About, logs: &[Log]) -> Result<()> {
     write_with(dir, outcome, about, logs, None)
 }

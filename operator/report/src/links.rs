@@ -1,10 +1,10 @@
-//! Links as configured and as measured, in a matrix or in a list of the worst.
+//! Renders the configured and the measured quality of links, as a matrix or as a list of the worst links.
 
 use maud::{Markup, html};
 use netsplit_engine::outcome::{LinkCounts, LinkOutcome, LinkSnapshot};
 use netsplit_spec::{Links, format_duration, units::format_measured_bits};
 
-/// The most nodes of a matrix; more do not fit on a page.
+/// The maximum number of nodes in a matrix. More would not fit on a page.
 const LARGEST_MATRIX: usize = 12;
 const WORST: usize = 10;
 
@@ -24,12 +24,12 @@ pub fn render(snapshot: &LinkSnapshot) -> Markup {
     }
 }
 
-/// Lateness from half a millisecond on.
+/// Returns a link's lateness if it is at least half a millisecond.
 fn shown_lateness(link: &LinkOutcome) -> Option<f64> {
     link.late_ms.filter(|late| *late >= 0.5)
 }
 
-/// `12 as configured, 18 cut`.
+/// Formats the counts like `12 as configured, 18 cut`.
 fn summary(counts: LinkCounts) -> String {
     let counts = [
         (counts.as_asked, "as configured"),
@@ -86,7 +86,7 @@ fn cell(link: &LinkOutcome) -> Markup {
     }
 }
 
-/// Short enough for a cell: `20ms \u{b1} 2ms, loss 1%`.
+/// Formats a link's settings briefly enough for a cell, like `20ms ± 2ms, loss 1%`.
 fn brief(asked: Links) -> String {
     let rest = Links { latency: None, jitter: None, ..asked };
     let latency = asked.latency.map(format_duration);

@@ -6,20 +6,23 @@ use netsplit_engine::outcome::NodeLog;
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
 use serde_json::Value;
 
-/// The folder beside the report.
+/// The subfolder of a report that contains the logs.
 pub const FOLDER: &str = "node-logs";
 
-/// Bytes kept of one log, and of all of them.
+/// The maximum number of bytes that are kept of one log.
 const MOST_OF_ONE: u64 = 4 << 20;
+/// The maximum number of bytes that are kept of all logs together.
 const MOST: u64 = 64 << 20;
-/// Lines shown of one node: errors, and the last ones of a node that has exited.
+/// The maximum number of error lines that are shown per node.
 const ERRORS: usize = 5;
+/// The number of final lines that are shown for a node that has exited.
 const LAST: usize = 5;
-/// Lines shown of all nodes, and characters of one line.
+/// The maximum number of lines that are shown for all nodes together.
 const SHOWN: usize = 60;
+/// The maximum number of characters that are shown of one line.
 const WIDTH: usize = 300;
 
-/// Marks of errors and crashes in the logs of several languages.
+/// Strings that mark errors and crashes in the logs of several programming languages.
 const MARKS: [&str; 8] = [
     "ERROR",
     "FATAL",
@@ -31,26 +34,27 @@ const MARKS: [&str; 8] = [
     "fatal error: ",
 ];
 
-/// The first words of a panic. What precedes them in a line is a relay's prefix.
+/// The first words of a panic. Anything before them in a line is a prefix from a log relay, such as a wrapper
+/// script.
 const PANIC_STARTS: [&str; 4] = ["thread '", "The application panicked", "panic: ", "fatal error: "];
-/// Where relays that write JSON or logfmt put a line.
+/// The keys under which log relays that write JSON or logfmt put the original line.
 const MESSAGE_KEYS: [&str; 3] = ["msg", "message", "log"];
 
 /// One node's log as it was read.
 #[derive(Debug)]
 pub struct Log {
     pub node: String,
-    /// The last state of its process; empty if it is not known.
+    /// The last state of the node's process. It is empty if the state is unknown.
     pub state: String,
     pub bytes: Vec<u8>,
 }
 
-/// Bytes to read of each log.
+/// Returns the number of bytes to read of each log.
 pub fn share(nodes: usize) -> u64 {
     MOST_OF_ONE.min(MOST / nodes.max(1) as u64)
 }
 
-/// Each log with its relevant lines; `kept`: it is written into [`FOLDER`].
+/// Returns the relevant lines of each log. `kept` is whether the logs are also written into [`FOLDER`].
 pub fn summarize(logs: &[Log], kept: bool) -> Vec<NodeLog> {
     let mut room = SHOWN;
     let one = |log: &Log| {
@@ -65,12 +69,12 @@ pub fn summarize(logs: &[Log], kept: bool) -> Vec<NodeLog> {
     logs.iter().map(one).collect()
 }
 
-/// The name of a node's log in [`FOLDER`].
+/// Returns the name of a node's log file in [`FOLDER`].
 pub(crate) fn file_name(node: &str) -> String {
     format!("{node}.log")
 }
 
-/// Errors, and the last lines of a node that has exited, in their order.
+/// Returns the error lines, and the last lines if the node has exited, in their original order.
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
     let is_error = |line: &str| line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark));
@@ -86,8 +90,10 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     shown.into_values().filter(|line| !line.trim().is_empty()).collect()
 }
 
-/// If `lines` begin with a panic, it and its text, one for each line of the log. They are shown as the node wrote them,
-/// without what a relay has added, because `compare` and `explore` tell panics apart by them.
+/// If `lines` begins with a panic, returns the panic and its text, with one entry per log line.
+///
+/// The lines are returned as the node wrote them, without what a relay has added, because `compare` and
+/// `explore` use them to distinguish panics.
 fn panic_lines(lines: &[&str]) -> Vec<String> {
     // A panic's own text may look like a field.
     let is_wrapped =
@@ -106,14 +112,15 @@ fn panic_lines(lines: &[&str]) -> Vec<String> {
     lines
 }
 
-/// The message of a line in JSON or logfmt, or else the line.
+/// Returns the message of a line in JSON or logfmt, or else the line itself.
 fn message_of(line: &str) -> String {
     let fields = serde_json::from_str::<Value>(line).unwrap_or_default();
     let of_key = |key: &&str| fields[key].as_str().map(str::to_owned).or_else(|| logfmt_value(line, key));
     MESSAGE_KEYS.iter().find_map(of_key).unwrap_or_else(|| line.to_owned())
 }
 
-/// The value of `key="value"`. A script may not escape the quotes within it, so it ends only where another field begins.
+/// Returns the value of `key="value"`. A script might not escape the quotes within the value, so the value
+/// ends only at a quote that is followed by another field or the end of the line.
 fn logfmt_value(line: &str, key: &str) -> Option<String> {
     let (_, rest) = line.split_once(&format!("{key}=\""))?;
     let ends_value = |end: &usize| {
@@ -124,20 +131,21 @@ fn logfmt_value(line: &str, key: &str) -> Option<String> {
     Some(serde_json::from_str(&format!("\"{value}\"")).unwrap_or_else(|_| value.to_owned()))
 }
 
-/// Removes the prefix if the line has it. Its digits may differ, as those of a time do.
+/// Removes the prefix if the line has it. Digits in the prefix may differ, as they do in a timestamp.
 fn without_prefix<'a>(line: &'a str, prefix: &str) -> &'a str {
     let is_alike = |(one, other): (u8, u8)| one == other || (one.is_ascii_digit() && other.is_ascii_digit());
     let has_prefix = line.len() >= prefix.trim_end().len() && line.bytes().zip(prefix.bytes()).all(is_alike);
     if has_prefix { line.get(prefix.len()..).unwrap_or_default() } else { line }
 }
 
-/// Without colours and other control sequences: it is shown on terminals, in HTML and in XML.
+/// Removes colours and other control sequences from a line, because it is shown on terminals, in HTML and in
+/// XML. Also truncates a long line.
 fn plain(line: &str) -> String {
     let mut out = String::new();
     let mut rest = line.chars();
     while let Some(next) = rest.next() {
         if next == '\u{1b}' {
-            // `ESC [ 31 m`: to the first letter.
+            // Skip an escape sequence such as `ESC [ 31 m`, which ends at the first letter.
             rest.by_ref().find(char::is_ascii_alphabetic);
         } else if !next.is_control() {
             out.push(next);

@@ -1,6 +1,7 @@
-//! Tables for a pull request.
+//! Formats Markdown tables for a pull request.
 
-/// Text that shows as it is, on one line. A reason may quote what a node has written.
+/// Escapes text so that it is shown literally, on one line. This is necessary because a reason may quote a
+/// node's output.
 pub fn escaped(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
@@ -15,7 +16,7 @@ pub fn escaped(text: &str) -> String {
     shown
 }
 
-/// Takes what [`netsplit_engine::table::render`] takes.
+/// Renders a table from the same arguments as [`netsplit_engine::table::render`].
 pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
     let names = header.iter().map(|name| name.trim_start_matches('>').to_lowercase()).collect();

@@ -1,4 +1,4 @@
-//! The report of `netsplit sweep`: the verdicts over the values of one field.
+//! The report of `netsplit sweep`, which shows the verdicts for the values of one field.
 
 use std::path::{Path, PathBuf};
 
@@ -16,18 +16,18 @@ use crate::{
     suite::INDEX,
 };
 
-/// The data.
+/// The name of the file with the sweep's data.
 pub(crate) const JSON: &str = "sweep.json";
-/// Holds the report of each run, by its number.
+/// The folder that contains the report of each run, under its number.
 pub(crate) const RUNS: &str = "values";
 
-/// The plot, in SVG units.
+/// The size and margins of the plot, in SVG units.
 const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 210.0;
 const LEFT: f64 = 70.0;
 const RIGHT: f64 = 40.0;
 const AXIS: f64 = HEIGHT - 28.0;
-/// From a run to the next one with the same value and verdict.
+/// The vertical distance between runs with the same value and verdict.
 const STACK: f64 = 9.0;
 const TICKS: u32 = 4;
 
@@ -61,12 +61,12 @@ impl Run {
     }
 }
 
-/// A sweep as its reader sees it.
+/// The data that the report of a sweep shows.
 #[derive(Debug)]
 pub struct View<'a> {
     pub experiment: &'a str,
     pub sweep: &'a Sweep,
-    /// In the order of time.
+    /// The runs in chronological order.
     pub runs: &'a [Run],
 }
 
@@ -77,13 +77,13 @@ pub fn prepare(dir: &Path) -> Result<(), Usage> {
     folder::remove_specs(dir)
 }
 
-/// The folder for the report of a run, counted from 1.
+/// Returns the folder for the report of a run. Runs are numbered from 1.
 pub fn folder_of(dir: &Path, run: usize) -> PathBuf {
     dir.join(RUNS).join(run.to_string())
 }
 
 impl View<'_> {
-    /// Writes all but the reports of the runs; returns the page.
+    /// Writes everything except the reports of the runs, and returns the path of the page.
     pub fn write(&self, dir: &Path) -> Result<PathBuf> {
         let files = [
             (JSON, self.json().to_string()),
@@ -94,7 +94,8 @@ impl View<'_> {
         folder::replace_all(dir, &files).map(|()| dir.join(INDEX))
     }
 
-    /// `sweep.json`, and what `--json` prints. Keys are stable: add, never rename.
+    /// Returns the content of `sweep.json`, which `--json` also prints. The keys are stable: add new ones,
+    /// but never rename one.
     pub fn json(&self) -> Value {
         let text = |value| self.sweep.range.text(value);
         let shape = match self.sweep.shape() {
@@ -118,7 +119,7 @@ impl View<'_> {
         })
     }
 
-    /// For a terminal: a sign for each run, and the result.
+    /// Formats the sweep for a terminal, with one symbol for each run, followed by the result.
     pub fn summary(&self) -> String {
         let line = |(value, runs): (&u64, &netsplit_explore::sweep::Runs)| {
             let signs = |sign: &str, count: u32| sign.repeat(count as usize);

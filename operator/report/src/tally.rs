@@ -1,4 +1,4 @@
-//! How the runs of one experiment, or of a whole suite, have ended.
+//! Counts the results of the runs of one experiment, or of a whole suite.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -8,15 +8,15 @@ use serde_json::Value;
 
 use crate::figures::{self, Figure, Spread};
 
-/// How one run has ended.
+/// The result of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ending {
     Passed,
     Failed,
     Aborted,
-    /// It has no verdict: the suite ended before, or its testnet was refused.
+    /// The run has no verdict, because the suite ended before it or its testnet was refused.
     NotRun,
-    /// Also any word of another release.
+    /// The run was Invalid, or has a result from another release that is unknown here.
     #[serde(other)]
     Invalid,
 }
@@ -33,7 +33,7 @@ impl From<Phase> for Ending {
 }
 
 impl Ending {
-    /// Whether the run says anything about the chain.
+    /// Returns whether the run says anything about the chain.
     pub fn is_judged(self) -> bool {
         matches!(self, Self::Passed | Self::Failed)
     }
@@ -49,11 +49,12 @@ impl Ending {
     }
 }
 
-/// The verdict on several runs. The keys are stable: add, never rename.
+/// The combined verdict of several runs. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Tally {
-    /// Failed if any run has; Passed if all have, and there is one; else Invalid.
+    /// The phase is Failed if any run failed, Passed if there is at least one run and all passed, and
+    /// otherwise Invalid.
     pub phase: Phase,
     pub runs: usize,
     pub passed: usize,
@@ -97,12 +98,12 @@ impl Tally {
         }
     }
 
-    /// The runs that say anything about the chain.
+    /// Returns the number of runs that say anything about the chain, which are those that passed or failed.
     pub fn judged(&self) -> usize {
         self.passed + self.failed
     }
 
-    /// One word for all runs: that of their ending if they have the same.
+    /// Returns one result for all runs. If they all have the same result, it is that one.
     pub fn ending(&self) -> Ending {
         match self.phase {
             Phase::Invalid if self.not_run == self.runs => Ending::NotRun,
@@ -112,7 +113,7 @@ impl Tally {
     }
 }
 
-/// `3 of 5 passed, 1 failed, 1 not run`.
+/// Formats the tally like `3 of 5 passed, 1 failed, 1 not run`.
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {} passed", self.passed, self.runs)?;
@@ -127,7 +128,7 @@ impl fmt::Display for Tally {
     }
 }
 
-/// A run as far as it is set beside others.
+/// The parts of a run that are compared with other runs.
 #[derive(Clone, Debug)]
 pub struct Measured {
     pub ending: Ending,
@@ -135,13 +136,14 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// The figures of a run that proves nothing are left out: a busy machine may have made them.
+    /// Extracts the figures of a run. A run that proves nothing has no figures, because a busy machine may
+    /// have distorted them.
     pub fn of(ending: Ending, outcome: &Value) -> Self {
         Self { ending, figures: if ending.is_judged() { figures::of(outcome) } else { BTreeMap::new() } }
     }
 }
 
-/// Each figure that any of the runs has.
+/// Returns the spread of each figure that any of the runs has.
 pub fn spreads<'a>(runs: impl IntoIterator<Item = &'a Measured>) -> BTreeMap<Figure, Spread> {
     let mut values: BTreeMap<Figure, Vec<f64>> = BTreeMap::new();
     for (figure, value) in runs.into_iter().flat_map(|run| &run.figures) {

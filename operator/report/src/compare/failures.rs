@@ -1,20 +1,21 @@
-//! Finds the reasons for which the new runs fail and the old ones never did. Pure.
+//! Finds the reasons for which the new runs fail and the old ones never did. This module does no I/O.
 
 use netsplit_explore::{Failure, Symptom, Trial, may_be_one_crash};
 use netsplit_plan::experiment::{Reason, Verdict};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-/// The words by which a verdict says that a node crashed while it was being stopped.
+/// The phrase with which a verdict says that a node crashed while it was being stopped.
 const IN_SHUTDOWN: &str = "in its shutdown";
 
-/// The ways in which the runs of one experiment failed. Two failures are the same if they are for `explore`: they
-/// have the same reason code, and the same expectation or the same exit status and crash message.
+/// The ways in which the runs of one experiment failed. Two failures are the same under the rule that
+/// `explore` uses: they have the same reason code, and either the same expectation or the same exit status
+/// and crash message.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    /// Each appears once.
+    /// The distinct symptoms of the failures.
     symptoms: Vec<Symptom>,
-    /// Those of the symptoms whose report shows only the first of possibly several problems.
+    /// The symptoms whose report shows only the first of possibly several problems.
     partial: Vec<Symptom>,
     /// The texts of the expectations of the runs that failed.
     expectations: Vec<String>,
@@ -23,10 +24,10 @@ pub(super) struct Failures {
 /// The failures of NEW that OLD does not have, each as a title such as `Fork`.
 #[derive(Debug, Default)]
 pub(super) struct Unmatched {
-    /// OLD never failed in this way.
+    /// The failures that OLD never had.
     pub new: Vec<String>,
-    /// OLD may have failed in this way: a report has no reason codes, the expectation was changed, a panic may have
-    /// moved, or a known line or series may hide a new one.
+    /// The failures that OLD may have had. This is uncertain if a report has no reason codes, the expectation
+    /// was changed, a panic may have moved, or a known log line or series may hide a new one.
     pub uncertain: Vec<String>,
 }
 
@@ -59,7 +60,7 @@ impl Failures {
         }
     }
 
-    /// Returns those of these failures that `old` does not have.
+    /// Returns the failures in `self` that `old` does not have.
     pub fn unmatched_in(&self, old: &Self) -> Unmatched {
         let mut unmatched = Unmatched::default();
         let is_known = |symptom: &Symptom| old.symptoms.contains(symptom) && !self.partial.contains(symptom);
@@ -86,7 +87,8 @@ impl Failures {
     }
 }
 
-/// One pattern may match the lines of many bugs, and one selector many series. A report has only the first of them.
+/// Returns whether a failure may hide others. One pattern may match the log lines of many bugs, and one
+/// selector may match many series, but a report contains only the first match.
 fn may_hide_others(failure: &Failure) -> bool {
     match failure.symptom.reason {
         Reason::LineLogged => true,
@@ -109,7 +111,8 @@ fn may_be_one(one: &Symptom, other: &Symptom) -> bool {
     one.0 == other.0 && may_be_one_crash(one.1, other.1)
 }
 
-/// A known crash in the shutdown must not hide one with the same status during the run.
+/// Returns the symptom of a failure. A crash during shutdown is marked as such, so that a known one cannot
+/// hide a crash with the same exit status during the run.
 fn symptom_of(failure: Failure) -> Symptom {
     let Failure { mut symptom, detail, .. } = failure;
     if symptom.reason == Reason::NodeExited && detail.contains(IN_SHUTDOWN) {

@@ -1,4 +1,4 @@
-//! What counts as a regression, and what was found of each thing that is compared. Pure.
+//! Defines what counts as a regression, and the finding for each compared item. This module does no I/O.
 
 use std::str::FromStr;
 
@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{figures::Kind, tally::Tally};
 
-/// How much worse figures may get: `10%` for all, or `recovery=50%` for those of one kind.
+/// The amount by which figures may get worse, such as `10%` for all figures or `recovery=50%` for one kind.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Threshold {
     kind: Option<Kind>,
@@ -35,7 +35,7 @@ impl FromStr for Threshold {
     }
 }
 
-/// The thresholds of a comparison; without any, it gates nothing.
+/// The thresholds of a comparison. Without any threshold, the comparison is not a gate.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Gate<'a>(pub &'a [Threshold]);
 
@@ -44,7 +44,7 @@ impl Gate<'_> {
         !self.0.is_empty()
     }
 
-    /// The last one for its kind, else the last one for all.
+    /// Returns the last threshold that was given for this kind, or else the last general one.
     pub fn threshold(self, kind: Kind) -> Option<f64> {
         let last = |wanted| self.0.iter().rfind(|one| one.kind == wanted);
         last(Some(kind)).or_else(|| last(None)).map(|one| one.share)
@@ -55,22 +55,24 @@ impl Gate<'_> {
     }
 }
 
-/// Serialized by name. Names are stable: add, never rename.
+/// The result of comparing one item. The variant names are serialized and stable: add new ones, but never
+/// rename one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum Finding {
-    /// Worse by more than the threshold; for verdicts, a reason to fail that OLD never had.
+    /// The figure is worse by more than the threshold. For verdicts, NEW fails for a reason that OLD never
+    /// had.
     Regression,
-    /// Not worse by more than the threshold.
+    /// The figure is not worse by more than the threshold.
     WithinThreshold,
-    /// These three are found where there is no threshold.
+    /// The figure is worse. This variant and the next two apply if there is no threshold.
     Worse,
     Better,
     NoChangeSeen,
     TooFewRuns,
-    /// Also if only some of the new runs lack it.
+    /// The item is missing from NEW, or from some of its runs.
     MissingInNew,
     OnlyInNew,
-    /// Both sides fail, and the reports do not show whether they do for the same reasons.
+    /// Both sides fail, and the reports do not show whether the reasons are the same.
     FailuresNotComparable,
 }
 
@@ -89,17 +91,18 @@ impl Finding {
         }
     }
 
-    /// Whether a regression may hide behind it.
+    /// Returns whether this finding may hide a regression.
     pub fn is_open(self) -> bool {
         matches!(self, Self::TooFewRuns | Self::MissingInNew | Self::FailuresNotComparable)
     }
 
-    /// To be within a threshold has to be shown, too: noise never passes a gate.
+    /// Returns the finding for a figure. Being within the threshold must be shown too, so noisy results never
+    /// pass a gate.
     pub(super) fn of_figure(kind: Kind, interval: Option<Interval>, threshold: Option<f64>) -> Self {
         let Some(Interval { low, high }) = interval else { return Self::TooFewRuns };
         let worse_by =
             if kind.is_more_better() { Interval { low: -high, high: -low } } else { Interval { low, high } };
-        // 110 / 100 - 1 is a little more than 0.1.
+        // Allow for rounding, since `110 / 100 - 1` is slightly more than 0.1 in floating point.
         match threshold.map(|threshold| threshold + 1e-9) {
             Some(threshold) if worse_by.low > threshold => Self::Regression,
             Some(threshold) if worse_by.high <= threshold => Self::WithinThreshold,
@@ -110,7 +113,8 @@ impl Finding {
         }
     }
 
-    /// A failure is proven by one run, so one is enough where no old run failed for that reason.
+    /// Returns the finding for an experiment's verdicts. A single run proves a failure, so one failed run is
+    /// a regression if no old run failed for the same reason.
     pub(super) fn of_verdicts(old: &Tally, new: &Tally, unmatched: &Unmatched) -> Self {
         let fails_more_often = new.failed * old.judged() > old.failed * new.judged();
         if !unmatched.new.is_empty() && old.judged() > 0 {
@@ -130,7 +134,8 @@ impl Finding {
     }
 }
 
-/// A run without a verdict may be the worst one: a node that never answers again makes its run Invalid.
+/// Returns whether a smaller share of the runs passed or failed in `new` than in `old`. The other runs may be
+/// the worst ones. For example, a node that never answers again makes its run Invalid.
 pub(super) fn is_judged_less_often(old: &Tally, new: &Tally) -> bool {
     new.judged() * old.runs < old.judged() * new.runs
 }

@@ -1,4 +1,4 @@
-//! Two sets of runs side by side, by experiment: their verdicts, and each figure with its spread.
+//! Compares two sets of runs by experiment, showing their verdicts and each figure with its spread.
 
 mod failures;
 mod gate;
@@ -24,11 +24,11 @@ use crate::{
     tally::{self, Measured, Tally},
 };
 
-/// What `netsplit compare --json` prints. Keys are stable: add, never rename.
+/// The output of `netsplit compare --json`. The JSON keys are stable: add new ones, but never rename one.
 #[derive(Debug, Serialize)]
 pub struct Comparison {
     experiments: Vec<Experiment>,
-    /// Null unless a gate was asked for.
+    /// The gate's decision, which is null unless a gate was requested.
     gate: Option<Decision>,
 }
 
@@ -37,12 +37,13 @@ struct Experiment {
     name: String,
     old: Option<Tally>,
     new: Option<Tally>,
-    /// About its verdicts.
+    /// The finding for the experiment's verdicts.
     finding: Finding,
-    /// The reasons for which it fails in NEW and never did in OLD.
+    /// The reasons for which the experiment fails in NEW and never failed in OLD.
     #[serde(rename = "newFailures", skip_serializing_if = "Vec::is_empty")]
     new_failures: Vec<String>,
-    /// The reasons for which it fails in NEW, where the reports do not show whether it did in OLD.
+    /// The reasons for which the experiment fails in NEW, if the reports do not show whether OLD had them
+    /// too.
     #[serde(rename = "uncertainFailures", skip_serializing_if = "Vec::is_empty")]
     uncertain_failures: Vec<String>,
     figures: Vec<Compared>,
@@ -55,7 +56,7 @@ struct Compared {
     old: Option<Spread>,
     new: Option<Spread>,
     change: Option<Change>,
-    /// As a share; null if the gate is not about this figure.
+    /// The threshold as a fraction. It is null if the gate does not apply to this figure.
     threshold: Option<f64>,
     finding: Finding,
 }
@@ -63,7 +64,7 @@ struct Compared {
 #[derive(Debug, Serialize)]
 struct Decision {
     result: Answer,
-    /// Each regression, and all that could not be told.
+    /// A description of each regression, and of each item that could not be decided.
     reasons: Vec<String>,
 }
 
@@ -75,7 +76,8 @@ enum Answer {
 }
 
 impl Comparison {
-    /// With any threshold, it gates on verdicts and on the figures that have one.
+    /// Compares two sets of runs. If any threshold is given, the comparison gates on the verdicts and on the
+    /// figures that have a threshold.
     pub fn of(old: &Runs, new: &Runs, thresholds: &[Threshold]) -> Self {
         let gate = Gate(thresholds);
         let names: BTreeSet<&String> = old.all.keys().chain(new.all.keys()).collect();
@@ -91,7 +93,7 @@ impl Comparison {
         Self { gate: decision, experiments }
     }
 
-    /// Without a gate it is always that of success.
+    /// Returns the exit code. A comparison without a gate always succeeds.
     pub fn exit_code(&self) -> ExitCode {
         match self.gate.as_ref().map(|decision| decision.result) {
             None | Some(Answer::NoRegression) => ExitCode::Passed,
@@ -143,7 +145,7 @@ impl Experiment {
 }
 
 impl Compared {
-    /// `judged` new runs could have the figure.
+    /// Compares one figure. `judged` is the number of new runs that could have measured it.
     fn of(
         figure: &Figure,
         old: Option<&Spread>,
@@ -155,7 +157,8 @@ impl Compared {
         let finding = match change.map(|change| Finding::of_figure(figure.kind, change.interval, threshold)) {
             None if old.is_none() => Finding::OnlyInNew,
             Some(bad @ (Finding::Regression | Finding::Worse)) => bad,
-            // A run that lacks the figure may be the worst: it has never recovered.
+            // A run in which the figure is missing may be the worst one, for example because it never
+            // recovered.
             Some(finding) if new.is_some_and(|new| new.values.len() == judged) => finding,
             _ => Finding::MissingInNew,
         };
@@ -173,7 +176,7 @@ impl Decision {
             if let Some(new) = experiment.new.filter(|new| experiment.old.is_none() && new.failed > 0) {
                 open.push(format!("{name}: it fails in NEW ({new}), and OLD has no run of it"));
             }
-            // Where its verdicts tell nothing, each of its figures would say the same.
+            // If there are too few runs to compare the verdicts, each figure would only repeat that.
             let is_news =
                 |one: &&Compared| one.finding == Finding::Regression || experiment.has_enough_runs();
             let gated = experiment.figures.iter().filter(|one| one.threshold.is_some()).filter(is_news);

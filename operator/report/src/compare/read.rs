@@ -16,23 +16,24 @@ use crate::{
     tally::{Ending, Measured},
 };
 
-/// How far below a folder without a report others are looked for. It also ends a circle of links.
+/// The maximum depth at which reports are searched for below a folder that has none. This also ends a cycle
+/// of symbolic links.
 const MAX_DEPTH: usize = 4;
 
 /// One side of a comparison.
 #[derive(Debug, Default)]
 pub struct Runs {
-    /// By the experiment's name.
+    /// The runs of each experiment, by its name.
     pub(super) all: BTreeMap<String, Vec<Measured>>,
-    /// By the experiment's name; absent if none of its runs failed.
+    /// The failures of each experiment, by its name. An experiment without a failed run has no entry.
     pub(super) failures: BTreeMap<String, Failures>,
-    /// The name and the start of each run: a copy of a report is no further run.
+    /// The name and the start time of each run, so that a copy of a report does not count as another run.
     seen: BTreeSet<(String, u64)>,
 }
 
 impl Runs {
-    /// Reads the report of one run or of a suite, all reports below a folder, or a file with what `--json` printed.
-    /// Runs of one name count as repeats.
+    /// Reads the report of one run or of a suite, all reports below a folder, or a file with the output of
+    /// `--json`. Runs with the same experiment name count as repeats.
     pub fn read(path: &Path) -> Result<Self> {
         let files = if path.is_dir() { reports(path, MAX_DEPTH)? } else { vec![path.to_owned()] };
         let mut runs = Self::default();
@@ -64,7 +65,7 @@ impl Runs {
         Ok(())
     }
 
-    /// Whether a run is on both sides, which then look more alike than they are.
+    /// Returns whether any run is on both sides, which would make them look more alike than they are.
     pub(super) fn share_a_run(&self, other: &Self) -> bool {
         !self.seen.is_disjoint(&other.seen)
     }
@@ -87,7 +88,7 @@ impl Runs {
 fn reports(dir: &Path, depth: usize) -> Result<Vec<PathBuf>> {
     let own: Vec<PathBuf> =
         [suite::JSON, crate::JSON].iter().map(|name| dir.join(name)).filter(|file| file.exists()).collect();
-    // An earlier release does not clear a folder of a suite.
+    // Earlier releases do not remove a suite's report when they write a single run's report into its folder.
     ensure!(
         own.len() < 2,
         "{} holds the reports of a suite and of one run: name one's JSON file",

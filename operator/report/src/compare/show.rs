@@ -1,4 +1,4 @@
-//! A comparison in words: for the terminal, and as Markdown for a pull request.
+//! Formats a comparison for the terminal, and as Markdown for a pull request.
 
 use netsplit_engine::table;
 
@@ -12,7 +12,7 @@ const COLUMNS: [&str; 6] = ["EXPERIMENT", "FIGURE", "OLD", "NEW", "CHANGE", "FIN
 const LEGEND: &str = "A figure is the median of the runs, with their range. A change has its 90% interval.";
 
 impl Comparison {
-    /// For the terminal.
+    /// Formats the comparison for the terminal.
     pub fn text(&self) -> String {
         let mut lines = vec![table::render(&COLUMNS, &self.rows()), LEGEND.to_owned()];
         lines.extend(self.advice());
@@ -24,7 +24,7 @@ impl Comparison {
         lines.join("\n") + "\n"
     }
 
-    /// For a pull request.
+    /// Formats the comparison as Markdown for a pull request.
     pub fn markdown(&self) -> String {
         let title = self.gate.as_ref().map_or("Comparison", |decision| decision.result.words());
         let mut parts = vec![format!("### {title}\n")];
@@ -88,7 +88,7 @@ impl Answer {
 }
 
 impl Experiment {
-    /// What a gate says about its verdicts.
+    /// Explains the gate's finding for the experiment's verdicts.
     pub(super) fn why(&self) -> String {
         let (Some(old), Some(new)) = (self.old, self.new) else { return self.finding.words().to_owned() };
         if self.finding == Finding::Regression {
@@ -112,7 +112,7 @@ impl Experiment {
 }
 
 impl Compared {
-    /// What a gate says about it.
+    /// Explains the gate's finding for this figure.
     pub(super) fn why(&self) -> String {
         let name = &self.figure.name;
         let threshold = (self.threshold.unwrap_or_default() * 1e6).round() / 1e4;
@@ -130,7 +130,7 @@ impl Compared {
     }
 }
 
-/// `+12% (+4% to +19%)`.
+/// Formats a change like `+12% (+4% to +19%)`.
 fn change(change: Change) -> String {
     let estimate = percent(change.estimate);
     match change.interval {
@@ -140,7 +140,7 @@ fn change(change: Change) -> String {
 }
 
 fn percent(share: f64) -> String {
-    // The sum turns -0 into 0.
+    // Adding 0 turns -0 into 0.
     let percent = (share * 1e3).round() / 10.0 + 0.0;
     if percent.is_finite() { format!("{percent:+.1}%") } else { "no bound".to_owned() }
 }

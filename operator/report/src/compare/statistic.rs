@@ -1,38 +1,43 @@
-//! By how much a figure has changed, and how sure that is. Pure.
+//! Estimates how much a figure has changed, with a confidence interval. This module does no I/O.
 //!
-//! Each new value is divided by each old one. The median of these ratios is the change (the estimator of Hodges and
-//! Lehmann), and the test of Mann and Whitney says how many of them to drop at each end for an interval. It assumes
-//! independent runs, and no shape of their distribution: times of recovery have several peaks.
+//! Each new value is divided by each old one. The median of these ratios is the change (the Hodges-Lehmann
+//! estimator). The Mann-Whitney test determines how many ratios to drop at each end to get an interval. The
+//! method assumes that the runs are independent. It assumes nothing about the shape of their distribution,
+//! because recovery times have several peaks.
 
 use serde::Serialize;
 
 use crate::figures::median;
 
-/// On each side. Three runs against three are the fewest that reach [`ONE_IN`].
+/// The minimum number of runs on each side. Three runs against three are the fewest that reach the error rate
+/// [`ONE_IN`].
 pub const LEAST_RUNS: usize = 3;
-/// The true change lies above the interval at most once in so many comparisons, and as rarely below it.
+/// The true change lies above the interval in at most one of this many comparisons, and equally rarely below
+/// it.
 const ONE_IN: i128 = 20;
-/// The same as a quantile of the normal distribution.
+/// The error rate [`ONE_IN`] as a quantile of the normal distribution.
 const DEVIATIONS: f64 = 1.645;
-/// Up to so many runs together the orders are counted, in 128 bits; above, the normal distribution is as good.
+/// Up to this total number of runs, the orderings are counted exactly in 128 bits. Above it, the normal
+/// approximation is as good.
 const MOST_COUNTED: usize = 120;
 
-/// In shares of the old figure: 0.1 is a tenth more. Infinite, and null in JSON, where the old one was 0.
+/// A change as a fraction of the old figure, so 0.1 means 10% more. If the old figure was 0, the change is
+/// infinite, which is null in JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Change {
     pub estimate: f64,
-    /// Absent if the runs are too few.
+    /// The confidence interval, which is absent if there are too few runs.
     pub interval: Option<Interval>,
 }
 
-/// It holds the true change in at least nine of ten comparisons.
+/// An interval that contains the true change in at least nine out of ten comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Interval {
     pub low: f64,
     pub high: f64,
 }
 
-/// Neither side is empty, and no value is negative.
+/// Estimates the change from `old` to `new`. Neither slice may be empty, and no value may be negative.
 pub fn change(old: &[f64], new: &[f64]) -> Change {
     let ratio = |old: f64, new: f64| if old > 0.0 || new > 0.0 { new / old } else { 1.0 };
     let mut ratios: Vec<f64> = old.iter().flat_map(|old| new.iter().map(|new| ratio(*old, *new))).collect();
@@ -44,8 +49,10 @@ pub fn change(old: &[f64], new: &[f64]) -> Change {
     Change { estimate: median(&ratios) - 1.0, interval }
 }
 
-/// The largest number such that, without a change, no more pairs than that have their new value below the old one
-/// in at most one of [`ONE_IN`] comparisons.
+/// Returns the number of ratios to drop at each end, which is the critical value of the Mann-Whitney test.
+///
+/// Consider the number of pairs whose new value is below the old one. The critical value is the largest `k`
+/// such that, if nothing has changed, this number is at most `k` in at most one of [`ONE_IN`] comparisons.
 fn dropped(old: usize, new: usize) -> usize {
     if old + new > MOST_COUNTED { dropped_by_estimate(old, new) } else { dropped_by_count(old, new) }
 }
@@ -57,7 +64,8 @@ fn dropped_by_estimate(old: usize, new: usize) -> usize {
 }
 
 fn dropped_by_count(old: usize, new: usize) -> usize {
-    // How many orders of all values have each number of such pairs: the coefficients of a Gaussian binomial.
+    // For each number of such pairs, count the orderings of all values that have it. These counts are the
+    // coefficients of a Gaussian binomial.
     let mut orders = vec![0i128; old * new + 1];
     orders[0] = 1;
     for step in 1..=old {
@@ -97,13 +105,13 @@ mod tests {
         }
     }
 
-    /// Also with equal values and zeros.
+    /// Generates values that include ties and zeros.
     fn value() -> impl Strategy<Value = f64> {
         prop_oneof![(0u8..4).prop_map(f64::from), 0.001..1e9]
     }
 
     proptest! {
-        /// Runs of one distribution fall into old and new in any way with the same chance, so this is exact.
+        /// Every split of one distribution's runs into old and new is equally likely, so this test is exact.
         #[test]
         fn one_distribution_is_rarely_called_changed(all in vec(value(), 6..=11), count in 3usize..=8) {
             let count = count.min(all.len() - LEAST_RUNS);

@@ -1,3 +1,5 @@
+//! Tests the comparison of two sets of runs, and its gate.
+
 use std::fs;
 
 use netsplit_engine::outcome::sample;
@@ -14,7 +16,7 @@ fn run(phase: &str, recovery: Option<f64>, throughput: f64) -> Value {
     })
 }
 
-/// Runs that have passed, with these times of recovery.
+/// Returns passed runs with these recovery times.
 fn passed(recoveries: &[f64]) -> Vec<Value> {
     recoveries.iter().map(|ms| run("Passed", Some(*ms), 100.0)).collect()
 }
@@ -69,7 +71,7 @@ fn an_experiment_that_fails_more_often_than_it_did_is_not_passed() {
     assert_eq!(gated(&flaky, &side(["Failed"; 3]), &["10%"]), ExitCode::Invalid);
 }
 
-/// A failed run with two `log` expectations. `missed` is the one that was not met, if any.
+/// Returns a failed run with `log` expectations. `missed` is the one that was not met, if any.
 fn failed(code: &str, reason: &str, missed: Option<&str>, line: &str) -> Value {
     let texts = ["log never `a`", missed.unwrap_or("log never `b`"), "log never `b`"];
     let expectations = texts.map(|text| {

@@ -1,4 +1,4 @@
-//! File operations with error messages. The callers decide whose file it is.
+//! File operations with error messages. The callers are responsible for checking whose file it is.
 
 use std::{
     fs,
@@ -54,8 +54,8 @@ pub(crate) fn remove_if_empty(dir: &Path) -> Result<()> {
     }
 }
 
-/// Lists the folders in `dir` without following links. A folder that may not be read belongs to someone else, and
-/// counts as empty.
+/// Lists the folders in `dir` without following links. A folder that may not be read belongs to someone else,
+/// and counts as empty.
 pub(crate) fn subfolders(dir: &Path) -> Result<Vec<PathBuf>> {
     if !dir.symlink_metadata().is_ok_and(|found| found.is_dir()) {
         return Ok(Vec::new());

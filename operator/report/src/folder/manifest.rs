@@ -17,13 +17,13 @@ const FILE: &str = ".netsplit-files";
 /// The files that netsplit has written into one folder.
 pub(crate) struct Manifest {
     folder: PathBuf,
-    /// Only files that exist, and that are directly in the folder.
+    /// The names of the listed files that exist and are directly in the folder.
     names: BTreeSet<String>,
 }
 
 impl Manifest {
-    /// Reads the list of a folder, and adds the `known` names, which come from a `report.json`. They are needed
-    /// because earlier releases wrote no list, and because artifact stores often drop hidden files.
+    /// Reads the list of a folder, and adds the `known` names, which come from a `report.json`. They are
+    /// needed because earlier releases wrote no list, and because artifact stores often drop hidden files.
     pub fn read(folder: &Path, known: &[&str]) -> Result<Self> {
         let file = folder.join(FILE);
         let listed = match fs::read_to_string(&file) {
@@ -78,8 +78,8 @@ impl Manifest {
         files::remove_if_empty(&self.folder)
     }
 
-    /// Lists `names` in place of the current files, and returns the folder. The list is written before the files,
-    /// so that a killed process leaves no file that it does not name.
+    /// Lists `names` in place of the current files, and returns the folder. The list is written before the
+    /// files, so that a killed process leaves no file that it does not name.
     fn reserve(self, names: BTreeSet<String>) -> Result<PathBuf> {
         self.ensure_replaceable(&names)?;
         let next = Self { folder: self.folder.clone(), names };

@@ -1,8 +1,8 @@
 //! A report folder, which netsplit may share with other programs.
 //!
-//! netsplit removes or replaces only files that it wrote. It [recognizes](recognize) pages, JSON, JUnit and Markdown
-//! by their content, and keeps a [`Manifest`] of logs and specs. If another file is in the way, the folder is
-//! refused.
+//! netsplit removes or replaces only files that it wrote. It [recognizes](recognize) pages, JSON, JUnit and
+//! Markdown by their content, and keeps a [`Manifest`] of logs and specs. If another file is in the way, the
+//! folder is refused.
 
 mod files;
 mod manifest;
@@ -24,12 +24,13 @@ pub(crate) use self::{
 };
 use crate::{JUNIT, search, suite, sweep};
 
-/// Removes the results of an earlier run, suite, sweep or search, so that no pipeline publishes them as those of
-/// this command. It creates no folder, and may be called before anything else is checked.
+/// Removes the results of an earlier run, suite, sweep or search, so that no pipeline publishes them as those
+/// of this command. It creates no folder, and may be called before anything else is checked.
 ///
-/// Two things stay, neither of which says Passed:
+/// Two things are kept, and neither of them reports a pass:
 /// - The specs that repeat the runs, since the command may be about to read one of them.
-/// - A search that did not pass, since its findings may have taken hours. One that passed keeps its state.
+/// - A search that did not pass, since its findings may have taken hours. A search that passed keeps only its
+///   state.
 pub fn withdraw(dir: &Path) -> Result<(), Usage> {
     withdraw_all(dir)
         .map_err(|error| Usage(format!("cannot remove the earlier report from {}: {error:#}", dir.display())))
@@ -45,7 +46,7 @@ fn withdraw_all(dir: &Path) -> Result<()> {
     nested_runs(dir)?.iter().try_for_each(|run| RunFolder::read(run)?.withdraw())
 }
 
-/// Prepares the folder before a run with these nodes, so that an error costs no run.
+/// Prepares the folder before a run with these nodes, so that an unusable folder does not waste a run.
 pub fn prepare(dir: &Path, nodes: &[String]) -> Result<(), Usage> {
     open(dir)?;
     RunFolder::read(dir).map_err(|error| unusable(dir, &error))?.ensure_replaceable(nodes)?;
@@ -79,8 +80,8 @@ pub(crate) fn ensure_replaceable(dir: &Path, names: &[&str]) -> Result<(), Usage
     others.try_for_each(|file| files::ensure_vacant(&file))
 }
 
-/// Writes files that can be [recognized](recognize). It writes none of them if someone else has taken one of the
-/// names since the folder was prepared.
+/// Writes files that can be [recognized](recognize). It writes none of them if someone else has taken one of
+/// the names since the folder was prepared.
 pub(crate) fn replace_all(dir: &Path, contents: &[(&str, String)]) -> Result<()> {
     ensure_replaceable(dir, &contents.iter().map(|(name, _)| *name).collect::<Vec<_>>())?;
     contents.iter().try_for_each(|(name, text)| files::write(&dir.join(name), text.as_bytes()))
@@ -91,8 +92,8 @@ fn remove_ours(dir: &Path, names: &[&str]) -> Result<()> {
     ours.try_for_each(|file| files::remove(&file))
 }
 
-/// Lists the folders of the runs of a suite or a sweep. A report with its own JUnit file is not among them: another
-/// command has written it there.
+/// Lists the folders of the runs of a suite or a sweep. A report with its own JUnit file is not among them:
+/// another command has written it there.
 fn nested_runs(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut candidates = subfolders(&dir.join(sweep::RUNS))?;
     for experiment in subfolders(&dir.join(suite::RUNS))? {

@@ -1,5 +1,5 @@
-//! Recognizes the files of a report by their content. Their names are common ones, so a name alone does not show
-//! which program wrote a file. Each test here must also accept what earlier releases wrote.
+//! Recognizes the files of a report by their content. Their names are common ones, so a name alone does not
+//! show which program wrote a file. Each test here must also accept what earlier releases wrote.
 
 use std::{
     fs::File,
@@ -19,8 +19,8 @@ use crate::{HTML, JSON, JUNIT, STYLES, about, logs, search, suite, sweep};
 /// The number of bytes at the start of a text file that are examined.
 const HEAD_BYTES: u64 = 8 << 10;
 const STYLE_START: &str = ":root { color-scheme: light dark; --text: #1c2430;";
-/// The possible starts of a JUnit file, without its attribute values. Other tools order or indent these differently.
-/// The second form is that of earlier releases.
+/// The possible starts of a JUnit file, without its attribute values. Other tools order or indent these
+/// differently. The second form is that of earlier releases.
 const JUNIT_STARTS: [&str; 2] = [
     "<?xml version= encoding=?>\n<testsuites tests= failures= errors= time=>\n    \
      <testsuite name= tests= skipped= errors= failures= time=",
@@ -29,7 +29,8 @@ const JUNIT_STARTS: [&str; 2] = [
 ];
 const SUMMARY_HEADER: &str = "\n| experiment | verdict | passed | time | why |\n";
 
-/// Returns whether netsplit wrote this file as part of a report. A file that cannot be read is not recognized.
+/// Returns whether netsplit wrote this file as part of a report. A file that cannot be read is not
+/// recognized.
 pub(super) fn is_ours(file: &Path) -> bool {
     let head_matches = |test: fn(&str) -> bool| head(file).is_some_and(|head| test(&head));
     match file.file_name().and_then(|name| name.to_str()) {

@@ -15,7 +15,7 @@ use crate::{HTML, JSON, JUNIT, STYLES, about, logs};
 /// The files at the top of the folder. The JSON comes last, since it names the files in the subfolders.
 const FILES: [&str; 4] = [JUNIT, HTML, STYLES, JSON];
 
-/// A folder that holds the report of one run, or is going to.
+/// A folder that contains or will contain the report of one run.
 pub(crate) struct RunFolder {
     dir: PathBuf,
     has_report: bool,
@@ -67,7 +67,8 @@ impl RunFolder {
         files::remove_if_empty(&self.dir)
     }
 
-    /// Moves the report into another folder, where it replaces an earlier one. Other files stay where they are.
+    /// Moves the report into another folder, where it replaces an earlier one. Other files stay where they
+    /// are.
     pub fn move_to(self, dir: &Path) -> Result<()> {
         Self::read(dir)?.remove()?;
         let target = Self::read(dir)?;

@@ -1,3 +1,5 @@
+//! Tests which files of a report folder are replaced, removed or left alone.
+
 use std::fs;
 
 use netsplit_engine::outcome::{RunOutcome, sample};

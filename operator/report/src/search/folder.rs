@@ -1,5 +1,5 @@
-//! The files of a search. They are bounded: beside the findings it keeps one report for each reason of an
-//! Invalid run, and one for each run that is under way.
+//! Manages the files of a search. Their number is bounded: besides the findings, the folder keeps one report
+//! for each reason code of an Invalid run, and one for each run in progress.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -22,35 +22,36 @@ use crate::{
 };
 
 pub(crate) const JSON: &str = "explore.json";
-/// What a search goes on from.
+/// The name of the file from which a search resumes.
 pub(crate) const STATE: &str = "state.json";
 const FORMAT: u32 = 1;
 const FINDINGS: &str = "findings";
 const INVALID: &str = "invalid";
 const RUNNING: &str = "running";
-/// In the folder of a finding: the report of its smallest case, and that of its first one.
+/// The subfolder of a finding with the report of its smallest case.
 pub(super) const REPORT: &str = "report";
+/// The subfolder of a finding with the report of its first case.
 pub(super) const ORIGINAL: &str = "original";
 const EXPERIMENT: &str = "experiment.yaml";
 
 #[derive(Serialize, Deserialize)]
 struct State<S> {
     format: u32,
-    /// All that the experiments follow from.
+    /// All inputs that determine the search's experiments.
     subject: Value,
     search: S,
 }
 
-/// The search that a folder holds.
+/// The earlier search that a folder contains, if any.
 #[derive(Debug)]
 pub enum Earlier {
     None,
     Same(Box<Search>),
-    /// Of another testnet, or with other settings.
+    /// The earlier search is of another testnet, or has other settings.
     Other,
 }
 
-/// The folder of one search, locked against a second one.
+/// The folder of one search. It is locked, so that a second search cannot use it at the same time.
 #[derive(Debug)]
 pub struct Folder {
     dir: PathBuf,
@@ -59,7 +60,7 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// `subject` is all that the search's experiments follow from.
+    /// Opens and locks the folder. `subject` contains all inputs that determine the search's experiments.
     pub fn open(dir: &Path, subject: Value) -> Result<Self, Usage> {
         let refusal = |error: anyhow::Error| folder::unusable(dir, &error);
         disk::writable(dir).map_err(refusal)?;
@@ -107,26 +108,27 @@ impl Folder {
         serde_json::from_value(state.search).map(Earlier::Same).map_err(|error| refusal(error.to_string()))
     }
 
-    /// The folder for the report of a run that is under way. No two of those have the same slot.
+    /// Returns the folder for the report of a run in progress. No two concurrent runs have the same slot.
     pub fn running(&self, slot: usize) -> PathBuf {
         self.dir.join(RUNNING).join(slot.to_string())
     }
 
-    /// For when no run is under way.
+    /// Removes the folders of the runs in progress. Call this only when no run is in progress.
     pub fn remove_running(&self) -> Result<()> {
         let running = self.dir.join(RUNNING);
         folder::subfolders(&running)?.iter().try_for_each(|slot| RunFolder::read(slot)?.remove())?;
         folder::remove_if_empty(&running)
     }
 
-    /// Makes the report in `slot` that of a new finding.
+    /// Moves the report in `slot` into the folder of a new finding.
     pub fn add_finding(&self, number: u32, slot: usize) -> Result<()> {
         self.remove_finding(number)?;
         let own = self.dir.join(of_finding(number));
         self.take(slot, &own, experiment_files(&own)?)
     }
 
-    /// Makes the report in `slot` that of a finding's smallest case. The first one stays beside it.
+    /// Makes the report in `slot` the report of a finding's smallest case. The finding's first report is kept
+    /// next to it.
     pub fn shrink_finding(&self, number: u32, slot: usize) -> Result<()> {
         let own = self.dir.join(of_finding(number));
         let experiment = experiment_files(&own)?;
@@ -149,7 +151,7 @@ impl Folder {
         RunFolder::read(&self.running(slot))?.move_to(&self.dir.join(invalid_of(reason)))
     }
 
-    /// Writes the state, and then what is read by others.
+    /// Writes the state of the search, and then the files for people and other programs.
     pub fn write(&self, view: &View<'_>) -> Result<()> {
         let state = State { format: FORMAT, subject: self.subject.clone(), search: view.search };
         let files = [
@@ -177,8 +179,8 @@ impl Folder {
     }
 }
 
-/// Returns the files at the top of a finding's folder. They are copies of the spec in its report, which identifies
-/// them in a folder that has no manifest.
+/// Returns the files at the top of a finding's folder. They are copies of the spec in its report, which
+/// identifies them in a folder that has no manifest.
 fn experiment_files(finding: &Path) -> Result<Manifest> {
     let repeat = finding.join(REPORT).join(about::FOLDER);
     let copies = [(about::SPEC, EXPERIMENT), (about::TABLE, about::TABLE)];
@@ -195,7 +197,8 @@ pub(super) fn experiment_of(number: u32) -> String {
     format!("{}/{EXPERIMENT}", of_finding(number))
 }
 
-/// A cluster's operator may be of another release, and its codes any text.
+/// Returns the folder for an Invalid run with this reason code. The code is sanitized, because a cluster's
+/// operator may be from another release and send any text.
 pub(super) fn invalid_of(reason: &str) -> String {
     format!("{INVALID}/{}", reason.replace(|c: char| !c.is_ascii_alphanumeric(), "-"))
 }

@@ -1,4 +1,4 @@
-//! The report of `netsplit explore` and `netsplit shrink`: findings, and what was tried.
+//! The report of `netsplit explore` and `netsplit shrink`, which lists the findings and what was tried.
 
 mod folder;
 mod page;
@@ -15,20 +15,21 @@ pub use self::folder::{Earlier, Folder};
 pub(crate) use self::folder::{JSON, STATE};
 use crate::junit::{self, Plain};
 
-/// A search as its reader sees it.
+/// The data that the report of a search shows.
 #[derive(Debug)]
 pub struct View<'a> {
-    /// `explore quickstart`.
+    /// The title, such as `explore quickstart`.
     pub title: &'a str,
     pub search: &'a Search,
-    /// Of the generator; absent if an experiment was given.
+    /// The seed of the experiment generator. It is absent if the user supplied an experiment.
     pub seed: Option<u64>,
-    /// Those that could be drawn.
+    /// The kinds of faults that the generator could choose from.
     pub kinds: &'a [Kind],
 }
 
 impl View<'_> {
-    /// `explore.json`, and what `--json` prints. Keys are stable: add, never rename.
+    /// Returns the content of `explore.json`, which `--json` also prints. The keys are stable: add new ones,
+    /// but never rename one.
     pub fn json(&self) -> Value {
         let search = self.search;
         let dismissed = search.findings.iter().filter(|finding| !finding.counts());
@@ -49,7 +50,7 @@ impl View<'_> {
         })
     }
 
-    /// For a terminal. `folder` is that of the report.
+    /// Formats the search for a terminal. `folder` is the folder of the report.
     pub fn summary(&self, folder: &Folder) -> String {
         let mut lines = Vec::new();
         for finding in &self.search.findings {
@@ -73,6 +74,7 @@ impl View<'_> {
         }
     }
 
+    /// Formats the result like
     /// `1 finding in 40 runs and 2m10s: 30 passed, 8 failed, 2 invalid (2 HostOverloaded)`.
     fn result(&self) -> String {
         let counts = &self.search.counts;
@@ -100,7 +102,8 @@ impl View<'_> {
         )
     }
 
-    /// A case for each finding, and one for the search itself: without it, one that proves nothing would be green.
+    /// Returns a JUnit file with one case for each finding and one for the search itself. Without the latter,
+    /// a search that proves nothing would be green.
     fn junit(&self) -> Result<String> {
         let of_finding = |finding: &Finding| Plain {
             name: format!("finding {}: {}", finding.number, finding.failure.title()),

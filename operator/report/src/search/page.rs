@@ -59,7 +59,7 @@ fn finding(finding: &Finding) -> Markup {
     }
 }
 
-/// Half of a table: the order of two kinds does not count.
+/// Renders the pairs of fault kinds as a triangular table, since the order within a pair does not matter.
 fn pairs(view: &View<'_>) -> Markup {
     let runs =
         |kinds: [Kind; 2]| view.search.pairs.iter().find(|pair| pair.kinds == kinds).map(|pair| pair.runs);

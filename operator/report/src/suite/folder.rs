@@ -9,15 +9,16 @@ use serde_json::Value;
 use super::{Suite, index};
 use crate::{JUNIT, STYLES, folder, html};
 
-/// The page.
+/// The name of the overview page.
 pub const INDEX: &str = "index.html";
-/// The data.
+/// The name of the file with the suite's data.
 pub const JSON: &str = "suite.json";
 pub(crate) const MARKDOWN: &str = "summary.md";
-/// Holds `EXPERIMENT/NUMBER`, the report of each run.
+/// The folder that contains the report of each run, under `EXPERIMENT/NUMBER`.
 pub(crate) const RUNS: &str = "runs";
 
-/// [Withdraws](crate::withdraw) an earlier report, and fails if the folder cannot take the report of a suite.
+/// [Withdraws](crate::withdraw) an earlier report, and fails if the report of a suite cannot be written into
+/// the folder.
 pub fn check(dir: &Path) -> Result<(), Usage> {
     folder::open(dir)?;
     folder::ensure_vacant(dir, &[JSON, INDEX, MARKDOWN, JUNIT, STYLES])
@@ -30,8 +31,8 @@ pub fn prepare(dir: &Path) -> Result<(), Usage> {
 }
 
 impl Suite {
-    /// Writes all but the reports of the runs, into a folder that was [prepared](prepare). A reader finds each
-    /// file whole, also if the process is killed.
+    /// Writes everything except the reports of the runs into a folder that was [prepared](prepare). Each file
+    /// is replaced atomically, so it is complete even if the process is killed.
     pub fn write(&self, dir: &Path) -> Result<()> {
         let files = [
             (JSON, self.json().to_string()),
@@ -44,7 +45,7 @@ impl Suite {
     }
 }
 
-/// Whether this is the JSON of a suite.
+/// Returns whether this is the JSON of a suite.
 pub fn is_ours(json: &Value) -> bool {
     json["experiments"].is_array() && json["version"].as_str().is_some_and(|it| it.starts_with("netsplit "))
 }

@@ -1,7 +1,8 @@
-//! The report of several runs: one summary, one JUnit file and an index page, above a report for each run.
+//! The report of several runs. It has one summary, one JUnit file, and an index page that links to the report
+//! of each run.
 //!
-//! A suite lists all its runs from the start, each as not run. So it can be written at any time, and what an
-//! interrupted one has left never looks complete.
+//! A suite lists all its runs from the start, each marked as not run. The report can therefore be written at
+//! any time, and the report of an interrupted suite never looks complete.
 
 mod folder;
 mod index;
@@ -30,16 +31,16 @@ use crate::{
 pub struct Member {
     pub experiment: String,
     pub testnet: String,
-    /// As it is called in messages.
+    /// The name of the experiment's file, as it appears in messages.
     pub file: String,
 }
 
 /// One run of a suite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Turn {
-    /// The experiment's place among the members.
+    /// The index of the experiment among the members.
     pub member: usize,
-    /// From 0.
+    /// The number of the repeat, starting at 0.
     pub repeat: usize,
 }
 
@@ -54,9 +55,9 @@ pub struct Suite {
 #[derive(Debug)]
 struct Entry {
     member: Member,
-    /// Unique in the suite.
+    /// The experiment's name, made unique within the suite.
     name: String,
-    /// Within [`RUNS`].
+    /// The name of the experiment's folder within [`RUNS`].
     folder: String,
     runs: Vec<Run>,
 }
@@ -64,12 +65,12 @@ struct Entry {
 #[derive(Debug)]
 struct Run {
     measured: Measured,
-    /// Why it has not passed.
+    /// The reason why the run did not pass.
     reason: Option<String>,
     lasted_ms: Option<u64>,
-    /// The folder of its report, relative to that of the suite.
+    /// The folder of the run's report, relative to the suite's folder.
     report: Option<String>,
-    /// What `netsplit run --json` prints of one run; null if it was not run.
+    /// The output of `netsplit run --json` for this run, or null if it was not run.
     outcome: Value,
     junit: TestSuite,
 }
@@ -96,7 +97,7 @@ impl Entry {
         tally::spreads(self.runs.iter().map(|run| &run.measured))
     }
 
-    /// Of its first run that has failed, else of the first that has not passed.
+    /// Returns the reason of the first failed run, or else of the first run that did not pass.
     fn reason(&self) -> Option<&str> {
         let failed = self.runs.iter().filter(|run| run.measured.ending == Ending::Failed);
         failed.chain(&self.runs).find_map(|run| run.reason.as_deref())
@@ -108,7 +109,7 @@ impl Entry {
 }
 
 impl Suite {
-    /// Each member is to run `repeats` times.
+    /// Creates a suite in which each member runs `repeats` times.
     pub fn new(members: Vec<Member>, repeats: usize, started_ms: u64) -> Self {
         let names = names::unique(&members);
         let folders = names::folders(&names);
@@ -124,23 +125,25 @@ impl Suite {
         }
     }
 
-    /// All members once, then all again: a machine that changes its pace is then shared out among them.
+    /// Returns the runs in order. Every member runs once before any runs again, so that changes in the
+    /// machine's speed affect all members equally.
     pub fn turns(&self) -> Vec<Turn> {
         let round = |repeat| (0..self.entries.len()).map(move |member| Turn { member, repeat });
         (0..self.repeats).flat_map(round).collect()
     }
 
-    /// What a run is called; no other one of the suite is.
+    /// Returns the name of a run, which is unique within the suite.
     pub fn name(&self, turn: Turn) -> String {
         names::of_run(&self.entries[turn.member].name, turn.repeat, self.repeats)
     }
 
-    /// Where the report of a run belongs, relative to the folder of the suite.
+    /// Returns the folder for the report of a run, relative to the suite's folder.
     pub fn folder(&self, turn: Turn) -> PathBuf {
         format!("{}/{}/{}", RUNS, self.entries[turn.member].folder, turn.repeat + 1).into()
     }
 
-    /// Takes the verdict of a run. `has_report`: its report is in its [folder](Self::folder).
+    /// Records the verdict of a run. `has_report` is whether its report was written to its
+    /// [folder](Self::folder).
     pub fn record(
         &mut self,
         turn: Turn,
@@ -164,17 +167,18 @@ impl Suite {
         Ok(())
     }
 
-    /// Says why a run has no verdict.
+    /// Records why a run has no verdict.
     pub fn skip(&mut self, turn: Turn, why: &str) {
         self.entries[turn.member].runs[turn.repeat] = Run::missing(&self.name(turn), why);
     }
 
-    /// The verdict on all runs.
+    /// Returns the combined verdict of all runs.
     pub fn tally(&self) -> Tally {
         self.entries.iter().flat_map(|entry| &entry.runs).map(|run| run.measured.ending).collect()
     }
 
-    /// What `--json` prints, and `suite.json` holds. Keys are stable: add, never rename.
+    /// Returns the content of `suite.json`, which `--json` also prints. The keys are stable: add new ones,
+    /// but never rename one.
     pub fn json(&self) -> Value {
         let run = |run: &Run| {
             json!({
@@ -226,7 +230,7 @@ pub(crate) mod tests {
         Member { experiment: experiment.to_owned(), testnet: "net".to_owned(), file: file.to_owned() }
     }
 
-    /// Two experiments of one name, twice each; the last run is missing.
+    /// Returns a suite of two experiments with the same name and two runs each. The last run is missing.
     pub fn interrupted(second: &RunOutcome) -> Suite {
         let mut suite = Suite::new(vec![member("split", "ci/a.yaml"), member("split", "ci/b.yaml")], 2, 1);
         let outcomes = [&sample::passed(), second, &sample::passed()];

@@ -1,14 +1,16 @@
-//! A name and a folder of its own for each experiment of a suite.
+//! Gives each experiment of a suite a unique name and folder.
 
 use std::collections::BTreeSet;
 
 use super::Member;
 
-/// Of a folder's name; file systems take 255 bytes.
+/// The maximum length of a folder's name. File systems allow 255 bytes.
 const MAX_CHARACTERS: usize = 120;
 
-/// The experiment's name. Where several have one name, `NAME@FILE`, with as little of the file's path as tells
-/// them apart: it is then the same in another checkout, and two suites can be compared.
+/// Returns a unique name for each experiment.
+///
+/// Experiments that share a name become `NAME@FILE`, with the shortest suffix of the file's path that
+/// distinguishes them. The name is then the same in another checkout, so two suites can be compared.
 pub(super) fn unique(members: &[Member]) -> Vec<String> {
     let name = |(place, member): (usize, &Member)| {
         let is_namesake =
@@ -24,12 +26,13 @@ pub(super) fn unique(members: &[Member]) -> Vec<String> {
     members.iter().enumerate().map(name).collect()
 }
 
-/// `c`, `b/c` and `a/b/c` of `a/b/c`.
+/// Returns the suffixes of a path. For `a/b/c`, these are `c`, `b/c` and `a/b/c`.
 fn ends(path: &str) -> impl Iterator<Item = &str> {
     path.rmatch_indices('/').map(|(slash, _)| &path[slash + 1..]).chain([path])
 }
 
-/// Only characters that a link and the artifacts of pipelines take as they are.
+/// Returns a unique folder name for each name, using only characters that are safe in links and in CI
+/// artifacts.
 pub(super) fn folders(names: &[String]) -> Vec<String> {
     let mut taken = BTreeSet::new();
     let folder = |name: &String| {
@@ -48,7 +51,7 @@ pub(super) fn folders(names: &[String]) -> Vec<String> {
     names.iter().map(folder).collect()
 }
 
-/// `repeat` counts from 0.
+/// Returns the name of one run. `repeat` starts at 0.
 pub(super) fn of_run(name: &str, repeat: usize, repeats: usize) -> String {
     if repeats == 1 { name.to_owned() } else { format!("{name}, run {}", repeat + 1) }
 }

@@ -1,4 +1,4 @@
-//! A suite in a few lines: for the terminal, and as Markdown for a pull request.
+//! Summarizes a suite for the terminal, and as Markdown for a pull request.
 
 use netsplit_engine::table;
 
@@ -7,11 +7,11 @@ use crate::{about, markdown};
 
 const COLUMNS: [&str; 5] = ["EXPERIMENT", "VERDICT", ">PASSED", ">TIME", "WHY"];
 pub(super) const FIGURE_COLUMNS: [&str; 3] = ["EXPERIMENT", "FIGURE", "MEDIAN (RANGE)"];
-/// Of a reason in a table; the run's own report has all of it.
+/// The maximum length of a reason in a table. The run's own report has the full text.
 const MAX_REASON: usize = 160;
 
 impl Suite {
-    /// For the terminal.
+    /// Formats the summary for the terminal.
     pub fn summary(&self) -> String {
         let tally = self.tally();
         format!(
@@ -21,7 +21,8 @@ impl Suite {
         )
     }
 
-    /// It has no links: where it is shown, the reports are not beside it.
+    /// Formats the summary as Markdown. It has no links, because it is shown where the reports are not
+    /// available.
     pub(super) fn markdown(&self) -> String {
         let tally = self.tally();
         let mut parts = vec![
@@ -62,7 +63,7 @@ impl Suite {
     }
 }
 
-/// The beginning of its first line.
+/// Returns the beginning of a reason's first line.
 fn shortened(reason: &str) -> String {
     let start: String = reason.chars().take_while(|c| *c != '\n').take(MAX_REASON).collect();
     if start.len() < reason.len() { start + " ..." } else { start }
