@@ -1,36 +1,40 @@
-//! On a cluster the testnet's own load and a load by hand are sent by two processes, from the same accounts:
-//! each would use the other's nonces. A sender by hand therefore marks the Testnet object, and renews the
-//! mark while it sends. All other loads wait meanwhile, the operator's among them.
+//! Coordinates manual load with a testnet's own load.
+//!
+//! On a cluster, the two loads are sent by different processes from the same accounts, so each would use the
+//! other's nonces. A manual sender therefore puts a mark on the Testnet object, and renews the mark while it
+//! sends. All other loads, including the operator's, wait until the mark is removed or expires.
 
 use std::{fmt, time::Duration};
 
 use k8s_openapi::jiff::Timestamp;
 
-/// The annotation that is the mark.
+/// The annotation that contains the mark.
 pub const MARK: &str = "netsplit.dev/load-by-hand";
-/// The condition that says that the operator's own load waits, and for which sender.
+/// The condition that reports whether the operator's own load is waiting, and for which manual sender.
 pub const LOAD_MADE_WAY: &str = "LoadMadeWay";
-/// A mark that was not renewed for this time has expired: its sender has ended.
+/// The time after which a mark expires unless it is renewed. Its sender is then assumed to have exited.
 pub const LEASE: Duration = Duration::from_secs(15);
 
-/// What a mark says.
+/// The parsed value of the [`MARK`] annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// By the sender's clock.
+    /// The time of the last renewal, according to the sender's clock.
     pub renewed: Timestamp,
-    /// The sender's name, for people; unique.
+    /// The sender's name, which is unique and meant to be shown to users.
     pub by: String,
 }
 
 impl Mark {
-    /// Any text is a mark. One that netsplit has not written has expired.
+    /// Parses the annotation's value. Any text is accepted, but one that netsplit did not write yields a mark
+    /// that has already expired.
     pub fn read(text: &str) -> Self {
         let read = text.split_once(' ').and_then(|(time, by)| Some((time.parse().ok()?, by)));
         let (renewed, by) = read.unwrap_or((Timestamp::MIN, text));
         Self { renewed, by: by.to_owned() }
     }
 
-    /// Two machines' clocks may differ by some seconds, and not by more than a lease.
+    /// Returns whether the mark has expired. A renewal time in the future is tolerated up to one lease,
+    /// because the clocks of two machines may differ by a few seconds.
     pub fn is_over(&self, now: Timestamp) -> bool {
         now.duration_since(self.renewed).unsigned_abs() >= LEASE
     }

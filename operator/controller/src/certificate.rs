@@ -1,5 +1,5 @@
-//! The table server's certificate and the live page's token: made once for an installation, kept in a Secret
-//! that all operators share.
+//! The table server's certificate and the live page's token. Both are generated once for each installation,
+//! and stored in a Secret that all operator pods share.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ const CA: &str = "ca.crt";
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 const PAGE_TOKEN: &str = "page-token";
-/// The name that the certificate is for.
+/// The annotation that records the DNS name for which the certificate was issued.
 const HOST: &str = "netsplit.dev/host";
 
-/// Reads the certificate for that DNS name and the token, or makes them.
+/// Returns the certificate for the name `dns` and the page's token, generating and storing them if necessary.
 pub async fn get_or_make(
     client: &Client,
     namespace: &str,
@@ -32,7 +32,8 @@ pub async fn get_or_make(
     loop {
         let found = secrets.get_opt(NAME).await.with_context(|| format!("cannot read the Secret {NAME}"))?;
         let known = found.as_ref().and_then(|found| read(found, dns));
-        // A Secret of an earlier release has no owner: it gets one, to be deleted with this release.
+        // A Secret from an earlier release has no owner. It is rewritten with one, so that it is deleted when
+        // the operator is uninstalled.
         let is_owned = |found: &Secret| owner.is_none() || found.metadata.owner_references.is_some();
         let token = found.as_ref().and_then(read_token);
         if let (Some(tls), Some(token), true) = (&known, &token, found.as_ref().is_some_and(is_owned)) {
@@ -52,7 +53,8 @@ pub async fn get_or_make(
         let mut made = secret(&tls, dns, &token);
         made.metadata.owner_references = owner.map(|owner| vec![owner.clone()]);
         let written = if let Some(found) = found {
-            // Agents could not verify the server by a certificate for another name.
+            // The Secret is replaced, because agents could not verify the server with a certificate for
+            // another name.
             made.metadata.resource_version = found.metadata.resource_version;
             secrets.replace(NAME, &PostParams::default(), &made).await
         } else {
@@ -60,14 +62,14 @@ pub async fn get_or_make(
         };
         match written {
             Ok(_) => return Ok((tls, token)),
-            // Another operator was faster: its certificate is used.
+            // Another operator wrote the Secret first, so the next iteration reads its certificate.
             Err(kube::Error::Api(status)) if status.code == 409 => {}
             Err(error) => return Err(error).with_context(|| format!("cannot write the Secret {NAME}")),
         }
     }
 }
 
-/// The token of the operators in a namespace; `None` if they are of a release without the page.
+/// Returns the page token of the operators in a namespace, or `None` if their release has no live page.
 pub async fn page_token(client: &Client, namespace: &str) -> kube::Result<Option<Token>> {
     Ok(read_token(&Api::namespaced(client.clone(), namespace).get(NAME).await?))
 }
@@ -97,7 +99,7 @@ fn secret(tls: &TablesTls, dns: &str, token: &Token) -> Secret {
     }
 }
 
-/// Every Secret that an operator has made names its host.
+/// Returns whether an operator created this Secret. Operators always set the [`HOST`] annotation.
 fn is_ours(secret: &Secret) -> bool {
     secret.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(HOST))
 }

@@ -1,4 +1,4 @@
-//! What all tasks of a leader share.
+//! The state that all tasks of a leader share, and helpers for reading and writing an object's status.
 
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
@@ -30,7 +30,8 @@ use super::{
     time,
 };
 
-/// First pause after an error; doubled at each that follows, up to the last.
+/// The first and the longest pause before a failed reconciliation is retried. The pause doubles after each
+/// consecutive error.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_mins(1));
 
 pub struct Context {
@@ -42,7 +43,7 @@ pub struct Context {
     pub metrics: Metrics,
     pub fleet: Fleet,
     events: Events,
-    /// Errors in a row, by object.
+    /// The number of consecutive failed reconciliations of each object.
     failures: Mutex<HashMap<String, u32>>,
 }
 
@@ -68,7 +69,7 @@ impl Context {
         })
     }
 
-    /// The objects of a kind that this operator looks after.
+    /// Returns the API for the objects of kind `K` that this operator manages.
     pub fn watched<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
@@ -89,8 +90,8 @@ impl Context {
         self.failures.lock().remove(key);
     }
 
-    /// The objects of a kind that wait for a reconciliation: their newest spec is not observed, or the last
-    /// one failed.
+    /// Counts the objects that are waiting for a reconciliation, either because their newest spec has not
+    /// been observed yet or because their last reconciliation failed.
     pub fn queued<K>(&self, objects: &Store<Guarded<K>>, observed: impl Fn(&K) -> Option<i64>) -> usize
     where
         K: Resource<DynamicType = ()> + Clone,
@@ -103,7 +104,7 @@ impl Context {
         objects.state().iter().filter(|object| waits(object)).count()
     }
 
-    /// When to try again what failed.
+    /// Records a failed reconciliation, and returns when to retry it.
     pub fn failed(&self, kind: &str, key: &str) -> Action {
         self.metrics.reconciles.with_label_values(&[kind, "error"]).inc();
         let mut failures = self.failures.lock();
@@ -114,7 +115,8 @@ impl Context {
     }
 }
 
-/// This operator's term as the leader, for the servers that run whether it leads or not. Clones are one.
+/// A handle through which the servers, which run whether or not this operator is the leader, reach the
+/// context of the current term. Clones share their state.
 #[derive(Clone)]
 pub struct Leadership {
     pub metrics: Metrics,
@@ -131,18 +133,19 @@ impl Leadership {
         *self.context.lock() = context;
     }
 
-    /// `None` while another operator leads.
+    /// Returns the context of the current term, or `None` while this operator is not the leader.
     pub fn context(&self) -> Option<Arc<Context>> {
         self.context.lock().clone()
     }
 }
 
-/// How every controller watches.
+/// Returns the watch configuration that every controller uses.
 pub fn watching() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS)
 }
 
-/// An object's status, also where the rest cannot be read: its schema is then newer than this operator.
+/// Returns an object's status, even if the rest of the object cannot be deserialized because its schema is
+/// newer than this operator.
 pub async fn known_status<K, S>(
     client: &Client,
     object: &Guarded<K>,
@@ -171,17 +174,17 @@ where
 #[must_use]
 pub enum Written {
     Yes,
-    /// The object is gone, or is another one of the same name.
+    /// The object was deleted, or replaced by another one with the same name.
     Gone,
-    /// Another writer has changed a field that was [expected](Expected) to be as it was.
+    /// Another writer has changed the field that had an [expected](Expected) value.
     Changed,
 }
 
-/// A field that the stored object must have for a write to happen.
+/// A precondition for a write: the value that a field of the stored object must have.
 pub struct Expected {
-    /// A JSON pointer.
+    /// The location of the field, as a JSON pointer.
     pub path: &'static str,
-    /// Null for a field that must be absent.
+    /// The required value, or null if the field must be absent.
     pub value: Value,
 }
 
@@ -198,7 +201,8 @@ where
     write_status_if(api, name, uid, None, status).await
 }
 
-/// Replaces an object's status if the stored object is as expected, in one step.
+/// Replaces an object's status if the stored object meets the precondition. The check and the write are
+/// atomic.
 pub async fn write_status_if<K>(
     api: &Api<K>,
     name: &str,
@@ -209,7 +213,8 @@ pub async fn write_status_if<K>(
 where
     K: Resource<DynamicType = ()> + Clone,
 {
-    // A merge patch would change any object of this name: for a status, the API server ignores the UID in it.
+    // A merge patch would change any object with this name, because the API server ignores the UID in a merge
+    // patch of the status.
     let mut patch = vec![json!({ "op": "test", "path": "/metadata/uid", "value": uid })];
     patch.extend(
         expected.iter().map(|field| json!({ "op": "test", "path": field.path, "value": field.value })),
@@ -227,7 +232,8 @@ where
         Err(kube::Error::Api(status)) if status.code == 422 => status,
         Err(error) => return Err(error),
     };
-    // A test that fails and a status that is not valid have the same code.
+    // The API server answers 422 both for a failed `test` operation and for an invalid status, so the stored
+    // object has to show which one it was.
     let request = http::Request::get(url).body(Vec::new()).map_err(kube::Error::HttpError)?;
     let stored: Value = match client.request(request).await {
         Err(kube::Error::Api(status)) if status.code == 404 => return Ok(Written::Gone),
@@ -243,7 +249,7 @@ where
     }
 }
 
-/// A condition as of now.
+/// Creates a condition whose transition time is the current time.
 pub fn condition(
     type_: &str,
     status: impl Into<ConditionStatus>,
@@ -271,7 +277,8 @@ mod tests {
 
     use super::*;
 
-    /// An API server that refuses every write with this code, and has an object of the UID `2`.
+    /// Returns a client for a mock API server that answers every write with `code`, and whose object has the
+    /// UID `2`.
     fn refusing(code: u16) -> Client {
         let answer = move |request: Request<Body>| async move {
             let (code, body) = if request.method() == Method::PATCH {
@@ -295,7 +302,7 @@ mod tests {
         write_status(&api, "e", uid, &ExperimentStatus::default()).await
     }
 
-    /// Otherwise the same refusal would be written again and again.
+    /// If the status were unknown, the operator would write the same refusal again and again.
     #[tokio::test]
     async fn the_status_of_an_object_that_cannot_be_read_is_known() {
         let object = |spec: Value| {
@@ -327,7 +334,7 @@ mod tests {
     async fn another_object_of_the_same_name_is_left_alone() {
         assert_eq!(write(422, "1").await.unwrap(), Written::Gone);
         assert_eq!(write(404, "1").await.unwrap(), Written::Gone);
-        // Nothing is known of an object that could not be written just now, or with that status.
+        // A transient failure or an invalid status does not show that the object is gone.
         for code in [409, 422, 500] {
             assert!(write(code, "2").await.is_err(), "{code}");
         }

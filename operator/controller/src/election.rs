@@ -1,7 +1,8 @@
-//! Which of several operators leads: the holder of a Lease. Only the leader writes, drives experiments and
-//! serves tables.
+//! Leader election. The operator that holds a Lease is the leader, and only the leader writes objects, drives
+//! experiments and serves tables.
 //!
-//! This process holds the Lease while the Lease names it, even if the answer to its last write was lost.
+//! This process holds the Lease as long as the Lease names it, even if the response to its last write was
+//! lost.
 
 use std::time::Duration;
 
@@ -19,30 +20,32 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::tenure::Tenure;
 
 const NAME: &str = "netsplit-operator";
-/// A leader that has not renewed the Lease for this time has lost it. It is well below a fault's lease, so
-/// that a successor renews the faults in time.
+/// The time after which a leader that has not renewed the Lease loses it. This is well below a fault's lease,
+/// so that a successor renews the faults before they expire.
 const LEASE: Duration = Duration::from_secs(6);
-/// Another renewal is sent after this time even if the last one has no answer: its connection may be dead.
+/// The interval between renewals. A renewal is sent even if the previous one is still unanswered, because
+/// that one's connection may be dead.
 const RENEW_EVERY: Duration = Duration::from_secs(2);
-/// The leader gives up this long after it sent its last renewal. Others take over a whole lease after they
-/// have seen that one, and it takes a moment to cancel what is under way.
+/// The time after sending its last successful renewal at which the leader steps down. Other operators take
+/// over a whole lease after they see that renewal, and the difference leaves time to cancel requests in
+/// flight.
 const LEADS_FOR: Duration = Duration::from_millis(5_500);
 const TRY_EVERY: Duration = Duration::from_secs(1);
-/// After a failed renewal: an API server that refuses at once must not be called without a pause.
+/// The pause after a failed renewal, which avoids a busy loop if the API server refuses requests immediately.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Remembers the term: it rises even if the Lease itself is deleted, or its holder keeps its name. Every
-/// Lease of netsplit has it.
+/// The annotation that records the term. The term increases even if the Lease is deleted, or if its holder
+/// stays the same. Every Lease that netsplit writes has this annotation.
 const TERM: &str = "netsplit.dev/term";
 
 pub struct Election {
     api: Api<Lease>,
     namespace: String,
     identity: String,
-    /// Owns the Lease, which is deleted with it.
+    /// The owner of the Lease. Kubernetes deletes the Lease together with its owner.
     owner: Option<OwnerReference>,
     /// The last seen version of the Lease, and when it was first seen.
     seen: Option<(Lease, Instant)>,
-    /// The tenure of the last election that was won.
+    /// The tenure that began with the last election that this process won.
     tenure: Tenure,
 }
 
@@ -50,29 +53,31 @@ pub struct Election {
 enum Written {
     Yes {
         lease: Box<Lease>,
-        /// When it was sent.
+        /// The time at which the request was sent.
         at: Instant,
     },
-    /// This process no longer holds it; the reason.
+    /// This process does not hold the Lease any more, for the given reason.
     Lost(&'static str),
 }
 
 impl Election {
-    /// `identity` differs between any two processes. `client` must not retry by itself.
+    /// Creates a candidate. `identity` must be unique to this process, and `client` must not retry requests
+    /// by itself.
     pub fn new(client: Client, namespace: &str, identity: String, owner: Option<OwnerReference>) -> Self {
         let tenure = Tenure::until(Instant::now());
         let api = Api::namespaced(client, namespace);
         Self { api, namespace: namespace.to_owned(), identity, owner, seen: None, tenure }
     }
 
-    /// Waits until this process leads; returns the term, which is higher than all before, and how long it
-    /// lasts.
+    /// Waits until this process is the leader. Returns the term, which is higher than all earlier ones, and
+    /// the tenure, which says how long the term lasts.
     pub async fn win(&mut self) -> (u64, Tenure) {
         loop {
             let began = Instant::now();
             match timeout(LEADS_FOR, self.try_win()).await {
                 Ok(Ok(Some(term))) => {
-                    // What is left of an earlier tenure must not write in this one.
+                    // The tenure is a new one, so that tasks left over from an earlier term cannot write in
+                    // this one.
                     self.tenure = Tenure::until(began + LEADS_FOR);
                     return (term, self.tenure.clone());
                 }
@@ -119,8 +124,8 @@ impl Election {
         Ok(self.write(self.api.replace(NAME, &PostParams::default(), &lease).await)?.then_some(term))
     }
 
-    /// Renews the Lease until it has expired or has another holder; returns the reason. This process must
-    /// then stop acting.
+    /// Keeps renewing the Lease until it expires or has another holder, and returns the reason. This process
+    /// must then stop acting as the leader.
     pub async fn keep(&mut self) -> String {
         let mut renewals: FuturesUnordered<BoxFuture<'static, Result<Written>>> = FuturesUnordered::new();
         let mut next = Instant::now() + RENEW_EVERY;
@@ -144,7 +149,8 @@ impl Election {
                     }
                 },
                 () = sleep_until(next) => {
-                    // A renewal without an answer may be written by now: the Lease is then read first.
+                    // An unanswered renewal may have been stored in the meantime, so in that case the Lease
+                    // is read first.
                     let known = self.seen.as_ref().filter(|_| renewals.is_empty());
                     let known = known.map(|(lease, _)| lease.clone());
                     let keep = |spec: &mut LeaseSpec| spec.renew_time = Some(MicroTime(Timestamp::now()));
@@ -156,7 +162,7 @@ impl Election {
         }
     }
 
-    /// Lets a successor take over at once.
+    /// Releases the Lease, so that a successor can take over immediately.
     pub async fn resign(&mut self) {
         let known = self.seen.take().map(|(lease, _)| lease);
         let release = |spec: &mut LeaseSpec| spec.holder_identity = None;
@@ -173,7 +179,7 @@ impl Election {
         let now = MicroTime(Timestamp::now());
         let mut metadata = ObjectMeta { managed_fields: None, ..metadata };
         metadata.annotations.get_or_insert_default().insert(TERM.to_owned(), term.to_string());
-        // With the owner that an uninstalled operator has left, the Lease would be deleted.
+        // If the Lease kept the owner that an uninstalled operator set, Kubernetes would delete the Lease.
         if let Some(owner) = &self.owner {
             metadata.owner_references = Some(vec![owner.clone()]);
         }
@@ -190,7 +196,8 @@ impl Election {
         }
     }
 
-    /// Whether the Lease was written; false if another process was faster.
+    /// Records the result of a write. Returns whether it succeeded, or `false` if another process wrote
+    /// first.
     fn write(&mut self, written: kube::Result<Lease>) -> Result<bool> {
         match written {
             Ok(lease) => {
@@ -203,12 +210,13 @@ impl Election {
     }
 }
 
-/// The holder; none if the Lease was released.
+/// Returns the holder of the Lease, or `None` if the Lease was released.
 fn holder(lease: &Lease) -> Option<&str> {
     lease.spec.as_ref()?.holder_identity.as_deref().filter(|holder| !holder.is_empty())
 }
 
-/// Changes the Lease if this process holds it. Without `known`, its last version, the Lease is read first.
+/// Changes the Lease if this process holds it. `known` is the last known version of the Lease; if it is
+/// `None`, the Lease is read first.
 async fn write_again(
     api: Api<Lease>,
     identity: String,
@@ -228,7 +236,8 @@ async fn write_again(
         let at = Instant::now();
         match api.replace(NAME, &PostParams::default(), &lease).await {
             Ok(lease) => return Ok(Written::Yes { lease: Box::new(lease), at }),
-            // The version has changed: by a renewal whose answer came late or never, or by another process.
+            // The version has changed. The cause is either another process, or a renewal whose response was
+            // late or lost.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             Err(error) => return Err(error).context("cannot write the Lease"),
         }

@@ -1,4 +1,4 @@
-//! Events about objects, for people.
+//! Publishes Kubernetes events about testnets and experiments.
 
 use std::{
     collections::HashMap,
@@ -12,25 +12,26 @@ use kube::{
 };
 use parking_lot::Mutex;
 
-/// An event that is repeated within this time is counted, not published anew.
+/// The window in which a repeated event increases the count of the existing one instead of being published
+/// again.
 const SAME_EVENT_WITHIN: Duration = Duration::from_mins(6);
 
 pub struct Events {
     client: Client,
     reporter: Reporter,
-    /// By note, and when each was last used. A recorder merges the events of one object that have one reason,
-    /// and keeps the first note only: each note needs its own recorder.
+    /// A recorder for each note, with the time at which it was last used. Each note needs its own recorder,
+    /// because a recorder merges an object's events that have the same reason, and keeps only the first note.
     recorders: Mutex<HashMap<String, (Instant, Recorder)>>,
 }
 
 impl Events {
-    /// `pod` is the operator that reports.
+    /// Creates a publisher that names the operator pod `pod` as the source of its events.
     pub fn new(client: Client, pod: String) -> Self {
         let reporter = Reporter { controller: "netsplit-operator".to_owned(), instance: Some(pod) };
         Self { client, reporter, recorders: Mutex::default() }
     }
 
-    /// A failure is only logged.
+    /// Publishes an event. A failure is logged, and otherwise ignored.
     pub async fn tell(&self, object: &ObjectReference, type_: EventType, reason: &str, note: String) {
         let note = if note.len() > 1_000 { note.chars().take(900).collect() } else { note };
         let recorder = self.recorder(&note);
@@ -69,7 +70,7 @@ mod tests {
     async fn events_that_differ_only_in_their_note_are_separate() {
         let written: Arc<Mutex<Vec<Method>>> = Arc::default();
         let seen = Arc::clone(&written);
-        // An API server that accepts everything.
+        // This mock API server accepts every request.
         let answer = move |request: Request<Body>| {
             seen.lock().push(request.method().clone());
             async { Ok::<_, Infallible>(Response::new(Body::from(br#"{"metadata":{"name":"e"}}"#.to_vec()))) }

@@ -1,4 +1,4 @@
-//! The leader's running tasks: a session for each testnet, a task for each experiment.
+//! The registry of the leader's running tasks: a session for each testnet, and a task for each experiment.
 
 use std::{
     collections::HashMap,
@@ -20,26 +20,26 @@ use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{experiment::is_over, metrics::Metrics, testnet::Facts};
 
-/// How soon the end of an object is noticed.
+/// The interval at which the fleet checks for deleted objects and finished tasks.
 const SWEEP_EVERY: Duration = Duration::from_millis(50);
 /// How long the experiments of a changed testnet may take to heal before they are cancelled.
 const ENDS_WITHIN: Duration = Duration::from_secs(10);
-/// How long a written verdict may take to come back by the watch.
+/// How long a verdict that was written may take to appear in the watch.
 const SEEN_WITHIN: Duration = Duration::from_secs(10);
 
 pub type Guarded<K> = DeserializeGuard<K>;
 
-/// Namespace and name of a testnet.
+/// The namespace and name of a testnet.
 pub type Key = (String, String);
 
-/// A testnet that is followed.
+/// A testnet that this operator follows, which means that it has a session that observes the nodes.
 #[derive(Clone)]
 pub struct Followed {
     pub uid: String,
     pub backend: Arc<KubernetesBackend>,
     pub session: Arc<Session>,
     monitor: Arc<Monitor>,
-    /// What the reconciler knows, for the status.
+    /// The reconciler's results, which are passed to the task that writes the status.
     pub facts: Arc<watch::Sender<Facts>>,
     _status: Arc<AbortOnDropHandle<()>>,
 }
@@ -57,14 +57,14 @@ impl Followed {
     }
 }
 
-/// An experiment that runs, or waits for its turn.
+/// An experiment that is running, or is queued in its testnet's session.
 struct Run {
     object: ObjectRef<Guarded<Experiment>>,
     testnet: Key,
-    /// Asks it to heal what it did, and to end.
+    /// The token that asks the run to heal its faults and stop.
     cancel: CancellationToken,
     task: AbortOnDropHandle<()>,
-    /// When its task was first seen to have ended.
+    /// The time at which the task was first found to have finished.
     ended: Option<Instant>,
 }
 
@@ -73,7 +73,7 @@ pub struct Fleet {
     inner: Mutex<Inner>,
 }
 
-/// The objects that exist, by the watches.
+/// The existing objects, as the watches have reported them.
 #[derive(Clone)]
 pub struct Stores {
     pub testnets: Store<Guarded<Testnet>>,
@@ -83,7 +83,7 @@ pub struct Stores {
 #[derive(Default)]
 struct Inner {
     testnets: HashMap<Key, Followed>,
-    /// By UID.
+    /// The runs, by the UID of their Experiment.
     runs: HashMap<String, Run>,
     stores: Option<Stores>,
 }
@@ -119,14 +119,15 @@ impl Fleet {
         self.inner.lock().testnets.remove(key);
     }
 
-    /// Also true for one that has just ended, until the object shows its verdict: else it would begin again.
-    /// Also true while a deleted one of the same name still heals: their faults have the same names.
+    /// Returns whether an experiment with this name has a run. A run that has just ended still counts until
+    /// the object shows its verdict, so that it does not start again. The run of a deleted experiment with
+    /// the same name counts while it heals, because the faults of both have the same names.
     pub fn is_running(&self, object: &ObjectRef<Guarded<Experiment>>) -> bool {
         self.inner.lock().runs.values().any(|run| run.object == *object)
     }
 
-    /// Waits until the experiments of a testnet whose session has failed have ended: each by itself, so that
-    /// its verdict has the reason.
+    /// Waits until the experiments of a testnet whose session has failed have ended. They are given time to
+    /// end by themselves, so that their verdicts contain the reason, and are cancelled after [`ENDS_WITHIN`].
     pub async fn end_runs(&self, testnet: &Key) {
         let began = Instant::now();
         loop {
@@ -162,12 +163,13 @@ impl Fleet {
         self.inner.lock().runs.insert(uid, Run { object, testnet, cancel, task, ended: None });
     }
 
-    /// Drops all tasks without healing: a successor adopts the faults.
+    /// Drops all tasks without healing their faults, which a successor adopts.
     pub fn abandon(&self) {
         *self.inner.lock() = Inner::default();
     }
 
-    /// Ends what belongs to objects that are gone, going or over, for as long as this operator leads.
+    /// Stops the runs and sessions of objects that are deleted, terminating or finished. This runs for as
+    /// long as this operator is the leader.
     pub async fn sweep(&self, metrics: &Metrics) {
         let mut tick = tokio::time::interval(SWEEP_EVERY);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -179,7 +181,8 @@ impl Fleet {
                 let Some(Stores { testnets, experiments }) = inner.stores.clone() else { continue };
                 inner.runs.retain(|uid, run| {
                     let object = experiments.get(&run.object).filter(|object| is(&**object, uid));
-                    // At once: the run itself would notice only when it next saves its state.
+                    // The run is cancelled here, because it would otherwise notice only when it next saves
+                    // its state.
                     if object.as_ref().is_none_or(|object| object.0.as_ref().is_ok_and(is_over)) {
                         run.cancel.cancel();
                     }
@@ -196,7 +199,7 @@ impl Fleet {
                 metrics.testnets.set(inner.testnets.len() as i64);
                 metrics.experiments.set(inner.runs.len() as i64);
             }
-            // The experiments on it end with this reason.
+            // The testnet's experiments end with this reason.
             for session in lost {
                 session.fail("its object was deleted".to_owned()).await;
             }
@@ -205,8 +208,8 @@ impl Fleet {
 }
 
 impl Run {
-    /// Whether its task has ended and the object does not show it yet. False after a time limit, since the
-    /// verdict may not have been written.
+    /// Returns whether the object does not yet show the verdict of this run, whose task has finished. Returns
+    /// `false` after [`SEEN_WITHIN`], because the verdict may never have been written.
     fn awaits_its_verdict(&mut self, object: Option<&Guarded<Experiment>>) -> bool {
         let ended = *self.ended.get_or_insert_with(Instant::now);
         let is_seen = object.is_none_or(|object| {
@@ -217,7 +220,7 @@ impl Run {
     }
 }
 
-/// Whether this is the object of that UID, and is to stay.
+/// Returns whether the object has this UID and is not being deleted.
 fn is(object: &impl kube::ResourceExt, uid: &str) -> bool {
     object.meta().uid.as_deref() == Some(uid) && object.meta().deletion_timestamp.is_none()
 }

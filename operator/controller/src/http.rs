@@ -1,4 +1,4 @@
-//! `/metrics`, `/live` and `/ready`.
+//! The HTTP server for `/metrics`, `/live` and `/ready`.
 
 use std::net::SocketAddr;
 
@@ -15,7 +15,8 @@ use netsplit_metrics::TEXT_FORMAT;
 
 use super::{context::Leadership, fleet::Stores};
 
-/// Serves until the task is aborted. Always ready: an operator that does not lead can take over.
+/// Serves until the task is aborted. `/ready` always succeeds, because an operator that is not the leader is
+/// ready to take over.
 pub async fn serve(address: SocketAddr, leadership: Leadership) -> Result<()> {
     let listener = tokio::net::TcpListener::bind(address)
         .await
@@ -35,7 +36,7 @@ async fn scrape(State(leadership): State<Leadership>) -> Response {
     }
 }
 
-/// The operator's own metrics; a leader adds those of its testnets.
+/// Renders the operator's own metrics and, on the leader, the metrics of its testnets.
 async fn text(leadership: &Leadership) -> Result<String> {
     let mut families = Vec::new();
     if let Some(context) = leadership.context() {

@@ -1,10 +1,12 @@
-//! `netsplit operator`: testnets and experiments as objects of a cluster.
+//! The Kubernetes operator (`netsplit operator`), which runs the Testnet and Experiment objects of a cluster.
 //!
-//! Every operator serves HTTP and the table server's port; one of them leads, by a Lease. The leader
-//! reconciles Testnets (`testnet`), follows their nodes and drives their Experiments (`experiment`) in the
-//! same sessions as one machine does. The existing Experiments alone define the faults. The agents get all of
-//! them together, under a lease, so that neither a deleted object nor a dead operator leaves one behind,
-//! without any finalizer.
+//! Every operator pod serves HTTP and listens on the table server's port. One of them is elected leader
+//! through a Lease. The leader reconciles Testnets (`testnet`), observes their nodes, and drives their
+//! Experiments (`experiment`), using the same sessions as netsplit does on one machine.
+//!
+//! The active faults are determined solely by the Experiments that exist. The link agents receive all faults
+//! together, under a lease. No finalizer is therefore needed: neither a deleted object nor a dead operator
+//! leaves a fault behind.
 //!
 //! The modules `testnet/` and `experiment/` define what the operator does with an object, and what it reports
 //! in the status. The operator's own metrics are in `metrics.rs`. Run `make gen` after you change them.
@@ -121,7 +123,8 @@ impl OperatorArgs {
         format!("{}.{}.svc", self.tables_service, self.pod_namespace)
     }
 
-    /// `0.0.0.0` is every address, also where a pod's first one is of IPv6.
+    /// Returns the address to bind. `0.0.0.0` stands for all addresses, so it becomes `::` if the pod's first
+    /// address is an IPv6 address.
     fn listening(&self, mut address: SocketAddr) -> SocketAddr {
         if address.ip() == Ipv4Addr::UNSPECIFIED && self.pod_ip.is_ipv6() {
             address.set_ip(IpAddr::V6(Ipv6Addr::UNSPECIFIED));
@@ -139,13 +142,14 @@ impl OperatorArgs {
     }
 }
 
-/// Runs until it is asked to end (SIGTERM, SIGINT).
+/// Runs the operator until it receives SIGTERM or SIGINT.
 pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     let shutdown = Shutdown::on_signals()?;
     let mut config =
         Config::infer().await.context("cannot reach a cluster: run it in a pod, or set KUBECONFIG")?;
     let client = Client::try_from(config.clone()).context("cannot speak to the cluster")?;
-    // Only the tenure retries a leader's writes, since it checks each time that this operator still leads.
+    // Only the tenure's client may retry a leader's writes, because it checks before each attempt that this
+    // operator is still the leader.
     config.default_retry = false;
     let once = Client::try_from(config).context("cannot speak to the cluster")?;
     let leadership = Leadership::new(Metrics::new()?);
@@ -171,7 +175,7 @@ pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     }
 }
 
-/// What the operator works with in each term.
+/// The resources from which the operator builds the context of each term.
 struct Means<'a> {
     args: &'a OperatorArgs,
     catalog: Catalog,
@@ -180,7 +184,7 @@ struct Means<'a> {
     tables: TablesAddress,
 }
 
-/// Stands for election, and leads whenever it has won, until it is asked to end.
+/// Takes part in elections, and runs the leader's tasks after each win, until a shutdown is requested.
 async fn lead_when_elected(
     Means { args, catalog, client, hub, tables }: Means<'_>,
     mut election: Election,
@@ -212,7 +216,7 @@ async fn lead_when_elected(
             }
             () = shutdown.asked() => true,
         };
-        // This leader's tasks end here. Faults in force expire, unless a successor adopts them.
+        // This leader's tasks end here. Active faults expire unless a successor adopts them.
         context.fleet.abandon();
         hub.resign();
         leadership.set(None);
@@ -223,7 +227,7 @@ async fn lead_when_elected(
     }
 }
 
-/// All tasks of a leader; returns only if one of them fails.
+/// Runs all tasks of a leader. Returns only if one of them fails.
 async fn lead(context: &Arc<Context>) {
     let experiments = experiment::controller(context);
     let testnets = testnet::controller(context, experiments.store());

@@ -3,7 +3,7 @@
 use netsplit_metrics::{MetricFamily, Process, Registry};
 use prometheus::{DEFAULT_BUCKETS, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Result};
 
-/// All clones are one.
+/// The operator's metrics and their registry. Clones share their values.
 #[derive(Clone, Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -58,7 +58,7 @@ impl Metrics {
         Ok(metrics)
     }
 
-    /// A term begins or ends, and with it all work.
+    /// Records that a term begins or ends, and resets the gauges that count the work of a term.
     pub fn leads(&self, leads: bool) {
         self.leader.set(leads.into());
         self.terms.inc_by(leads.into());

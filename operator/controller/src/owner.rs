@@ -1,10 +1,11 @@
-//! The owner of the operator's own objects: its Deployment, which is deleted when the operator is
-//! uninstalled, and not before.
+//! Finds the owner of the operator's own objects. The owner is the operator's Deployment, which is deleted
+//! when the operator is uninstalled, and not before.
 
 use k8s_openapi::{api::apps::v1::Deployment, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{Api, Client, Resource as _};
 
-/// None for an operator that runs outside of the cluster, and has no Deployment.
+/// Returns a reference to the operator's Deployment. Returns `None` if it cannot be read, or if there is none
+/// because the operator runs outside the cluster.
 pub async fn find(client: &Client, namespace: &str, deployment: Option<&str>) -> Option<OwnerReference> {
     let deployments: Api<Deployment> = Api::namespaced(client.clone(), namespace);
     match deployments.get(deployment?).await {

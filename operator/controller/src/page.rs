@@ -1,5 +1,5 @@
-//! The live page on a cluster. A click makes the same objects as the command line does, so `netsplit status`
-//! shows its fault, `netsplit heal` ends it, and another leader adopts it.
+//! The live page on a cluster. A click creates the same objects as the command line does, so
+//! `netsplit status` shows the fault, `netsplit heal` ends it, and a new leader adopts it.
 
 use std::{net::Ipv4Addr, sync::Arc, time::Duration};
 
@@ -20,12 +20,14 @@ use crate::{
     plain::{self, MADE_BY, UNTIL_HEALED},
 };
 
-/// On the pod's loopback, which `kubectl port-forward` reaches and no other pod does.
+/// The port of the live page. It is bound on the pod's loopback interface, which `kubectl port-forward` can
+/// reach and other pods cannot.
 pub const PAGE_PORT: u16 = 26_611;
-/// Longest wait for the proof of a fault, or of its end.
+/// The longest wait for the proof of a fault, or of its heal.
 const PROOF_DEADLINE: Duration = Duration::from_secs(15);
 
-/// Serves until the task is aborted. The operator's work does not depend on its page.
+/// Serves the page until the task is aborted. A failure is only logged, because the operator works without
+/// its page.
 pub async fn serve(leadership: Leadership, token: Token) {
     match TcpListener::bind((Ipv4Addr::LOCALHOST, PAGE_PORT)).await {
         Ok(listener) => {
@@ -68,7 +70,7 @@ impl Host for Site {
     }
 }
 
-/// The faults by hand of one testnet.
+/// The manual faults of one testnet.
 struct Faults {
     api: Api<crd::Experiment>,
     session: Arc<Session>,
@@ -94,7 +96,7 @@ impl Faults {
                 && fault.nodes().iter().any(|target| target == node)
         });
         anyhow::ensure!(!is_suspended, "a fault holds {node}: heal it first");
-        // Held until the kill is proven, and no longer.
+        // The node is kept down only until the kill is proven.
         let kill = plain::of_shape(&self.session.spec, &Shape::Kill(vec![node.to_owned()]), PROOF_DEADLINE);
         let name = self.begin(kill, "restart", Duration::ZERO).await?;
         self.end(&[name]).await
@@ -108,7 +110,7 @@ impl Faults {
         plain::made_by_hand(&self.api, &self.session.plan.name).await.context("cannot list the faults")
     }
 
-    /// Makes the object, and returns its name once its fault is proven.
+    /// Creates the Experiment, and returns its name once its fault is proven.
     async fn begin(&self, experiment: Experiment, by: &str, longer: Duration) -> Result<String> {
         netsplit_spec::validate(&experiment, &self.session.spec)?;
         let mut object = crd::Experiment::of(&experiment)?;

@@ -1,5 +1,5 @@
-//! Faults by hand on a cluster: plain Experiments, which the command line and the live page make, and delete
-//! to heal them.
+//! Manual faults on a cluster. Each is an Experiment without expectations, which the command line or the live
+//! page creates, and deletes to heal the fault.
 
 use std::time::Duration;
 
@@ -7,26 +7,26 @@ use kube::{Api, api::ListParams};
 use netsplit_engine::faults::Shape;
 use netsplit_spec::{Experiment, FaultKind, Testnet, crd};
 
-/// The label of the Experiments that netsplit has made: `run`, `hand` or `restart`.
+/// The label on Experiments that netsplit created. Its value is `run`, `hand` (a manual fault) or `restart`.
 pub const MADE_BY: &str = "netsplit.dev/made-by";
 /// The annotation of an Experiment for which `netsplit run` has started the testnet.
 pub const BEGINS_WITH_TESTNET: &str = "netsplit.dev/begins-with-testnet";
 
-/// A fault without an end of its own lasts for the longest time that a fault can: a day.
+/// The duration of a manual fault that has none of its own. It is the longest that a fault can last, one day.
 pub const UNTIL_HEALED: Duration = Experiment::LONGEST_FAULT;
 
-/// An experiment of this fault alone, from now on.
+/// Returns an experiment that consists of this one fault, which begins immediately.
 pub fn of_shape(testnet: &Testnet, shape: &Shape, lasts: Duration) -> Experiment {
     one_fault(testnet, shape.verb(), lasts, shape.kind())
 }
 
-/// Kills a node for the shortest time that a fault can have.
+/// Returns an experiment that kills a node for the shortest time that a fault can last.
 pub fn crash(testnet: &Testnet, node: &str) -> Experiment {
     one_fault(testnet, "restart", Duration::from_secs(1), FaultKind::Kill { kill: vec![node.to_owned()] })
 }
 
-/// An experiment of one fault that begins at once, without expectations. `word` names the fault and, with a
-/// random number, the object.
+/// Returns an experiment without expectations whose only fault begins immediately. `word` is the name of the
+/// fault and, with a random suffix, the name of the object.
 fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) -> Experiment {
     Experiment {
         name: format!("{word}-{:06x}", rand::random_range(0..1_u32 << 24)),
@@ -52,14 +52,14 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
     }
 }
 
-/// The faults by hand of a testnet, also those that are over.
+/// Lists the manual faults of a testnet, including those that are over.
 pub async fn made_by_hand(api: &Api<crd::Experiment>, testnet: &str) -> kube::Result<Vec<crd::Experiment>> {
     let mut all = api.list(&ListParams::default().labels(&format!("{MADE_BY}=hand"))).await?.items;
     all.retain(|object| object.spec.testnet() == testnet);
     Ok(all)
 }
 
-/// The shape of a fault that was made by hand.
+/// Returns the shape of a manual fault.
 pub fn shape_of(testnet: &Testnet, object: &crd::Experiment) -> Option<Shape> {
     Shape::of(testnet, &object.read().ok()?.faults.first()?.kind).ok()
 }

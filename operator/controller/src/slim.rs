@@ -1,20 +1,23 @@
-//! An outcome that fits into an object's status.
+//! Reduces a run's outcome until it fits into an object's status.
 
 use netsplit_engine::outcome::{LinkSnapshot, RunOutcome, Series};
 use netsplit_plan::experiment::Verdict;
 
-/// Heights in a slim outcome: some 60 KiB.
+/// The maximum number of heights in a reduced outcome, which take about 60 KiB.
 const MAX_HEIGHTS: usize = 10_000;
-/// Links in it, over all snapshots: some 200 KiB.
+/// The maximum number of links in all snapshots together, which take about 200 KiB.
 const MAX_LINKS: usize = 1_200;
-/// Bytes of a text in it: two sides of a hundred nodes each fit.
+/// The maximum length of each text, in bytes. It is enough to name two sides of a hundred nodes each.
 const MAX_TEXT: usize = 4_000;
-/// Bytes of a slim outcome as JSON: etcd takes 1.5 MiB in one object, and an object's status holds more than
-/// the outcome.
+/// The maximum size of a reduced outcome as JSON, in bytes. etcd accepts 1.5 MiB for an object, and the
+/// status contains more than the outcome.
 const MAX_BYTES: usize = 600_000;
 
-/// As JSON that is small enough for an object of Kubernetes: few points, and of very many links some, those
-/// that are not as configured first. The larger the run, the less of each; every count is there.
+/// Serializes the outcome as JSON that is small enough for a Kubernetes object.
+///
+/// The series of heights is thinned out, long texts are truncated, and long lists of links are cut, keeping
+/// first the links that do not behave as configured. The larger the run, the less of each remains. All counts
+/// are preserved.
 pub fn to_json(outcome: &RunOutcome) -> serde_json::Result<String> {
     let mut part = 1;
     loop {
@@ -26,7 +29,7 @@ pub fn to_json(outcome: &RunOutcome) -> serde_json::Result<String> {
     }
 }
 
-/// With one `part` of what a slim outcome may hold.
+/// Returns a copy of the outcome that is reduced to the limits above, each divided by `part`.
 fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
     let heights = outcome.series.points.len() * outcome.nodes.len().max(1);
     let step = heights.div_ceil((MAX_HEIGHTS / part).max(1)).max(1);
@@ -53,7 +56,7 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
     for line in slim.exits.iter_mut().flat_map(|event| &mut event.exit.lines) {
         shorten(line, most);
     }
-    // The end of an output says most.
+    // The end of a script's output is kept, because it is the most informative part.
     for script in &mut slim.scripts {
         let start = script.output.ceil_char_boundary(script.output.len().saturating_sub(4 * most));
         if start > 0 {
@@ -71,7 +74,7 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
     slim
 }
 
-/// Cuts a text off after so many bytes, and says how much of it is missing.
+/// Truncates a text to `most` bytes, and appends a note that says how many bytes are missing.
 pub fn shorten(text: &mut String, most: usize) {
     if text.len() > most {
         let end = text.floor_char_boundary(most);
@@ -89,7 +92,7 @@ mod tests {
 
     use super::*;
 
-    /// Of a thousand nodes, with as many faults and events as there can be.
+    /// The run has a thousand nodes, and the maximum number of faults and events.
     #[test]
     fn the_largest_run_fits_into_an_object() {
         let nodes: Vec<String> = (0..1_000).map(|n| format!("validator-{n}")).collect();

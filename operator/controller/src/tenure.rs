@@ -1,9 +1,9 @@
-//! How long this operator may write as the leader.
+//! Limits this operator's writes to the time in which it is certain to be the leader.
 //!
-//! A process that was paused, by a busy machine or by a signal, may still act as the leader, and could undo
-//! its successor's work. So every write is refused here once the Lease may have expired, and one without an
-//! answer by then is cancelled. Retries pass this check again. Link agents need no such check: they refuse
-//! tables of an earlier term.
+//! A process that was paused, by a busy machine or by a signal, may still believe that it is the leader, and
+//! could undo its successor's work. Every write is therefore refused here once the Lease may have expired,
+//! and a write that is still unanswered at that time is cancelled. Each retry is checked again. Link agents
+//! need no such check, because they refuse tables from an earlier term.
 
 use std::sync::Arc;
 
@@ -16,11 +16,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 use tower::retry::RetryLayer;
 
-/// Cheap to clone; all clones are one.
+/// The deadline until which this operator may write. It is cheap to clone, and clones share the deadline.
 #[derive(Clone, Debug)]
 pub struct Tenure(Arc<Mutex<Instant>>);
 
-/// Why a write was not sent.
+/// The error for a write that was refused or cancelled because the tenure has ended.
 #[derive(Debug, thiserror::Error)]
 #[error("lost leadership; refusing to write")]
 pub struct LostLeadership;
@@ -34,12 +34,12 @@ impl Tenure {
         *self.0.lock() = end;
     }
 
-    /// When it is over, unless it is extended before.
+    /// Returns the time at which the tenure ends, unless it is extended first.
     pub fn end(&self) -> Instant {
         *self.0.lock()
     }
 
-    /// Returns when it is over.
+    /// Waits until the tenure has ended.
     async fn over(&self) {
         loop {
             let end = self.end();
@@ -50,7 +50,8 @@ impl Tenure {
         }
     }
 
-    /// A client that writes during this tenure only, and reads always. `client` must not retry by itself.
+    /// Returns a client that can always read, but can write only during this tenure. `client` must not retry
+    /// requests by itself.
     pub fn client(&self, client: Client) -> Client {
         let tenure = self.clone();
         let namespace = client.default_namespace().to_owned();
@@ -90,7 +91,7 @@ mod tests {
 
     const POD: &str = r#"{"apiVersion":"v1","kind":"Pod","metadata":{"name":"it"}}"#;
 
-    /// An API server that knows one pod and takes every change.
+    /// Returns a client for a mock API server that has one pod and accepts every change.
     fn server() -> Client {
         let answer = |_: Request<Body>| async {
             Ok::<_, Infallible>(Response::new(Body::from(POD.as_bytes().to_vec())))
@@ -120,7 +121,7 @@ mod tests {
         write(&pods).await.unwrap();
     }
 
-    /// The API server is busy until after the end, and would take the write then.
+    /// The API server is busy until the tenure ends, and would accept the write after that.
     #[tokio::test(start_paused = true)]
     async fn a_refused_write_is_not_retried_after_the_end() {
         let end = Instant::now() + Duration::from_secs(2);

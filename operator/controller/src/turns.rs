@@ -1,4 +1,5 @@
-//! Shared by both controllers: each changed object is reconciled, counted, timed, and retried after an error.
+//! The reconciliation loop that both controllers share. It reconciles each changed object, records the count
+//! and duration in the metrics, and retries after an error.
 
 use std::{fmt, future::Future, sync::Arc};
 
@@ -16,13 +17,13 @@ use serde::de::DeserializeOwned;
 
 use super::{context::Context, fleet::Guarded};
 
-/// What every reconciliation gets.
+/// The state that is passed to every reconciliation.
 pub struct Shared {
     pub context: Arc<Context>,
     pub experiments: Store<Guarded<Experiment>>,
 }
 
-/// Runs until it is dropped. `kind` is what metrics and the log call the objects.
+/// Runs a controller until the future is dropped. `kind` names the objects in metrics and log messages.
 pub async fn run<K, E, F>(
     kind: &'static str,
     controller: Controller<Guarded<K>>,

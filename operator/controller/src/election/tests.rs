@@ -1,3 +1,5 @@
+//! Tests of leader election against a mock API server.
+
 use std::{
     convert::Infallible,
     sync::{Arc, Mutex},
@@ -8,7 +10,7 @@ use kube::client::Body;
 
 use super::*;
 
-/// An API server with one Lease, which can answer late.
+/// A mock API server that stores one Lease, and can delay its responses.
 #[derive(Clone, Default)]
 struct Server(Arc<Mutex<Kept>>);
 
@@ -16,7 +18,7 @@ struct Server(Arc<Mutex<Kept>>);
 struct Kept {
     lease: Option<Lease>,
     version: u64,
-    /// The delay of each of the next answers. Their requests are applied at once.
+    /// The delays of the next responses. The requests themselves take effect immediately.
     late: Vec<Duration>,
 }
 
@@ -81,7 +83,7 @@ async fn leads_for(election: &mut Election, time: Duration) -> Result<(), String
 
 #[tokio::test(start_paused = true)]
 async fn slow_answers_do_not_end_leadership() {
-    // One late answer, then many.
+    // The first two cases delay one response, and the third delays many.
     let one = |secs| vec![Duration::from_secs(secs)];
     for late in [one(3), one(60), vec![Duration::from_millis(2_500); 20]] {
         let server = Server::default();
@@ -117,11 +119,11 @@ async fn one_leads_and_another_one_takes_over() {
     timeout(LEASE.mul_f32(0.8), other.win()).await.map(drop).unwrap_err();
     other.win().await;
     assert_eq!(server.holder().as_deref(), Some("b"));
-    // As for a process that was paused.
+    // This simulates a process that was paused, and still believes that it is the leader.
     one.tenure.extend(Instant::now() + LEADS_FOR);
     assert_eq!(leads_for(&mut one, LEASE).await, Err("another operator leads".to_owned()));
 
-    // A successor need not wait for the end of what was released.
+    // A successor does not have to wait for a released Lease to expire.
     other.resign().await;
     assert_eq!(server.holder(), None);
     let began = Instant::now();

@@ -20,10 +20,10 @@ use super::{
 };
 use crate::{context::Context, slim};
 
-/// Size of the event queue.
+/// The capacity of the channel that carries a run's progress.
 const PENDING_EVENTS: usize = 64;
 
-/// Starts the run; the fleet keeps its task.
+/// Spawns the task of a run, and registers it with the fleet.
 pub fn start(context: &Arc<Context>, ready: Ready) {
     let cancel = CancellationToken::new();
     let (uid, object, testnet) = (ready.uid.clone(), ready.object.clone(), ready.testnet.clone());
@@ -55,7 +55,8 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
         let note = "another operator began it; this one continues".to_owned();
         context.tell(&reference, EventType::Normal, "Resumed", note).await;
     }
-    // A fault without expectations says nothing about the chain, and also holds in new pods.
+    // An experiment without expectations draws no conclusion about the chain, and its faults also apply to
+    // new pods, so its pods may be replaced.
     let witness = (!valid.expect.is_empty())
         .then(|| Witness::new(backend, valid.nodes.clone(), status.state.as_deref()));
     let (events, mut progress) = mpsc::channel(PENDING_EVENTS);
@@ -103,7 +104,7 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
     conclude(&context, &journal, &reference, end, &cancel).await;
 }
 
-/// The end of a run, for its status.
+/// The result of a run, as it is written to the status.
 pub struct End {
     pub verdict: Verdict,
     pub summary: Option<String>,
@@ -118,7 +119,7 @@ impl End {
         Self { summary: Some(outcome.summary()), outcome: json.ok(), verdict: outcome.verdict }
     }
 
-    /// Of a run without a verdict of its own.
+    /// Creates the result of a run that ended before it reached a verdict of its own.
     fn early(phase: Phase, why: Problem) -> Self {
         let verdict = Verdict {
             phase,

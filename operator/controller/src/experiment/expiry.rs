@@ -13,10 +13,10 @@ use netsplit_spec::crd::{Experiment, ExperimentStatus};
 
 use crate::context::{Context, write_status};
 
-/// The longest requeue: the controller's queue does not take a delay of years.
+/// The longest requeue delay. The controller's queue does not accept a delay of years.
 const LOOK_AGAIN: Duration = Duration::from_hours(24);
 
-/// Deletes the object after its time, or requeues it until then.
+/// Deletes the object if its time to live has passed, and otherwise requeues it until then.
 pub async fn look_after(context: &Context, experiment: &Experiment) -> kube::Result<Action> {
     let namespace = experiment.namespace().unwrap_or_default();
     let api = Api::<Experiment>::namespaced(context.client.clone(), &namespace);
@@ -29,7 +29,7 @@ pub async fn look_after(context: &Context, experiment: &Experiment) -> kube::Res
     Ok(left.map_or_else(Action::await_change, |left| Action::requeue(left.min(LOOK_AGAIN))))
 }
 
-/// How long it stays; `None`: until a user deletes it.
+/// Returns the object's remaining time to live, or `None` if it stays until a user deletes it.
 fn time_left(experiment: &Experiment, now_ms: u64) -> Option<Duration> {
     let seconds = experiment.spec.ttl_seconds_after_finished()?;
     let finished: Timestamp = experiment.status.as_ref()?.finished_at.as_ref()?.parse().ok()?;
@@ -38,7 +38,8 @@ fn time_left(experiment: &Experiment, now_ms: u64) -> Option<Duration> {
 }
 
 async fn delete(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<()> {
-    // Not if it was changed meanwhile: the new spec may keep it.
+    // The object is not deleted if it has changed in the meantime, because its new spec may have a longer
+    // time to live.
     let seen = Preconditions { uid: experiment.uid(), resource_version: experiment.resource_version() };
     match api.delete(&experiment.name_any(), &DeleteParams::background().preconditions(seen)).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
@@ -46,8 +47,8 @@ async fn delete(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<
     }
 }
 
-/// Updates `observedGeneration` of the status and of its conditions, for clients that wait for them. Only the
-/// time to live can change after the start, so the verdict also holds for the changed object.
+/// Updates `observedGeneration` in the status and its conditions, for clients that wait for it. Only the time
+/// to live can change after the start, so the verdict is still valid for the changed object.
 async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Result<()> {
     let generation = experiment.metadata.generation;
     let Some(old) = &experiment.status else { return Ok(()) };
@@ -62,7 +63,8 @@ async fn acknowledge(api: &Api<Experiment>, experiment: &Experiment) -> kube::Re
     write_status(api, &experiment.name_any(), &uid, &status).await.map(drop)
 }
 
-/// A restored status that was merged into the operator's keeps those of its fields that it did not have.
+/// Returns the status without the fields that contradict it. When a backup tool merges a restored status into
+/// the one that the operator wrote, the operator's fields remain wherever the restored status has none.
 fn without_leftovers(old: &ExperimentStatus) -> ExperimentStatus {
     let mut status = ExperimentStatus { state: None, ..old.clone() };
     let says = |type_: &str, is_true: bool| {

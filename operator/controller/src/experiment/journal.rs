@@ -1,4 +1,4 @@
-//! An experiment's status: its state, written before the run acts, and its observations.
+//! Writes an experiment's status: the run's state, which is saved before the run acts, and its observations.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,21 +22,25 @@ use crate::{
     time,
 };
 
-/// Well below the pause between two steps that counts as an overloaded host.
+/// The timeout for writing the state. It is well below the pause between two steps that counts as an
+/// overloaded host.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(700);
-/// No step waits for the verdict's write, which takes three requests if the object has a verdict already.
+/// The timeout for writing the verdict. It is longer because no step waits for this write, and because the
+/// write takes three requests if the object already has a verdict.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A state without an action is written this often: a successor continues from one that is at most this old.
+/// The interval at which the state is saved while the run takes no action. A successor continues from a state
+/// that is at most this old.
 const KEEP_EVERY: Duration = Duration::from_secs(2);
-/// Longest wait until the links of healed faults are seen open.
+/// The longest wait for the links of healed faults to be observed open.
 const SEEN_OPEN_WITHIN: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// After a failed write of the verdict.
+/// The pause before a failed write of the verdict is retried.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Bytes of the summary in a status, and of each sentence there: the whole object has to fit into etcd.
+/// The size limits, in bytes, for the summary in a status and for each sentence there. The whole object has
+/// to fit into etcd.
 const MOST: (usize, usize) = (100_000, 2_000);
 
-/// Cheap to clone; clones share their state.
+/// The writer of one experiment's status. It is cheap to clone, and clones share their state.
 #[derive(Clone)]
 pub struct Journal {
     api: Api<Experiment>,
@@ -48,7 +52,7 @@ pub struct Journal {
 }
 
 struct Kept {
-    /// As last written.
+    /// The status that was written last.
     status: ExperimentStatus,
     next: Instant,
 }
@@ -66,7 +70,8 @@ impl Journal {
         Self { api, name, uid, generation, session, kept }
     }
 
-    /// The journal of the run itself; `witness` for one with expectations.
+    /// Returns the writer through which the run saves its state. `witness` is set if the run has
+    /// expectations.
     pub fn writer(&self, witness: Option<Witness>) -> Writer {
         Writer { journal: self.clone(), witness }
     }
@@ -90,7 +95,7 @@ impl Journal {
         }
     }
 
-    /// Writes that the experiment waits for another one.
+    /// Reports in the status that the experiment is waiting for another one.
     pub async fn waits(&self) {
         let mut status = self.kept.lock().status.clone();
         status.phase = Some("Waiting".to_owned());
@@ -105,7 +110,8 @@ impl Journal {
 
     /// Writes the verdict, and retries until that succeeds or the object is gone.
     pub async fn finish(&self, end: &End, cancel: &CancellationToken) -> Finished {
-        // An interrupted run did not wait until its links were seen open, and this status is the last one.
+        // An interrupted run does not wait until its links are observed open. This is the last status that is
+        // written, so the wait happens here.
         let deadline = Instant::now() + SEEN_OPEN_WITHIN;
         while self.faults().iter().any(|fault| fault.state == "healing") && Instant::now() < deadline {
             sleep(LOOK_EVERY).await;
@@ -115,7 +121,8 @@ impl Journal {
             match self.write(status.clone(), VERDICT_TIMEOUT).await {
                 Err(WriteError::Over) => return Finished::Before,
                 Ok(()) | Err(WriteError::Gone) => return Finished::Now,
-                // A retry would fail, too. Phase, reasons and expectations are in fields of their own.
+                // Retrying the same status would fail again, so the outcome is dropped, and then the summary.
+                // The phase, reasons and expectations have their own fields.
                 Err(WriteError::TooLarge)
                     if status.outcome.take().or_else(|| status.summary.take()).is_some() =>
                 {
@@ -173,7 +180,7 @@ impl Journal {
     }
 }
 
-/// When an experiment got its verdict.
+/// Whether an experiment got its verdict from this run or from an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finished {
     Now,
@@ -181,14 +188,15 @@ pub enum Finished {
     Before,
 }
 
-/// The journal of a run.
+/// The engine's journal for one run, which saves the run's state in the Experiment's status.
 pub struct Writer {
     journal: Journal,
     witness: Option<Witness>,
 }
 
 impl Writer {
-    /// The state, with the pods of the witness, which a successor cannot observe any more.
+    /// Serializes the state together with the pods that the witness recorded, which a successor could not
+    /// find out afterwards.
     fn text(&mut self, state: &State) -> Result<String> {
         let mut all = serde_json::to_value(state)?;
         if let Some(witness) = &mut self.witness
@@ -233,7 +241,7 @@ impl netsplit_engine::experiment::Journal for Writer {
         status.state = Some(self.text(state).context("cannot write the experiment's state as JSON")?);
         match journal.write(status, WRITE_TIMEOUT).await {
             Ok(()) => Ok(true),
-            // The run ends, and heals its faults.
+            // The error makes the run stop and heal its faults.
             Err(error @ (WriteError::Gone | WriteError::Over)) => Err(error.into()),
             Err(error) => {
                 tracing::warn!(experiment = journal.name, %error, acts, "cannot write the state");
@@ -242,7 +250,8 @@ impl netsplit_engine::experiment::Journal for Writer {
         }
     }
 
-    /// A new pod may have lost its node's data, or belong to another chain.
+    /// Invalidates the run if a pod was replaced or a machine was lost. A new pod may have lost its node's
+    /// data, or belong to another chain.
     fn add_to(&mut self, observed: &mut Observed) {
         if let Some(problem) = self.witness.as_mut().and_then(Witness::problem) {
             observed.spoiled.get_or_insert(problem);
@@ -250,7 +259,7 @@ impl netsplit_engine::experiment::Journal for Writer {
     }
 }
 
-/// As reported by the API server, or by etcd behind it.
+/// Returns whether the API server, or etcd behind it, refused a write because the object is too large.
 fn is_too_large(status: &Status) -> bool {
     status.code == 413 || ["too large", "larger than max"].iter().any(|text| status.message.contains(text))
 }
@@ -291,8 +300,9 @@ fn fault_status(fault: &Fault) -> FaultStatus {
     }
 }
 
-/// `split proven`, for a column; faults that are not over come first. The state `open` is shown as `healed`:
-/// `split open` reads as if the fault were not over.
+/// Summarizes the faults for a `kubectl get` column, for example as `split proven`. Faults that are not over
+/// come first. The state `open` is shown as `healed`, because `split open` reads as if the fault were still
+/// active.
 fn summary(faults: &[FaultStatus]) -> Option<String> {
     const SHOWN: usize = 3;
     let one = |fault: &FaultStatus| {

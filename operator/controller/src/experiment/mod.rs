@@ -1,9 +1,9 @@
-//! Experiments: from the object to its verdict.
+//! Reconciles Experiment objects, and takes each one to its verdict.
 //!
-//! [`validate`] checks the object against its testnet; [`drive`] runs it in the testnet's session;
-//! [`journal`] writes its state and its observations to the status, before the run acts; [`witness`] checks
-//! that the nodes stay in their pods; [`over`] keeps a finished one finished; [`expiry`] deletes finished
-//! objects after their time.
+//! [`validate`] checks the object against its testnet, and [`drive`] runs it in the testnet's session.
+//! [`journal`] saves the run's state and observations in the status before the run acts. [`witness`] checks
+//! that the nodes' pods are not replaced. [`over`] prevents a finished experiment from running again, and
+//! [`expiry`] deletes it after its time to live.
 
 mod drive;
 mod expiry;
@@ -38,13 +38,13 @@ use super::{
     turns::{self, Shared},
 };
 
-/// A waiting experiment is reconciled this often: it waits for its testnet, or for another experiment.
+/// The requeue interval of an experiment that is waiting for its testnet, or for another experiment.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
-/// A running one is reconciled this often, in case its task ended without a verdict or belonged to another
-/// object.
+/// The requeue interval of a running experiment, in case its task ends without a verdict or belongs to an
+/// earlier object with the same name.
 const LOOK_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a reconciliation failed; it is retried.
+/// The reason why a reconciliation failed. Failed reconciliations are retried.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot read or write the status: {0}")]
@@ -55,7 +55,7 @@ pub enum Error {
     Expiry(#[source] kube::Error),
 }
 
-/// Not yet running, so that other controllers can get its store first.
+/// The experiment controller before it is started, so that other controllers can obtain its store first.
 pub struct Experiments {
     controller: Controller<Guarded<Experiment>>,
     context: Arc<Context>,
@@ -72,7 +72,7 @@ impl Experiments {
         self.controller.store()
     }
 
-    /// Runs until it is dropped.
+    /// Runs the controller until the future is dropped.
     pub async fn run(self) {
         let shared = Shared { context: self.context, experiments: self.controller.store() };
         turns::run("experiment", self.controller, shared, reconcile).await;
@@ -114,7 +114,7 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     Ok(action)
 }
 
-/// Whether a run with expectations would begin on pods that the operator is about to replace.
+/// Returns whether a run with expectations would begin on pods that the operator is about to replace.
 async fn would_be_spoiled(context: &Context, ready: &Ready) -> Result<bool, Error> {
     if ready.status.started_at.is_some() || ready.valid.expect.is_empty() {
         return Ok(false);
@@ -125,8 +125,8 @@ async fn would_be_spoiled(context: &Context, ready: &Ready) -> Result<bool, Erro
     Ok(is_changing || is_replaced || !is_newest(context, &ready.testnet.0, &followed).await?)
 }
 
-/// Whether the session follows the newest generation of the testnet's object. If both objects were applied
-/// together, the experiment's event may arrive before the testnet's.
+/// Returns whether the session follows the newest generation of the Testnet object. If the Testnet and the
+/// Experiment were applied together, the experiment's watch event may arrive before the testnet's.
 async fn is_newest(context: &Context, namespace: &str, followed: &Followed) -> Result<bool, Error> {
     let api = Api::<Testnet>::namespaced(context.client.clone(), namespace);
     let now = api.get_metadata_opt(&followed.session.plan.name).await.map_err(Error::Testnet)?;
@@ -136,7 +136,7 @@ async fn is_newest(context: &Context, namespace: &str, followed: &Followed) -> R
     }))
 }
 
-/// Why an experiment does not run.
+/// The reason why an experiment is not running.
 struct NotRunning {
     phase: &'static str,
     why: Vec<String>,
@@ -153,8 +153,8 @@ impl NotRunning {
     }
 }
 
-/// Writes the status of an experiment that does not run. A refused one is complete at once, for clients that
-/// wait for its end.
+/// Writes the status of an experiment that is not running. A refused experiment is marked complete
+/// immediately, so that clients that wait for its end do not hang.
 async fn write_not_running(
     context: &Context,
     object: &Guarded<Experiment>,
@@ -163,7 +163,7 @@ async fn write_not_running(
     let old = known_status(&context.client, object, |experiment| experiment.status.as_ref()).await;
     let old = old.map_err(Error::Status)?;
     let generation = object.meta().generation;
-    // Of an object that cannot be read, the caller does not know the status.
+    // The caller could not check whether the experiment is over if the object cannot be deserialized.
     if old.finished_at.is_some() && old.observed_generation == generation {
         return Ok(());
     }

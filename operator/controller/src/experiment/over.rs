@@ -1,5 +1,5 @@
-//! What has finished stays finished. A backup tool creates an object and writes its status a moment later, so
-//! an experiment can turn out to be over after the operator has begun it.
+//! Prevents a finished experiment from being run or overwritten. A backup tool creates an object and writes
+//! its status a moment later, so an experiment can turn out to be finished after the operator has started it.
 
 use kube::{
     Api,
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::context::{Expected, Written, write_status_if};
 
-/// Whether it has its verdict, or was refused and has not changed since.
+/// Returns whether the experiment has a verdict, or was refused and has not been changed since.
 pub fn is_over(experiment: &Experiment) -> bool {
     experiment.status.as_ref().is_some_and(|status| has_ended(status, experiment.metadata.generation))
 }
@@ -22,7 +22,7 @@ fn has_ended(status: &ExperimentStatus, generation: Option<i64>) -> bool {
     status.finished_at.is_some() && !(is_refused && is_corrected)
 }
 
-/// Whether both have the verdict of the same run.
+/// Returns whether two statuses contain the verdict of the same run.
 fn is_same_verdict(one: &ExperimentStatus, other: &ExperimentStatus) -> bool {
     one.started_at.is_some()
         && one.started_at == other.started_at
@@ -30,8 +30,9 @@ fn is_same_verdict(one: &ExperimentStatus, other: &ExperimentStatus) -> bool {
         && one.phase == other.phase
 }
 
-/// Replaces the status, unless the stored one says that the experiment is over: that gives
-/// [`Written::Changed`]. A verdict can be written again, since a write without an answer may have been stored.
+/// Replaces the status, unless the stored status says that the experiment is over, in which case the result
+/// is [`Written::Changed`]. Writing the same verdict again succeeds, because an earlier write whose response
+/// was lost may have been stored.
 pub async fn write_unless_over(
     api: &Api<Experiment>,
     name: &str,
@@ -46,7 +47,7 @@ pub async fn write_unless_over(
     if written != Written::Changed {
         return Ok(written);
     }
-    // Its spec may be of a newer schema.
+    // The spec is read as untyped JSON, because its schema may be newer than this operator.
     let kind = ApiResource::erase::<Experiment>(&());
     let namespace = api.namespace().unwrap_or_default();
     let any: Api<Object<Value, ExperimentStatus>> =
@@ -56,7 +57,7 @@ pub async fn write_unless_over(
     if has_ended(&old, stored.metadata.generation) {
         return Ok(if is_same_verdict(&old, status) { Written::Yes } else { Written::Changed });
     }
-    // The refusal of a spec that was corrected.
+    // The stored status is the refusal of a spec that has since been corrected, so it may be replaced.
     write(old.finished_at).await
 }
 
@@ -70,7 +71,8 @@ mod tests {
 
     use super::*;
 
-    /// An API server whose experiment has this status, so that the test of each patch fails.
+    /// Returns a mock API whose experiment has this status, and on which the `test` operation of every patch
+    /// fails.
     fn holding(status: &ExperimentStatus) -> Api<Experiment> {
         let object = json!({ "metadata": { "uid": "1", "generation": 1 }, "spec": {}, "status": status });
         let answer = move |request: Request<Body>| {

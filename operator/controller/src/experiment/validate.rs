@@ -1,4 +1,4 @@
-//! Checks an object against its testnet, and whether it may begin.
+//! Validates an Experiment against its testnet, and decides whether it may begin.
 
 use std::sync::Arc;
 
@@ -19,7 +19,8 @@ use crate::{
     plain::BEGINS_WITH_TESTNET,
 };
 
-/// Objects of one `kubectl apply` are created within this time of each other. Their timestamps have whole seconds.
+/// The longest time between the creation of two objects that count as applied by one `kubectl apply`.
+/// Creation timestamps have a resolution of one second.
 const APPLIED_TOGETHER_SECONDS: i64 = 2;
 
 /// An experiment that can run now.
@@ -34,13 +35,13 @@ pub struct Ready {
     pub status: ExperimentStatus,
 }
 
-/// Why an experiment does not run.
+/// The reason why an experiment cannot run now.
 pub enum Refused {
-    /// It may run later; one sentence.
+    /// The experiment may run later. The sentence says what it is waiting for.
     Waits(String),
-    /// It cannot run unless it is changed; sentences.
+    /// The experiment cannot run unless it is changed. Each sentence describes one problem.
     Invalid(Vec<String>),
-    /// It does not fit the testnet that the session follows; sentences.
+    /// The experiment does not fit the testnet that the session follows. Each sentence describes one problem.
     Unfit(Followed, Vec<String>),
 }
 
@@ -78,7 +79,7 @@ pub fn validate(
     // An earlier spec was refused, and has been corrected.
     let status = if status.finished_at.is_some() { ExperimentStatus::default() } else { status };
     let has_begun = status.started_at.is_some();
-    // An experiment that has begun goes first; the session queues the others.
+    // An experiment that has already begun has priority. The session queues the others.
     if !has_begun
         && !valid.expect.is_empty()
         && let Some(other) = other_run(experiment, experiments, |other| {
@@ -101,7 +102,8 @@ pub fn validate(
     })
 }
 
-/// Those that the reader cannot see, since they depend on the chain or on the place.
+/// Returns the errors in custom checks that the spec parser cannot detect, because they depend on the chain
+/// or on where the testnet runs.
 fn mistakes_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<String> {
     let inspector = std::cell::LazyCell::new(|| {
         session.chain.inspector(&session.plan, &netsplit_engine::network(&session.backend))
@@ -120,7 +122,7 @@ fn mistakes_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Ve
     spec.expect.iter().enumerate().filter_map(mistake).collect()
 }
 
-/// Why a testnet is not followed.
+/// Returns a message that explains why the operator does not follow the experiment's testnet yet.
 fn awaited((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> String {
     let has_begun = experiment.status.as_ref().is_some_and(|status| status.started_at.is_some());
     let reference = ObjectRef::new(name).within(namespace);
@@ -136,7 +138,8 @@ fn awaited((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> S
     }
 }
 
-/// Whether the testnet was started for this experiment: by `netsplit run`, or because both were applied together.
+/// Returns whether the testnet was started for this experiment, either by `netsplit run` or because both
+/// objects were applied together.
 fn begins_with_testnet(
     experiment: &Experiment,
     (namespace, name): &Key,
@@ -156,7 +159,8 @@ fn begins_with_testnet(
     is_with_testnet && other_run(experiment, experiments, is_of_this_testnet).is_none()
 }
 
-/// The name of another experiment on the same testnet that has begun, expects something, and that `accepts`.
+/// Returns the name of another experiment on the same testnet that has begun, has expectations, and satisfies
+/// `accepts`.
 fn other_run(
     of: &Experiment,
     experiments: &Store<Guarded<Experiment>>,

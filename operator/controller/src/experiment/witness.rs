@@ -1,5 +1,6 @@
-//! Checks that an experiment observes one chain: its nodes must stay in their pods. Faults hold, end and
-//! start a node's process within its pod, so no fault replaces a pod, and none silences a machine.
+//! Checks that an experiment observes a single chain, which requires that the nodes' pods are not replaced.
+//! Faults pause, kill and restart a node's process inside its pod, so a replaced pod or an unresponsive
+//! machine is never the effect of a fault.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -8,14 +9,15 @@ use netsplit_plan::experiment::{Phase, Problem, Reason};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// A run that has not begun waits this long for a machine, whose pods may not be routed yet. It is below the time
-/// after which the run gives up on a node without naming the cause.
+/// How long a run that has not begun waits for an unreachable machine, whose pods may not have routes yet. It
+/// is shorter than the time after which the run gives up on a node without naming the cause.
 const AWAITED_FOR: Duration = Duration::from_secs(20);
 
-/// By node, the UID of its pod.
+/// The UID of each node's pod, by node name.
 type ByNode = BTreeMap<String, String>;
 
-/// Stored beside the run's state for another operator, which may find a new testnet of the same name.
+/// The pods with which a run began. They are stored with the run's state, because a successor may find a new
+/// testnet with the same name.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Kept {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,25 +29,26 @@ pub struct Witness {
     nodes: Vec<String>,
     changes: watch::Receiver<Pods>,
     began: Kept,
-    /// Once set, it stays.
+    /// The message about the first replacement that was noticed. It is never cleared.
     replaced: Option<String>,
 }
 
 impl Witness {
-    /// `state`: from the object's status, if another operator began the run.
+    /// Creates a witness. `state` is the state from the object's status, if another operator began the run.
     pub fn new(backend: Arc<KubernetesBackend>, nodes: Vec<String>, state: Option<&str>) -> Self {
         let changes = backend.changes();
-        // An earlier release stored no pods: the current ones count.
+        // A state from an earlier release contains no pods. The current pods are recorded in that case.
         let began = state.and_then(|state| serde_json::from_str(state).ok()).unwrap_or_default();
         let mut this = Self { backend, nodes, changes, began, replaced: None };
         this.changes.mark_changed();
         this
     }
 
-    /// Notes the pods once the run has left [`Phase::Pending`]. Returns what is to be stored.
+    /// Records the pods once the run has left [`Phase::Pending`], and returns the data to store with the
+    /// state.
     pub fn see(&mut self, phase: Phase) -> &Kept {
         if phase != Phase::Pending && self.began.pods.is_none() {
-            // A pod that is on its way out already is noted as none, which no later pod equals.
+            // A pod that is already terminating is recorded with an empty UID, which matches no later pod.
             let noted = |mut pods: ByNode| {
                 for node in &self.nodes {
                     pods.entry(node.clone()).or_default();
@@ -58,7 +61,7 @@ impl Witness {
         &self.began
     }
 
-    /// A machine that is lost, or a pod that was replaced.
+    /// Returns a problem if a machine was lost or a pod was replaced.
     pub fn problem(&mut self) -> Option<Problem> {
         let has_begun = self.began.pods.is_some();
         let lost =
@@ -106,7 +109,7 @@ mod tests {
         assert!(all.starts_with("the pod of v-0 and of 2 other nodes was replaced"), "{all}");
     }
 
-    /// Operators of both releases read each other's states.
+    /// Operators of releases with and without the `pods` key must be able to read each other's states.
     #[test]
     fn pods_are_stored_beside_the_state() {
         let kept = Kept { pods: Some(BTreeMap::from([("v-0".to_owned(), "a".to_owned())])) };

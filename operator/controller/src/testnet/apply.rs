@@ -1,4 +1,4 @@
-//! The third step: the objects are applied, and the testnet is followed from then on.
+//! The third step of reconciling a testnet: applies its objects, and starts the session that follows it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,16 +23,19 @@ use crate::{
     fleet::{Followed, Guarded},
 };
 
-/// Pause between two checks of the applied objects: while pods start, their sets change often.
+/// The minimum pause between two checks of the applied objects. StatefulSets change often while their pods
+/// start.
 const CHECK_PAUSE: Duration = Duration::from_secs(5);
 /// Observers begin this many blocks below the last reported height, so that no block is missed that was
 /// finalized between two operators.
 const HEIGHTS_BACK: u64 = 1_000;
 
-/// Longest wait for link agents to connect. With the leader's own Lease it is well below a fault's.
+/// The longest wait for link agents to connect. Even added to the leader's Lease, it is well below a fault's
+/// lease.
 const AGENTS_WITHIN: Duration = Duration::from_secs(15);
 
-/// Whether the testnet is followed with its current spec.
+/// Returns whether the testnet already has a session that needs no replacement, because the session has the
+/// current spec or the testnet is paused.
 pub fn is_current(context: &Context, valid: &Valid) -> bool {
     let followed = context.fleet.testnet(&valid.key).filter(|followed| followed.uid == valid.uid);
     followed.is_some_and(|followed| valid.is_paused || followed.session.spec == valid.spec)
@@ -41,7 +44,7 @@ pub fn is_current(context: &Context, valid: &Valid) -> bool {
 pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<Action, Error> {
     let followed = context.fleet.testnet(&valid.key);
     if let Some(earlier) = followed.as_ref().filter(|followed| followed.uid != valid.uid) {
-        // Experiments on that one end with this reason before this one takes its place.
+        // The experiments on the earlier testnet end with this reason before the new testnet takes its place.
         earlier.session.fail("its object was deleted".to_owned()).await;
         context.fleet.remove_testnet(&valid.key);
     }
@@ -60,7 +63,8 @@ pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Resu
                 put(context, valid, &followed, built).await
             };
         }
-        // Another spec needs another session: experiments on the old one end with this reason, and heal.
+        // A changed spec needs a new session. The experiments on the old session end with this reason, and
+        // heal their faults.
         let changed = changes::list(&changes::between(&followed.session.spec, &valid.spec));
         followed.session.fail(format!("its spec was changed: {changed}")).await;
         context.fleet.end_runs(&valid.key).await;
@@ -125,7 +129,7 @@ async fn look_after(
     Ok(action)
 }
 
-/// Follows the testnet: starts its session, and adopts the faults that an earlier operator has left in force.
+/// Starts the testnet's session, and adopts the faults that an earlier operator left active.
 async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<Followed, Error> {
     let backend = KubernetesBackend::new(context.client.clone(), built.config.clone(), &context.hub)?;
     let backend = Arc::new(backend);
@@ -140,8 +144,8 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
     session.follow(seen.saturating_sub(HEIGHTS_BACK).max(1))?;
     session.start_hooks(seen == 0);
     let (namespace, name) = &valid.key;
-    // Read from the API server: the controller's store may still be empty, and of two tasks that wait for it
-    // to fill, kube wakes only one (kube-runtime 5.0, `DelayedInit`).
+    // The experiments are listed from the API server, because the controller's store may still be empty. If
+    // two tasks wait for the store to fill, kube wakes only one (kube-runtime 5.0, `DelayedInit`).
     let experiments = Api::<Guarded<Experiment>>::namespaced(context.client.clone(), namespace);
     let experiments = experiments.list(&ListParams::default()).await.map_err(Error::Experiments)?;
     let mut left = Vec::new();
@@ -162,7 +166,7 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
         agents_connected(&backend).await;
     }
     if let Err(error) = session.faults.adopt(left).await {
-        // The experiments apply them again, and judge.
+        // This is not fatal: the experiments apply their faults again, and judge the result.
         tracing::error!(testnet = name, "cannot adopt the faults in force: {error:#}");
     }
     session.run().await?;
@@ -186,7 +190,8 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
     Ok(followed)
 }
 
-/// Waits, within a limit, until all agents have found this leader: only then can they confirm their rules.
+/// Waits up to [`AGENTS_WITHIN`] until all agents have connected to this leader. Only then can they confirm
+/// their rules.
 async fn agents_connected(backend: &KubernetesBackend) {
     let connected = || {
         let all =
@@ -204,7 +209,8 @@ async fn agents_connected(backend: &KubernetesBackend) {
     }
 }
 
-/// Why pods with a link agent would be refused here; none if they would not, or if that is unknown.
+/// Returns the reason why the namespace would refuse pods with a link agent. Returns `None` if it would
+/// accept them, or if that is unknown.
 async fn links_supported(context: &Context, built: &Built) -> Option<String> {
     let set = built.objects.stateful_sets.first().filter(|_| built.config.faults)?;
     let config = &built.config;

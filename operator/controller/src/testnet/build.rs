@@ -1,4 +1,4 @@
-//! The second step: everything that is applied, from the spec alone.
+//! The second step of reconciling a testnet: builds everything that is to be applied, from the spec alone.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub struct Built {
     pub chain: Arc<dyn Chain>,
     pub config: KubernetesConfig,
     pub nodes: Vec<NodeArtifacts>,
-    /// The same, as the API server takes them.
+    /// The Kubernetes objects that are rendered from `config` and `nodes`.
     pub objects: Objects,
 }
 
@@ -38,8 +38,8 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
     }
 }
 
-/// Fails with a sentence if no objects can be made of a valid spec: its chain does not run as pods, or the
-/// objects' names or files outgrow what the API takes.
+/// Builds a testnet's objects. Even a valid spec fails, with a message for the user, if its chain cannot run
+/// in pods, or if the objects' names or files exceed the API's limits.
 pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
     let sentences = |problems| super::validate::sentences(&problems).join("; ");
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
@@ -54,7 +54,8 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
             Some(OwnImage { user, metrics_path: ports.metrics_path.clone() })
         }
     };
-    // The operator has to reach a node's API during a cut. The port of the probes is guarded anyway.
+    // The operator has to reach a node's API during a cut, so a peer port that also serves the API is not
+    // guarded. The probes' port is always guarded, and serves as the fallback.
     let guarded =
         ports.peer.iter().map(|port| port.number).find(|port| ![ports.api, ports.http].contains(port));
     let (namespace, name) = valid.key.clone();

@@ -1,5 +1,6 @@
-//! Between the first step and the second: the Chain that a testnet names. It is looked up once, and the testnet
-//! keeps a copy, so that a later edit or deletion of that object changes no running testnet.
+//! Resolves the Chain that a testnet names, after validation and before the build. The Chain is looked up
+//! once and the testnet keeps a copy, so that editing or deleting the Chain later does not affect a running
+//! testnet.
 
 use std::time::Duration;
 
@@ -13,10 +14,11 @@ use super::{
 };
 use crate::context::Context;
 
-/// How often a Chain is looked for that is missing or wrong: those objects are not watched.
+/// The interval at which a missing or invalid Chain is read again. Chain objects are not watched.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
-/// `before` is what this testnet was accepted as, if it was.
+/// Adds the declaration of its Chain to the testnet, or returns a refusal. `before` is the testnet with the
+/// spec that was accepted earlier, if there is one.
 pub async fn resolve(
     context: &Context,
     mut valid: Valid,
@@ -56,7 +58,7 @@ pub async fn resolve(
     Ok(valid.declare(declaration).map(|()| valid).map_err(until_mended))
 }
 
-/// A refusal that an edit of the Chain may end.
+/// Returns a refusal that is checked again periodically, because an edit of the Chain may fix the problems.
 pub fn until_mended(problems: Vec<String>) -> Refusal {
     let mut refusal = Refusal::invalid(problems);
     refusal.again = Some(LOOK_AGAIN);

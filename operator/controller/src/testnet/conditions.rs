@@ -1,4 +1,5 @@
-//! What a testnet's conditions say, from what is known of it. Each is about the generation that it names.
+//! Derives a testnet's conditions from what is known about it. Each condition describes the generation in its
+//! `observedGeneration`.
 
 use netsplit_backend::first_few;
 use netsplit_backend_kubernetes::{AgentStatus, Trouble};
@@ -11,16 +12,17 @@ use super::{facts::Facts, nodes::Nodes, validate::PAUSED};
 use crate::{by_hand::LOAD_MADE_WAY, context::condition};
 
 const LINKS_SUPPORTED: &str = "LinksSupported";
-/// Reasons that link agents gave.
+/// The reasons of `LinksSupported` that are based on reports from link agents.
 const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
-/// Reasons to wait that the cluster may remove by itself: machines come, volumes are made. Others need a
-/// person.
+/// The reasons for not being ready that the cluster may resolve by itself, for example by adding a machine or
+/// provisioning a volume. All other reasons need a user's intervention.
 const PASSING: [&str; 6] =
     ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown", "MachineLost"];
-/// Nodes that a sentence names, at most.
+/// The maximum number of nodes that a message names.
 const NAMED: usize = 5;
 
-/// Never true of a spec that was not applied, whatever runs.
+/// Returns the `Ready` condition. It is never true for a spec that was not applied, even if nodes are
+/// running.
 pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Condition {
     let generation = facts.generation;
     match &facts.unapplied {
@@ -44,7 +46,8 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
     }
 }
 
-/// Claims no progress: a testnet is also ready while a fault stops its chain.
+/// Returns the message of a ready testnet. It does not claim that the chain makes progress, because a testnet
+/// is also ready while a fault stalls its chain.
 fn all_there(nodes: &Nodes<'_>) -> String {
     let mut exceptions = Vec::new();
     if !nodes.suspended.is_empty() {
@@ -64,8 +67,9 @@ fn all_there(nodes: &Nodes<'_>) -> String {
     }
 }
 
-/// The progress towards the newest spec, and the condition with the reason. An obstacle that a person has to
-/// remove is a stall, though the testnet starts by itself once it is gone.
+/// Returns the progress towards the newest spec, and a condition that gives the reason. An obstacle that a
+/// user has to remove counts as `Stalled`, even though the testnet starts by itself once the obstacle is
+/// gone.
 pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
     let because = |reason, message: &str| condition("Ready", ready.status, reason, message, facts.asked);
     let is_newest = facts.generation == facts.asked;
@@ -93,13 +97,15 @@ pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
     (progress, Condition { observed_generation: facts.asked, ..ready })
 }
 
-/// The generation that another operator applied last: `LinksSupported` is always about that one.
+/// Returns the generation that another operator applied last. It is read from `LinksSupported`, which always
+/// describes the applied generation.
 pub fn applied_before(conditions: &[Condition]) -> Option<i64> {
     conditions.iter().find(|condition| condition.type_ == LINKS_SUPPORTED)?.observed_generation
 }
 
-/// Whether links can be cut and shaped here. The agents' last answer holds until all are connected again: one
-/// that is replaced, or that looks for a new leader, changes nothing.
+/// Returns the condition that says whether links can be cut and shaped. The agents' last report stays valid
+/// until all of them are connected again, so the condition does not change while an agent is replaced or
+/// looks for a new leader.
 pub fn links_supported(facts: &Facts, agents: &[AgentStatus], last: &[Condition]) -> Condition {
     let says = |status, reason, message: String| {
         condition(LINKS_SUPPORTED, status, reason, message, facts.generation)
@@ -139,7 +145,7 @@ fn unable(agents: &[AgentStatus]) -> Option<String> {
     })
 }
 
-/// Why links can be cut but not shaped; none while no agent reports it.
+/// Returns the reason why links can be cut but not shaped, or `None` if no agent reports one.
 pub fn cannot_shape(agents: &[AgentStatus]) -> Option<String> {
     agents.iter().find_map(|agent| {
         let why = agent.cannot_shape.as_ref()?;
@@ -183,7 +189,7 @@ mod tests {
         Facts { refused: Some(Refusal::invalid(vec!["no".to_owned()])), ..edited() }
     }
 
-    /// Of a testnet whose second spec is looked at, and whose first one runs.
+    /// Returns the facts of a testnet that runs its first spec, and whose second spec has been read.
     fn edited() -> Facts {
         Facts { generation: Some(1), asked: Some(2), faults: true, ..Facts::default() }
     }
@@ -203,10 +209,10 @@ mod tests {
         let unapplied = Facts { unapplied: Some("no".to_owned()), ..edited() };
         assert_eq!(summary(&accepted(&unapplied)), (True, "Valid", Some(2)));
         assert_eq!(summary(&ready(&unapplied, &runs, None)), (False, "NotApplied", Some(2)));
-        // To apply it once more failed: the running spec is the newest one.
+        // Reapplying the objects failed, but the running spec is the newest one.
         let again = Facts { generation: Some(2), ..unapplied };
         assert_eq!(summary(&ready(&again, &runs, None)), (True, "NodesReady", Some(2)));
-        // Pods of an earlier testnet of its name.
+        // The running pods belong to an earlier testnet with the same name.
         let new = Facts { asked: Some(1), ..Facts::default() };
         assert_eq!(summary(&ready(&new, &runs, None)), (False, "NotApplied", None));
     }
@@ -305,7 +311,7 @@ mod tests {
             assert_eq!(summary(&says), (status, reason, Some(1)), "{agents:?}");
         }
 
-        // Under a new leader all agents are away at first.
+        // Under a new leader, all agents are disconnected at first.
         let before = links_supported(&known(), &[cuts_only()], &[]);
         let facts = Facts { generation: Some(2), ..known() };
         let says = links_supported(&facts, &[agent(false)], std::slice::from_ref(&before));

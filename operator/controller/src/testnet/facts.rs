@@ -1,4 +1,4 @@
-//! What the reconciler knows of a followed testnet, and hands to the task that writes its status.
+//! What the reconciler knows about a followed testnet, and passes to the task that writes its status.
 
 use std::sync::Arc;
 
@@ -8,35 +8,36 @@ use tokio::time::Instant;
 
 use super::{conditions, refusal::Refusal, validate::Valid};
 
-/// The results of the earlier steps.
+/// The results of validating and applying a testnet.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// The generation that was applied last.
     pub generation: Option<i64>,
     /// The newest generation that was read.
     pub asked: Option<i64>,
-    /// Why that one was refused.
+    /// The reason why the newest generation was refused.
     pub refused: Option<Refusal>,
     /// The spec that the session follows.
     pub accepted: Arc<AcceptedSpec>,
     /// The status that the object had when it was read last.
     pub stored: Arc<TestnetStatus>,
-    /// Why its objects could not be applied.
+    /// The reason why the testnet's objects could not be applied.
     pub unapplied: Option<String>,
     pub applied: Option<Instant>,
     /// The versions of the applied objects.
     pub versions: Versions,
-    /// Some groups wait until the pods of another one have been replaced.
+    /// Whether some groups are waiting until the pods of another group have been replaced.
     pub rolling: bool,
-    /// When the applied objects were last compared with those of the cluster.
+    /// The time at which the applied objects were last compared with those in the cluster.
     pub looked: Option<Instant>,
-    /// Nothing is to be applied.
+    /// Whether the testnet is paused, in which case nothing is applied.
     pub paused: bool,
-    /// The object's mark of a load by hand, and since when it is the same: an unchanged mark expires.
+    /// The object's mark of a manual load, and the time at which it last changed. A mark expires if it stays
+    /// unchanged.
     pub mark: Option<(String, Instant)>,
     /// Whether the testnet allows faults.
     pub faults: bool,
-    /// Why they are not supported here.
+    /// The reason why the namespace refuses link agents, if it does.
     pub links: Option<String>,
 }
 
@@ -56,13 +57,14 @@ impl Facts {
         }
     }
 
-    /// Its objects are about to be applied, or its pods are being replaced.
+    /// Returns whether the testnet's objects are about to be applied, or its pods are being replaced.
     pub fn is_changing(&self) -> bool {
         let is_untried = self.applied.is_none() && self.unapplied.is_none();
         !self.paused && (is_untried || self.rolling)
     }
 
-    /// Takes over the object's generation, refusal, status, pause and mark; returns whether any of it is new.
+    /// Copies the object's generation, refusal, status, pause flag and mark. Returns whether any of them
+    /// changed.
     pub fn update(&mut self, valid: &Valid) -> bool {
         let refused_before = std::mem::replace(&mut self.refused, valid.refused.clone());
         let asked_before = std::mem::replace(&mut self.asked, valid.asked);

@@ -1,4 +1,4 @@
-//! The load that a testnet's spec configures. It pauses while transfers are sent by hand.
+//! Runs the load that a testnet's spec configures, and pauses it during a manual load.
 
 use std::sync::Arc;
 
@@ -11,9 +11,10 @@ use tokio::{
 use super::facts::Facts;
 use crate::by_hand::{LEASE, Mark};
 
-/// Runs the load while it is polled, except during a load by hand; `makes_way` gets that load's sender.
+/// Runs the load for as long as the future is polled, except during a manual load. The name of the manual
+/// sender is published on `makes_way`.
 ///
-/// A mark expires one lease after it was seen, so that the sender's clock does not matter.
+/// A mark expires one lease after this operator saw it, so that the sender's clock does not matter.
 pub async fn keep(
     session: Arc<Session>,
     mut facts: watch::Receiver<Facts>,

@@ -1,8 +1,11 @@
-//! Testnets: from the object to what runs, in steps.
+//! Reconciles Testnet objects in four steps.
 //!
-//! [`validate`] (fallible, without requests), [`build`] (without requests), [`apply`] (server-side),
-//! [`status`] (of what was applied, for as long as it is followed) with its [`conditions`]. After a
-//! [`refusal`], the spec that was accepted before takes the same steps.
+//! [`validate`] reads the spec, and [`build`] renders its objects. Neither sends a request. [`apply`] applies
+//! the objects with server-side apply, and starts a session that observes the nodes; the testnet is then said
+//! to be *followed*. For as long as it is followed, [`status`] reports its state, including the
+//! [`conditions`].
+//!
+//! After a [`refusal`] of the newest spec, the spec that was accepted before goes through the same steps.
 
 mod apply;
 mod build;
@@ -41,12 +44,14 @@ use super::{
 
 /// Objects are applied again after this time, in case a change to them was missed.
 const APPLY_AGAIN: Duration = Duration::from_mins(10);
-/// How often names are checked while an earlier testnet has them: they are free soon.
+/// The interval at which object names are checked while an earlier testnet still uses them. They will be free
+/// soon.
 const CHECK_EARLIER: Duration = Duration::from_millis(500);
-/// How often names are checked while other objects have them, whose end is not watched.
+/// The interval at which object names are checked while unrelated objects use them. The deletion of those
+/// objects is not watched.
 const CHECK_TAKEN: Duration = Duration::from_secs(5);
 
-/// Why a testnet could not be reconciled; it is tried again.
+/// The reason why a testnet could not be reconciled. Failed reconciliations are retried.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("{0}")]
@@ -61,7 +66,7 @@ pub enum Error {
     Status(#[source] kube::Error),
 }
 
-/// Runs until it is dropped.
+/// Runs the testnet controller until the future is dropped.
 pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Experiment>>) {
     let ours = || watching().labels(TESTNET_LABEL);
     let controller = Controller::new(context.watched::<Guarded<Testnet>>(), watching())
@@ -78,7 +83,7 @@ pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Exper
 async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result<Action, Error> {
     let context = &shared.context;
     if object.meta().deletion_timestamp.is_some() {
-        // Its objects are deleted with it; the sweep ends its session.
+        // Kubernetes deletes the testnet's objects with it, and `Fleet::sweep` ends its session.
         return Ok(Action::await_change());
     }
     let newest = match validate::validate(&object) {
@@ -93,7 +98,8 @@ async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result
     };
     let refusal = match newest {
         Ok(newest) => {
-            // A new leader follows what runs, which a paused testnet's newest spec may not be.
+            // A new leader must follow the spec that is running, and for a paused testnet that may not be the
+            // newest one.
             let is_deferred = newest.is_paused && followed(context, &object).is_none();
             let earlier = if is_deferred { accepted_before(context, &object).await? } else { None };
             match Box::pin(attempt(context, &object, &earlier.unwrap_or(newest))).await? {
@@ -121,7 +127,7 @@ enum Attempt {
 
 /// Builds a spec, and applies it if its names are free.
 async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Valid) -> Result<Attempt, Error> {
-    // Keys for many accounts take seconds, in which the Lease has to be renewed.
+    // Deriving the keys of many accounts takes seconds, and the Lease has to be renewed in the meantime.
     let built = match tokio::task::block_in_place(|| build::build(valid, context)) {
         Ok(built) => built,
         Err(problem) if valid.spec.declaration.is_some() => {
@@ -129,7 +135,8 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
         }
         Err(problem) => return Ok(Attempt::Refused(Refusal::invalid(vec![problem]))),
     };
-    // Before its nodes are followed: those of an earlier testnet have the same names.
+    // The names are checked before the nodes are followed, because the nodes of an earlier testnet have the
+    // same names.
     if !apply::is_current(context, valid) {
         let refusal = match names(&context.client, &built.config, &built.objects).await {
             Ok(Names::Free) => None,
@@ -141,7 +148,7 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
             }
             Ok(Names::Taken(why)) => Some(Refusal::taken(why, CHECK_TAKEN)),
             Err(BackendError::Refused(why)) => Some(Refusal::for_now("NotApplied", why, CHECK_TAKEN)),
-            // An API server that is away for a moment says nothing about a running testnet.
+            // A brief outage of the API server is no reason to refuse a running testnet.
             Err(error) => return Err(error.into()),
         };
         if let Some(refusal) = refusal {
@@ -151,13 +158,13 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
     apply::apply(context, valid, &built).await.map(Attempt::Applied)
 }
 
-/// This very testnet, if it is followed.
+/// Returns the followed testnet that has this object's name and UID, if there is one.
 fn followed(context: &Context, object: &Guarded<Testnet>) -> Option<Followed> {
     let key = (object.namespace().unwrap_or_default(), object.name_any());
     context.fleet.testnet(&key).filter(|followed| Some(&followed.uid) == object.meta().uid.as_ref())
 }
 
-/// The testnet with the spec that this operator, or another one, accepted before the newest one.
+/// Returns the testnet with the spec that this operator, or another one, accepted before the newest spec.
 async fn accepted_before(context: &Context, object: &Guarded<Testnet>) -> Result<Option<Valid>, Error> {
     let status = known_status(&context.client, object, |testnet| testnet.status.as_ref()).await;
     let status = status.map_err(Error::Status)?;
@@ -168,7 +175,8 @@ async fn accepted_before(context: &Context, object: &Guarded<Testnet>) -> Result
     Ok(accepted.and_then(|accepted| validate::earlier(object.meta(), &accepted, status)))
 }
 
-/// Whether this very Testnet exists now, so that all others of its name are gone: the watch may lag behind.
+/// Asks the API server whether the Testnet with this UID still exists, which implies that all others with its
+/// name are gone. The watch is not used, because it may lag behind.
 async fn exists_now(context: &Context, object: &Guarded<Testnet>) -> bool {
     let api =
         kube::Api::<Testnet>::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());

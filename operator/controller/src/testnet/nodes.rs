@@ -1,4 +1,5 @@
-//! Which nodes a testnet waits for, and whether its chain stands still, from one look to the next.
+//! Determines, from successive observations, which nodes a testnet is waiting for and whether its chain has
+//! stalled.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,42 +7,44 @@ use tokio::time::Instant;
 
 /// How long a node may take to answer again after a fault has released it.
 const COMES_BACK_WITHIN: Duration = Duration::from_secs(30);
-/// A chain stands still after this many block times without a final block, but no sooner than the least.
+/// The number of block times without a final block after which a chain counts as stalled. The time is at
+/// least [`LEAST_STILL`].
 const STILL_BLOCKS: u32 = 10;
 const LEAST_STILL: Duration = Duration::from_secs(5);
 
-/// One look at a node.
+/// One observation of a node.
 #[derive(Debug)]
 pub struct Seen {
     pub name: String,
-    /// It runs, and its blocks are observed.
+    /// Whether the node is running and its blocks are being observed.
     pub answers: bool,
     pub is_suspended: bool,
     pub final_height: u64,
 }
 
-/// The observed nodes, by their names.
+/// The names of the observed nodes that are not ready, grouped by the cause.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Nodes<'a> {
     pub total: usize,
-    /// A fault holds them, which is no problem of the testnet.
+    /// The nodes that a fault suspends. They do not affect the testnet's readiness.
     pub suspended: Vec<&'a str>,
-    /// A fault has just released them, and they do not answer yet: no problem either.
+    /// The nodes that a fault has just released, and that do not answer yet. They do not affect readiness
+    /// either.
     pub returning: Vec<&'a str>,
-    /// They do not run, answer and hold a final block, and no fault explains that.
+    /// The nodes that are not running, do not answer or have no final block, although no fault explains it.
     pub awaited: Vec<&'a str>,
-    /// No node has had a new final block for longer than this.
+    /// If the chain has stalled, a time that has passed without a new final block on any node.
     pub still_for: Option<Duration>,
 }
 
-/// What earlier looks have shown.
+/// The state that is carried over from earlier observations.
 #[derive(Debug)]
 pub struct History {
     still_after: Duration,
     highest: u64,
-    /// Since when `highest` is the same.
+    /// The time at which `highest` last changed.
     since: Option<Instant>,
-    /// When a fault last held each node that has not answered since.
+    /// The time at which each node was last seen suspended, for the nodes that have not answered since.
     suspended_at: BTreeMap<String, Instant>,
 }
 
@@ -98,7 +101,7 @@ mod tests {
             (1, node(true, false, 1), "there"),
             (2, node(false, true, 1), "held"),
             (3, node(false, false, 1), "returning"),
-            // After `join` it has no data.
+            // After a `join` fault, the node has no data.
             (4, node(true, false, 0), "returning"),
             (5, node(true, false, 2), "there"),
             (6, node(false, false, 2), "awaited"),

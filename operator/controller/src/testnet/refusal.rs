@@ -1,4 +1,5 @@
-//! Why a spec is not applied, and the status of a testnet that has no other spec to go on with.
+//! The reasons for not applying a spec, and the status of a refused testnet that has no earlier spec to fall
+//! back on.
 
 use std::time::Duration;
 
@@ -10,16 +11,17 @@ use crate::{
     fleet::Guarded,
 };
 
-/// Why a spec is not applied.
+/// The reason why a spec is not applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// One word for programs.
+    /// The machine-readable reason, as it appears in conditions and events.
     pub reason: &'static str,
-    /// Each a sentence.
+    /// The problems, each as a sentence.
     problems: Vec<String>,
-    /// The spec is valid, and will be applied without a user's help.
+    /// Whether the refusal is temporary: the spec is valid, and will be applied without a user's
+    /// intervention.
     is_for_now: bool,
-    /// When to try again; without it, when the object changes.
+    /// The delay before the next attempt. If it is `None`, the next attempt is made when the object changes.
     pub again: Option<Duration>,
 }
 
@@ -36,7 +38,7 @@ impl Refusal {
         Self { reason, problems: vec![why], is_for_now: true, again: Some(again) }
     }
 
-    /// All problems, one a line.
+    /// Returns all problems, one per line.
     pub fn text(&self) -> String {
         self.problems.join("\n")
     }
@@ -46,7 +48,7 @@ impl Refusal {
     }
 }
 
-/// The condition `Accepted` of this generation.
+/// Returns the `Accepted` condition for this generation.
 pub fn accepted(refusal: Option<&Refusal>, generation: Option<i64>) -> Condition {
     match refusal.filter(|refusal| !refusal.is_for_now) {
         Some(refusal) => condition("Accepted", false, refusal.reason, refusal.text(), generation),
@@ -54,7 +56,7 @@ pub fn accepted(refusal: Option<&Refusal>, generation: Option<i64>) -> Condition
     }
 }
 
-/// Reports why a testnet that is not followed is not applied, in its status and as an event.
+/// Reports the refusal of a testnet that is not followed, both in its status and as an event.
 pub async fn write(context: &Context, object: &Guarded<Testnet>, refusal: &Refusal) -> kube::Result<()> {
     let old = known_status(&context.client, object, |testnet| testnet.status.as_ref()).await?;
     let status = status(&old, refusal, object.meta().generation);
@@ -70,7 +72,8 @@ pub async fn write(context: &Context, object: &Guarded<Testnet>, refusal: &Refus
     Ok(())
 }
 
-/// No node is observed, so what the old status says of nodes, links and experiments no longer holds.
+/// Returns the status of a refused testnet. No node is observed, so the old status's information about nodes,
+/// links and experiments is dropped.
 fn status(old: &TestnetStatus, refusal: &Refusal, generation: Option<i64>) -> TestnetStatus {
     let why = if refusal.reason == "Invalid" { "the spec is not valid".to_owned() } else { refusal.text() };
     let ready = condition("Ready", false, refusal.reason, why, generation);
@@ -95,7 +98,7 @@ fn status(old: &TestnetStatus, refusal: &Refusal, generation: Option<i64>) -> Te
 mod tests {
     use super::*;
 
-    /// As when a backup tool has written the status that the testnet had in another cluster.
+    /// This happens when a backup tool restores the status that the testnet had in another cluster.
     #[test]
     fn a_refused_testnet_keeps_no_word_about_nodes_that_are_not_observed() {
         let old = TestnetStatus {

@@ -1,5 +1,6 @@
-//! Between the first step and the second: the revision of the rules of a built-in chain. The genesis is built anew
-//! from the spec each time, so a testnet must keep the rules that it was made with, under any operator.
+//! Resolves the revision of the built-in chain's rules, after validation and before the build. The genesis is
+//! rebuilt from the spec each time, so a testnet must keep the rules that it was created with, under any
+//! release of the operator.
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use netsplit_spec::{Feature, Testnet, crd::AcceptedSpec};
 use super::{Error, refusal::Refusal, validate::Valid};
 use crate::context::Context;
 
-/// How soon objects that could not be listed are asked for again.
+/// The delay before the testnet's objects are listed again after the API server refused the request.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
-/// Gives a testnet the rules that it has run with, else those that it names, else the newest.
+/// Sets the testnet's rules to those that it has already run with. A new testnet gets the rules that its spec
+/// names, or else the newest ones.
 pub async fn resolve(context: &Context, mut valid: Valid) -> Result<Result<Valid, Refusal>, Error> {
     if !valid.spec.capabilities().has(Feature::Rules) {
         return Ok(Ok(valid));

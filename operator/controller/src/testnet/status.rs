@@ -1,4 +1,4 @@
-//! The last step: writes what is observed of a testnet into its status, whenever that changes.
+//! The last step of reconciling a testnet: writes the observations into its status whenever they change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -36,15 +36,19 @@ use crate::{
 
 /// How often the nodes are observed.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// New heights alone are written only this often: each write wakes every client that watches testnets.
+/// The interval between writes if only the height has changed. Each write wakes every client that watches
+/// testnets.
 const HEIGHTS_EVERY: Duration = Duration::from_secs(20);
-/// Links are summarized this often; new figures alone are written only this often.
+/// The interval at which the links are summarized, and the interval between writes if only their measurements
+/// have changed.
 const LINKS_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
-/// After a failed write.
+/// The pause after a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The most bytes of a spec that the status repeats: both have to fit into one object of 1.5 MiB.
+/// The size, in bytes, of the largest spec that is copied into the status. The spec and its copy have to fit
+/// into one object of 1.5 MiB.
 const MAX_ACCEPTED: usize = 512 << 10;
-/// Older definitions drop the accepted spec. It is written this often until they have been replaced.
+/// The interval between writes while the stored status has no accepted spec. Older custom resource
+/// definitions drop that field, so it is rewritten until they have been upgraded.
 const ACCEPTED_EVERY: Duration = Duration::from_secs(1);
 
 /// The object whose status is written.
@@ -66,7 +70,7 @@ impl Subject {
     }
 }
 
-/// Writes the status for as long as it is polled.
+/// Keeps the status up to date for as long as the future is polled.
 pub async fn publish(
     context: Arc<Context>,
     subject: Subject,
@@ -91,7 +95,7 @@ pub async fn publish(
         }
         let lost = session.refresh_nodes().await.err().map(|error| format!("{error:#}"));
         let known = facts.borrow_and_update().clone();
-        // This also replaces outdated pods, which a paused testnet must keep.
+        // `trouble` also replaces outdated pods, which a paused testnet must keep.
         let trouble = if known.paused { None } else { backend.trouble(&mut troubles).await };
         links.look(&session);
         let seen = look(&session, &backend, &known, trouble, lost, &mut history, &last).await;
@@ -115,7 +119,8 @@ pub async fn publish(
         } else {
             LINKS_EVERY.1
         };
-        // Each stored status counts once: the watch shows this task's own writes late.
+        // Each stored status is compared only once, because the watch reports this task's own writes with a
+        // delay.
         let is_overwritten = !Arc::ptr_eq(&compared, &known.stored) && !same_words(&known.stored, &last);
         if no_news == last && written.elapsed() < wait && !is_overwritten {
             continue;
@@ -147,14 +152,14 @@ impl Links {
         if self.looked.is_some_and(|at| at.elapsed() < LINKS_EVERY.0) {
             return;
         }
-        // While links change, old measurements no longer hold and new ones are missing.
+        // While links are changing, the old measurements are outdated and there are no new ones yet.
         let Some(links) = session.faults.measured_links() else { return };
         self.looked = Some(Instant::now());
         self.status = links_status(LinkSummary::of(links));
     }
 }
 
-/// None if no link is configured or cut.
+/// Converts the summary for the status. Returns `None` if no link is configured or cut.
 fn links_status(summary: LinkSummary) -> Option<LinksStatus> {
     (summary.measured + summary.cut > 0).then(|| LinksStatus {
         total: summary.total as i64,
@@ -168,7 +173,7 @@ fn links_status(summary: LinkSummary) -> Option<LinksStatus> {
 fn link_status(link: SeenLink) -> LinkStatus {
     let problem = link.doubt().cloned();
     let SeenLink { from, to, configured, measured, cut, .. } = link;
-    // Measurements from before the cut no longer hold.
+    // Measurements from before the cut are outdated.
     let measured = measured.filter(|_| !cut);
     LinkStatus {
         from,
@@ -186,7 +191,7 @@ fn software_status(Ran { nodes, version, program, image, digest, .. }: Ran) -> S
     SoftwareStatus { nodes, version, program, image, digest }
 }
 
-/// Whether the counts of links are the same.
+/// Returns whether two statuses have the same counts of links.
 fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let counts = |status: &TestnetStatus| {
         status.links.as_ref().map(|links| (links.total, links.measured, links.as_asked, links.cut))
@@ -194,7 +199,8 @@ fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     counts(one) == counts(other)
 }
 
-/// Whether two statuses say the same, apart from figures and from fields that older definitions drop.
+/// Returns whether two statuses are equal, ignoring measurements and the fields that older custom resource
+/// definitions drop.
 fn same_words(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let words = |status: &TestnetStatus| TestnetStatus {
         final_height: 0,
@@ -248,7 +254,7 @@ async fn look(
     };
     let seen: Vec<Seen> = views.iter().map(seen).collect();
     let nodes = history.see(&seen, Instant::now());
-    // None until a node has answered this operator.
+    // This is `None` until a node has reported a height to this operator.
     let highest = seen.iter().map(|node| node.final_height).max().filter(|height| *height > 0);
     let agents = backend.agents().unwrap_or_default();
     let as_trouble = |reason| move |message| Trouble { reason, message };

@@ -1,4 +1,4 @@
-//! The first step: what the object means.
+//! The first step of reconciling a testnet: reads and validates its spec.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::{
     fleet::{Guarded, Key},
 };
 
-/// The annotation that keeps the operator from changing anything of a testnet, as long as it is `true`.
+/// The annotation that pauses a testnet. While it is `true`, the operator changes none of the testnet's
+/// objects.
 pub const PAUSED: &str = "netsplit.dev/paused";
 
 /// A testnet that can be built.
@@ -29,23 +30,24 @@ pub struct Valid {
     pub generation: Option<i64>,
     /// The object's newest generation.
     pub asked: Option<i64>,
-    /// Why the spec of that one is not applied.
+    /// The reason why the spec of the newest generation is not applied.
     pub refused: Option<Refusal>,
     pub owner: OwnerReference,
     pub reference: ObjectReference,
     pub spec: netsplit_spec::Testnet,
-    /// `spec` as the object had it.
+    /// `spec` in the form in which the object contained it.
     pub accepted: Arc<AcceptedSpec>,
-    /// A user wants to change its objects by hand.
+    /// Whether the testnet is paused, so that a user can edit its objects directly.
     pub is_paused: bool,
-    /// The mark of a load by hand, if there is one.
+    /// The mark of a manual load, if there is one.
     pub mark: Option<String>,
     /// The status that was written last.
     pub status: TestnetStatus,
 }
 
 impl Valid {
-    /// Gives the testnet these rules, and notes them in what its status repeats. Fails for unknown ones.
+    /// Sets the testnet's rules, and records them in the accepted spec that is copied into the status. Fails
+    /// if the rules are unknown.
     pub fn keep_rules(&mut self, rules: u32) -> Result<(), Vec<String>> {
         self.spec.rules = Some(rules);
         if rules != netsplit_spec::Testnet::FIRST_RULES {
@@ -58,7 +60,8 @@ impl Valid {
         netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
     }
 
-    /// Gives the testnet its copy of the chain that it names. Fails with what does not fit that chain.
+    /// Stores a copy of the Chain that the testnet names. Fails with a list of problems if the testnet does
+    /// not fit that Chain.
     pub fn declare(&mut self, declaration: Arc<Declaration>) -> Result<(), Vec<String>> {
         let chain = serde_json::to_string(&declaration).map_err(|error| vec![error.to_string()])?;
         Arc::make_mut(&mut self.accepted).chain = Some(chain);
@@ -71,13 +74,13 @@ pub fn sentences(problems: &Problems) -> Vec<String> {
     problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect()
 }
 
-/// Every problem, each a sentence.
+/// Validates the object. Fails with one sentence for each problem.
 pub fn validate(object: &Guarded<Testnet>) -> Result<Valid, Vec<String>> {
     let testnet = object.0.as_ref().map_err(|error| vec![format!("the object cannot be read: {error}")])?;
     read(testnet)
 }
 
-/// The object with a spec that it [had before](Testnet::earlier), if this release accepts that.
+/// Returns the testnet with a spec that it [had before](Testnet::earlier), if this release accepts that spec.
 pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus) -> Option<Valid> {
     let status = TestnetStatus { accepted: Some(accepted.clone()), ..status };
     let testnet = Testnet { status: Some(status), ..Testnet::earlier(meta, accepted)? };
