@@ -1,4 +1,5 @@
-//! Declared chains. But for etcd, their node is this program: it starts at once, and its height is the time.
+//! Measures the cost of running and observing declared chains. Except in the etcd rows, the node is this
+//! program itself, which starts immediately and derives its height from the clock.
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -17,9 +18,10 @@ use crate::{
 
 /// The subcommand that must call [`run_node`].
 pub const NODE_COMMAND: &str = "__clock-node";
-/// No multiple of the observer's pause, so that blocks come at any time between two of its questions.
+/// The block time. It is not a multiple of the observer's polling interval, so that blocks appear at all
+/// points between two polls.
 const BLOCK_MS: u64 = 473;
-/// Tells a node how many lines to log a second.
+/// The environment variable that sets how many lines a node logs per second.
 const LINES_VARIABLE: &str = "LINES_A_SECOND";
 const LINES_A_SECOND: u32 = 1_000;
 const MEASURING_TIME: Duration = Duration::from_secs(10);
@@ -79,7 +81,8 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
     rows
 }
 
-/// A run that expects of 50 heavily logging nodes that they never log a pattern. It has to pass, so no line is lost.
+/// Measures a run that expects 50 heavily logging nodes never to log a pattern. The run has to pass, which
+/// shows that no line was lost.
 pub fn log_rows(harness: &Harness) -> Vec<Row> {
     progress("logs");
     let followed = start_clock_nodes_with(harness, 50, &format!("{{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}"))
@@ -126,7 +129,7 @@ fn start_clock_nodes_with<'a>(harness: &'a Harness, nodes: usize, environment: &
     harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &rest)
 }
 
-/// How long after its time each block was first asked for.
+/// Returns, for each block, the milliseconds from its creation until the observer first requested it.
 fn lags(harness: &Harness) -> Result<Vec<f64>> {
     let testnet = start_clock_nodes(harness, 4)?;
     let first = *testnet.metrics_addresses()?.first().context("the testnet has no nodes")?;
@@ -138,7 +141,7 @@ fn lags(harness: &Harness) -> Result<Vec<f64>> {
     Ok(read()?.split_off(during_start))
 }
 
-/// Of the supervisor, which observes the nodes and sends the load.
+/// The resource usage of the supervisor, which observes the nodes and sends the load.
 struct Cost {
     percent: f64,
     mib: f64,
@@ -153,7 +156,7 @@ fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Co
     Ok(Cost { percent: 100.0 * used / began.elapsed().as_secs_f64(), mib: harness::pss_mib(supervisor)? })
 }
 
-/// Block 0 is at `genesis_ms`. The node runs in a network of its own.
+/// Runs a node whose block 0 was created at `genesis_ms`. The node has its own network namespace.
 pub fn run_node(genesis_ms: &str) -> Result<()> {
     let genesis_ms = genesis_ms.parse()?;
     if let Ok(rate) = std::env::var(LINES_VARIABLE) {
@@ -167,7 +170,7 @@ pub fn run_node(genesis_ms: &str) -> Result<()> {
     }
 }
 
-/// Logs lines of some 120 bytes, by the clock.
+/// Logs lines of about 120 bytes at a constant rate.
 fn write_logs(lines_a_second: u128) -> Result<()> {
     let began = Instant::now();
     let mut written = 0;
@@ -188,7 +191,7 @@ fn write_logs(lines_a_second: u128) -> Result<()> {
 }
 
 fn serve(mut stream: &TcpStream, genesis_ms: u64) -> Result<()> {
-    /// By height, from 1.
+    /// The lag of each block in milliseconds, starting at height 1.
     static LAGS: Mutex<Vec<u64>> = Mutex::new(Vec::new());
     let mut path = String::new();
     let mut closes = false;

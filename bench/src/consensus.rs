@@ -1,4 +1,4 @@
-//! Miners, and elections. One run each.
+//! Measures proof-of-work mining and validator elections. Each figure comes from one run.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -51,7 +51,8 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
     ]
 }
 
-/// Per cent of stale blocks; processor seconds a block, and the same of validators.
+/// Returns the percentage of stale blocks, the processor seconds per block of the miners, and the processor
+/// seconds per block of as many validators.
 fn mine(harness: &Harness) -> Result<(f64, f64, f64)> {
     const LINKS: &str = "topology: mesh\n  links: {latency: 20ms}";
     progress("20 validators, then 20 miners for five minutes");
@@ -73,7 +74,8 @@ fn cost(testnet: &Testnet<'_>, seconds: u64) -> Result<f64> {
     Ok((testnet.processor_seconds()? - used) / (read(first, [BLOCKS])?[0] - blocks))
 }
 
-/// Seconds from the new session until the loser has fetched and checked the other branch, and how deep its own was.
+/// Returns the seconds from the reconnection until the losing miner has fetched and verified the other
+/// branch, and the number of blocks that it had to undo.
 fn reorganise(harness: &Harness) -> Result<(f64, f64)> {
     progress("two miners apart for 10 s");
     let testnet = harness.launch(

@@ -1,4 +1,5 @@
-//! A half/half cut of many namespaces, made through the backend as the command line makes it.
+//! Measures a cut between two halves of many network namespaces. The cut is made through the backend, in the
+//! same way as the command line makes it.
 
 use std::time::{Duration, Instant};
 
@@ -7,19 +8,19 @@ use netsplit_backend::{Backend as _, CutRequest, LinkSet, Parts as _, Proof};
 
 use crate::{idle_nodes::IdleNodes, report::ms};
 
-/// Each round applies and heals the cut; the medians count.
+/// The number of times that the cut is applied and healed. The medians are reported.
 const ROUNDS: usize = 21;
 /// The longest wait for a proof.
 const TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// In milliseconds.
+/// The measured times, in milliseconds.
 #[derive(Debug, Default)]
 pub struct CutTimes {
     pub set_up: f64,
     pub apply: Vec<f64>,
     pub heal: Vec<f64>,
-    /// From the request to the proof of every crossing link.
+    /// The time from the request until the cut is proven on every link that crosses it.
     pub proven: f64,
 }
 

@@ -1,4 +1,5 @@
-//! Today's node and an earlier one in turns, since figures of two runs cannot be compared.
+//! Compares the current node with the node of an earlier commit. The two are measured alternately, because
+//! figures from separate benchmark runs are not comparable.
 
 use std::path::Path;
 
@@ -7,7 +8,7 @@ use anyhow::{Context as _, Result};
 use crate::harness::Harness;
 use crate::report::{Goal, Row, progress, quantile};
 
-/// Of the earlier node's time.
+/// The goal for the current node's processor time, as a fraction of the earlier node's.
 const GOAL: f64 = 0.7;
 
 pub fn row(harness: &Harness, earlier: Option<&Path>, rounds: usize, seconds: u64) -> Row {
@@ -41,10 +42,11 @@ fn run_alternately(
     Ok([today, before])
 }
 
-/// Of all four validators. `fields` are further ones of their group.
+/// Returns the processor time per transfer of all four validators together, in microseconds. `fields` are
+/// additional fields for their group.
 fn micros(harness: &Harness, fields: &str, seconds: u64) -> Result<f64> {
     let group = format!("{{name: validator, role: validator, count: 4, {fields}}}");
-    // The earlier node knows no later rules.
+    // The earlier node supports only the first revision of the rules.
     let testnet = harness.launch("bft: {blockTime: 100ms}", &group, "rules: 1")?;
     Ok(testnet.saturate(seconds)?.micros)
 }

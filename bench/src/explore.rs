@@ -1,4 +1,4 @@
-//! How many experiments a search judges in an hour.
+//! Measures how many experiments `netsplit explore` judges in an hour.
 
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
@@ -6,7 +6,8 @@ use serde::Deserialize;
 use crate::harness::Harness;
 use crate::report::{Goal, Row, progress};
 
-/// A run mostly waits for its faults to end, so two cores carry several.
+/// The number of parallel runs. A run mostly waits for its faults to end, so two cores are enough for
+/// several.
 const JOBS: &str = "3";
 const HOUR_MS: f64 = 3_600_000.0;
 

@@ -1,4 +1,4 @@
-//! Shared files. One run each.
+//! Measures file sharing. Each figure comes from one run.
 
 use std::io::Read as _;
 use std::thread::sleep;

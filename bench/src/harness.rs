@@ -1,7 +1,7 @@
 //! Runs the testnets under measurement through the command line, as a user does.
 //!
-//! The scenarios' [`netsplit_e2e::Lab`] does not suit this purpose: it panics on an error, which here must fail only one
-//! row, and it polls for the end of a command, which would distort the measured times.
+//! The scenarios' [`netsplit_e2e::Lab`] does not suit this purpose: it panics on an error, which here must
+//! fail only one row, and it polls for the end of a command, which would distort the measured times.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -17,7 +17,8 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 
-/// Transfers a second offered to find the validators' highest rate; above the goal.
+/// The transfers per second that are offered to find the validators' highest rate. This is more than the
+/// goal.
 pub const SATURATING: u32 = 20_000;
 /// The longest wait for a block after a heal.
 const HEAL_LIMIT: Duration = Duration::from_mins(1);
@@ -30,12 +31,12 @@ pub struct Harness {
     netsplit: PathBuf,
 }
 
-/// One running testnet; taken down when dropped.
+/// A running testnet, which is taken down when this value is dropped.
 #[derive(Debug)]
 pub struct Testnet<'a> {
     harness: &'a Harness,
     name: String,
-    /// From the start of `netsplit up` to its end: the first block is final then.
+    /// The time that `netsplit up` took. The command returns when the first block is final.
     pub up: Duration,
 }
 
@@ -66,16 +67,16 @@ pub struct Latency {
     pub p99: f64,
 }
 
-/// What a testnet makes of more load than it takes.
+/// The performance of a testnet that is offered more load than it can process.
 #[derive(Debug)]
 pub struct Saturated {
     pub per_second: f64,
-    /// Processor time of all nodes for one transaction.
+    /// The processor time per transaction of all nodes together, in microseconds.
     pub micros: f64,
 }
 
 impl Harness {
-    /// `programs` holds `netsplit` and `netsplit-node`.
+    /// Creates a harness. The folder `programs` must contain `netsplit` and `netsplit-node`.
     pub fn new(programs: &Path) -> Result<Self> {
         let netsplit = programs.join("netsplit");
         ensure!(netsplit.is_file(), "there is no {}: build it first, or give --programs", netsplit.display());
@@ -83,12 +84,14 @@ impl Harness {
         Ok(Self { folder, netsplit })
     }
 
-    /// Launches a testnet of `validators` and `full` nodes, meshed, blockTime 100 ms, without link emulation.
+    /// Launches a full mesh of `validators` validators and `full` full nodes, with a block time of 100 ms and
+    /// no link emulation.
     pub fn up(&self, validators: usize, full: usize) -> Result<Testnet<'_>> {
         self.up_with(validators, full, "100ms", "topology: mesh")
     }
 
-    /// `peers` is the line of the spec that gives nodes their peers.
+    /// Launches a testnet with the given block time. `peers` is the line of the spec that determines the
+    /// nodes' peers.
     pub fn up_with(
         &self,
         validators: usize,
@@ -99,7 +102,7 @@ impl Harness {
         self.up_with_role(validators, (full, "full"), block_time, peers)
     }
 
-    /// The group `full` has nodes of another role.
+    /// Works like [`Self::up_with`], but gives the nodes of the group `full` the specified role.
     pub fn up_with_role(
         &self,
         validators: usize,
@@ -113,7 +116,7 @@ impl Harness {
         self.launch(&format!("bft: {{blockTime: {block_time}}}"), &nodes, peers)
     }
 
-    /// `rest` are further lines of the spec.
+    /// Launches a testnet. `rest` contains additional lines for its spec.
     pub fn launch(&self, consensus: &str, nodes: &str, rest: &str) -> Result<Testnet<'_>> {
         let file = self.write_testnet(consensus, nodes, rest)?;
         let started = Instant::now();
@@ -123,7 +126,7 @@ impl Harness {
         Ok(testnet)
     }
 
-    /// Returns the path of the file.
+    /// Writes a Testnet document, and returns the path of the file.
     pub fn write_testnet(&self, consensus: &str, nodes: &str, rest: &str) -> Result<String> {
         let text = format!(
             "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {NAME}}}\nspec:\n  \
@@ -148,7 +151,7 @@ impl Harness {
             arguments.join(" "),
             output.status,
             String::from_utf8_lossy(&output.stderr).trim(),
-            // The last paragraph has the reasons of a verdict.
+            // The last paragraph of the output contains the reasons for a verdict.
             String::from_utf8_lossy(&output.stdout).trim().rsplit("\n\n").next().unwrap_or_default()
         );
         Ok(output)
@@ -190,29 +193,29 @@ impl Testnet<'_> {
         self.folder().join("nodes").join(node)
     }
 
-    /// The process that holds the testnet.
+    /// Returns the process id of the testnet's supervisor.
     pub fn supervisor(&self) -> Result<u32> {
         let lock = self.folder().join("lock");
         let text = fs::read_to_string(&lock).with_context(|| format!("cannot read {}", lock.display()))?;
         text.trim().parse().context("the lock names no process")
     }
 
-    /// The address of each node's metrics.
+    /// Returns the address at which each node serves its metrics.
     pub fn metrics_addresses(&self) -> Result<Vec<SocketAddr>> {
         Ok(self.nodes()?.iter().map(|node| node.http).collect())
     }
 
-    /// The address of each node's API.
+    /// Returns the address of each node's API.
     pub fn api_addresses(&self) -> Result<Vec<String>> {
         Ok(self.nodes()?.into_iter().map(|node| node.api).collect())
     }
 
-    /// The process of each node.
+    /// Returns the process id of each node.
     pub fn pids(&self) -> Result<Vec<u32>> {
         Ok(self.nodes()?.iter().map(|node| node.pid).collect())
     }
 
-    /// Signed transfers from the testnet's 1,000 accounts.
+    /// Sends signed transfers from the testnet's 1,000 accounts, and returns the load's figures.
     pub fn load(&self, rate: u32, seconds: u64) -> Result<Load> {
         let output =
             self.run(&["load", "--rate", &format!("{rate}/s"), "--for", &format!("{seconds}s"), "--json"])?;
@@ -230,7 +233,7 @@ impl Testnet<'_> {
         })
     }
 
-    /// Memory of each node in MiB, shared pages in proportion.
+    /// Returns the proportional set size (PSS) of each node, in MiB.
     pub fn memory_mib(&self) -> Result<Vec<f64>> {
         self.pids()?.into_iter().map(pss_mib).collect()
     }
@@ -240,7 +243,7 @@ impl Testnet<'_> {
         Ok(self.memory_mib()?.into_iter().fold(0.0, f64::max))
     }
 
-    /// Processor time of all nodes so far, in seconds.
+    /// Returns the processor time that all nodes have used so far, in seconds.
     pub fn processor_seconds(&self) -> Result<f64> {
         self.pids()?.into_iter().map(processor_seconds).sum()
     }
@@ -252,7 +255,8 @@ impl Testnet<'_> {
         self.run(&["split", "validator-0,validator-1", "validator-2,validator-3"])?;
         tokio::time::sleep(lasts).await;
         let mut node = NodeClient::connect(Endpoint::from_shared(format!("http://{api}"))?).await?;
-        // Opened while no block can be finalized: its first block is the first after the heal.
+        // The stream is opened while no block can be finalized, so its first block is the first one after the
+        // heal.
         let request = StreamBlocksRequest { from_height: 0, include_transactions: false };
         let mut blocks = node.stream_blocks(request).await?.into_inner();
         let early = timeout(Duration::from_millis(300), blocks.message()).await;
@@ -279,7 +283,7 @@ pub fn unix_ms() -> u64 {
     u64::try_from(now.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Memory of a process in MiB, shared pages in proportion.
+/// Returns the proportional set size (PSS) of a process, in MiB.
 pub fn pss_mib(pid: u32) -> Result<f64> {
     let file = format!("/proc/{pid}/smaps_rollup");
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
@@ -292,14 +296,14 @@ pub fn pss_mib(pid: u32) -> Result<f64> {
     Ok(kib / 1024.0)
 }
 
-/// Used by all threads of a process so far.
+/// Returns the processor time that all threads of a process have used so far, in seconds.
 pub fn processor_seconds(pid: u32) -> Result<f64> {
-    /// Of `/proc/PID/stat`, fixed by the kernel's interface (`USER_HZ`).
+    /// The clock ticks per second in `/proc/PID/stat`, which the kernel's interface fixes (`USER_HZ`).
     const TICKS_A_SECOND: f64 = 100.0;
     let file = format!("/proc/{pid}/stat");
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {file}"))?;
-    // The command's name in parentheses may hold anything; user and system time are the 12th and 13th field
-    // after it.
+    // The command's name, in parentheses, may contain any character. User and system time are the 12th and
+    // 13th fields after it.
     let (_, fields) = text.rsplit_once(')').with_context(|| format!("{file} has no name"))?;
     let ticks: Vec<f64> =
         fields.split_whitespace().skip(11).take(2).filter_map(|word| word.parse().ok()).collect();
@@ -307,7 +311,7 @@ pub fn processor_seconds(pid: u32) -> Result<f64> {
     Ok(ticks.iter().sum::<f64>() / TICKS_A_SECOND)
 }
 
-/// Each series summed over the nodes.
+/// Scrapes the nodes' metrics, and returns the sum of each series over all nodes.
 pub fn read<const N: usize>(nodes: &[SocketAddr], series: [&str; N]) -> Result<[f64; N]> {
     let texts: Option<Vec<String>> =
         nodes.iter().map(|node| netsplit_e2e::http_get(*node, "/metrics")).collect();

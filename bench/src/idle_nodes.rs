@@ -10,7 +10,7 @@ use tempfile::TempDir;
 #[derive(Debug)]
 pub struct IdleNodes {
     pub backend: LocalBackend,
-    /// `n0`, `n1`, ...
+    /// The names of the nodes: `n0`, `n1` and so on.
     pub names: Vec<String>,
     _folder: TempDir,
 }

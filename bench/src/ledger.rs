@@ -1,4 +1,5 @@
-//! Calls and trades beside transfers: four validators, more offered than they take. One run each.
+//! Compares the throughput of contract calls and trades with that of transfers, on four validators that are
+//! offered more than they can process. Each figure comes from one run.
 
 use anyhow::{Result, ensure};
 
@@ -8,7 +9,7 @@ use crate::report::{Goal, Row, progress};
 pub fn rows(harness: &Harness) -> [Row; 2] {
     [
         ("calls of a counter (baseline: transfers)", 0.6, ["mix: {transfers: 1}", "mix: {calls: 1}"]),
-        // Two equal runs differ by a tenth.
+        // The goal leaves a margin, because two identical runs differ by a tenth.
         (
             "fills among 10,000 open offers (baseline: among 10)",
             0.9,

@@ -1,4 +1,4 @@
-//! Shaped links through the backend: how exact they are, what they carry, what they cost.
+//! Measures the accuracy, throughput and cost of shaped links, through the backend.
 
 use std::{
     fs,
@@ -28,23 +28,23 @@ use crate::{
 const PEER_PORT: u16 = 26600;
 const MANY: usize = 100;
 const LATENCY: Duration = Duration::from_millis(20);
-/// Datagrams a second while the error of a delay is measured.
+/// The datagrams per second that are sent while the error of a delay is measured.
 const RATE: u32 = 1_000;
-/// A TCP flow grows for so long; only then is its rate that of the link.
+/// The time that a TCP flow needs to ramp up. Only after that does its rate show the capacity of the link.
 const GROWTH: Duration = Duration::from_secs(1);
-/// TCP send buffer of a flow: with Linux's default of 4 MiB it would limit a flow with a round trip
-/// of 40 ms, not the link.
+/// The TCP send buffer of a flow. With Linux's default of 4 MiB, the buffer rather than the link would limit
+/// a flow that has a round trip of 40 ms.
 const SEND_BUFFER: &str = "4096 16384 33554432";
-/// Never limits: packets are queued, and released at once.
+/// A rate that is too high to limit anything. Packets are still queued, but are released immediately.
 const UNLIMITED: u64 = 1_000_000_000_000;
 const LEASE: Duration = Duration::from_mins(10);
-/// Longer than a wrong link may go unnoticed.
+/// The timeout for measurements, which is longer than a misconfigured link may go unnoticed.
 const TIMEOUT: Duration = Duration::from_mins(4);
 
-/// How much is measured.
+/// The number and length of the measurements.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
-    /// Of each stream of datagrams, and of each TCP flow.
+    /// The duration of each stream of datagrams. A TCP flow is measured for as long, up to four seconds.
     pub stream: Duration,
     pub flows: usize,
     pub changes: usize,
@@ -81,7 +81,7 @@ fn link(from: usize, to: usize, state: LinkState) -> LinkRequest {
     LinkRequest { from: format!("n{from}"), to: format!("n{to}"), number: (from * MANY + to) as u32, state }
 }
 
-// === How exact a delay is ===
+// === Accuracy of a delay ===
 
 async fn delay_errors(plan: &Plan, busy: bool) -> Vec<Row> {
     let beside = if busy { "beside two busy loops" } else { "idle" };
@@ -102,7 +102,7 @@ async fn delay_errors(plan: &Plan, busy: bool) -> Vec<Row> {
     }
 }
 
-/// In milliseconds, of each datagram.
+/// Returns how far the delay of each datagram was from the configured one, in milliseconds.
 async fn errors_of_a_delay(lasts: Duration) -> Result<Vec<f64>> {
     let idle_nodes = IdleNodes::start(2).await?;
     let state = LinkState { latency: LATENCY, ..LinkState::default() };
@@ -137,7 +137,7 @@ fn stream(locations: &[NodeLocation], lasts: Duration) -> Result<Vec<f64>> {
     Ok(transit_times.into_iter().map(|transit_ms| (transit_ms - LATENCY.as_secs_f64() * 1e3).abs()).collect())
 }
 
-/// The time that each datagram took, in milliseconds.
+/// Receives datagrams until `stop` is set, and returns the transit time of each in milliseconds.
 fn receive_datagrams(socket: &UdpSocket, stop: &AtomicBool) -> Result<Vec<f64>> {
     let mut transit_times = Vec::new();
     while !stop.load(Ordering::Relaxed) {
@@ -150,9 +150,9 @@ fn receive_datagrams(socket: &UdpSocket, stop: &AtomicBool) -> Result<Vec<f64>> 
     Ok(transit_times)
 }
 
-// === What a link carries ===
+// === Throughput of a link ===
 
-/// What one TCP flow reached.
+/// The throughput and cost of one TCP flow.
 struct Flow {
     gbit_per_second: f64,
     agent_seconds_per_gbit: f64,
@@ -164,7 +164,7 @@ async fn flows(plan: &Plan) -> Vec<Row> {
     let kinds = [
         ("0 ms", LinkState { rate: Some(UNLIMITED), ..LinkState::default() }, 10.0),
         ("20 ms one way", slow, 0.6),
-        // For information: it has no goal.
+        // This row is for information only, and has no goal.
         ("20 ms one way, 0.1 % loss", LinkState { loss: exact, ..slow }, 0.0),
     ];
     let mut rows = Vec::new();
@@ -206,8 +206,8 @@ async fn flow(state: LinkState, lasts: Duration) -> Result<Flow> {
     Ok(Flow { gbit_per_second: gbit / seconds, agent_seconds_per_gbit: used / gbit })
 }
 
-/// Bytes that arrived after the growth phase, the seconds that they took, and the processor seconds
-/// that the agent used.
+/// Runs one TCP flow. Returns the bytes that arrived after the ramp-up, the seconds that they took, and the
+/// processor seconds that the agent used.
 fn transfer(locations: &[NodeLocation], lasts: Duration, agent: u32) -> Result<(u64, f64, f64)> {
     let [from, to] = locations else { return Err(anyhow!("two nodes are needed")) };
     let there = SocketAddr::new(to.address, PEER_PORT);
@@ -281,7 +281,7 @@ struct Matrix {
     any: f64,
 }
 
-/// No two links alike: from 10 to 110 ms.
+/// Returns a link state whose latency, between 10 and 110 ms plus `shift_ms`, varies from link to link.
 fn latency(from: usize, to: usize, shift_ms: u64) -> LinkState {
     let micros = 10_000 + (from * 7_919 + to * 104_729) as u64 % 100_000;
     LinkState {
@@ -323,7 +323,7 @@ async fn measure_matrix(plan: &Plan) -> Result<Matrix> {
     let mut wrong = base;
     wrong.faulted.push(link(1, 2, latency(1, 2, 2)));
     let faulted = until_noticed(&idle_nodes, wrong, (1, 2)).await?;
-    // Wrong in the base, so that no fault has it probed more often.
+    // This link is wrong in the base table, because the links of a fault are probed more often.
     backend.set_links(request(Vec::new())).await?;
     let mut links = all_links(0, 0);
     let ends = (MANY - 3, MANY / 3);
@@ -349,7 +349,7 @@ async fn until_measured(idle_nodes: &IdleNodes) -> Result<()> {
     }
 }
 
-/// Seconds from the wrong table to a measurement that shows it.
+/// Applies a table with a wrong link, and returns the seconds until a measurement shows the error.
 async fn until_noticed(
     idle_nodes: &IdleNodes,
     wrong: LinksRequest,

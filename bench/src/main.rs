@@ -1,8 +1,8 @@
-//! `netsplit-bench`: measures netsplit on this machine, each figure beside its goal and baseline.
+//! `netsplit-bench` measures netsplit on this machine, and prints each figure next to its goal and baseline.
 //!
-//! Every row is one function in [`measures`]; of several runs the median counts unless the row says
-//! otherwise. A missed goal is printed and is no error: the machine may be small or busy, which the
-//! load average shows.
+//! The rows are listed in [`measures`]. If a row has several runs, it reports their median unless its name
+//! says otherwise. A missed goal is printed but is not an error, because the machine may be small or busy, as
+//! the load average shows.
 
 mod chains;
 mod cometbft;
@@ -64,7 +64,7 @@ struct Cli {
 }
 
 fn main() -> ExitCode {
-    // The local backend starts the program that uses it again, for its own processes.
+    // The local backend runs its helper processes by executing the current program with a hidden subcommand.
     let result = match std::env::args().nth(1).as_deref() {
         Some(SANDBOX_COMMAND) => run_sandbox().map_err(anyhow::Error::from),
         Some(AGENT_COMMAND) => run_agent().map_err(anyhow::Error::from),

@@ -1,4 +1,4 @@
-//! The rows, in the order of the table.
+//! Takes the measurements, in the order of the table's rows.
 
 use std::path::Path;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const STEADY: u32 = 2_000;
 const NAMESPACES: usize = 100;
 const SPLIT: Duration = Duration::from_secs(10);
 
-/// Rows that are measured together.
+/// A group of rows that are measured together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Part {
     Up,
@@ -43,7 +43,7 @@ pub enum Part {
     Kubernetes,
 }
 
-/// How much is measured.
+/// The number and length of the measurements.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     ups: usize,
@@ -84,7 +84,7 @@ impl Plan {
     }
 }
 
-/// Measures the parts named in `only`, all if none is.
+/// Measures the parts named in `only`, or all parts if it is empty.
 pub async fn all(
     harness: &Harness,
     plan: &Plan,
@@ -189,7 +189,8 @@ fn throughput(harness: &Harness, plan: &Plan) -> [Row; 2] {
         12_000.0,
     );
     progress(&rate.measure);
-    // Two cores have 2,000,000 us a second; 12,000 transfers may use 166 each, load included.
+    // Two cores provide 2,000,000 us per second, so each of 12,000 transfers may use 166 us, including the
+    // load generator.
     let cost = Row::new("processor time of a transfer, 4 validators together", "us", Goal::AtMost, 130.0);
     let measure = || -> Result<(Vec<f64>, Vec<f64>)> {
         let testnet = harness.up(4, 0)?;

@@ -32,7 +32,8 @@ pub fn run_in_namespace<T: Send + 'static>(
     thread.join().map_err(|_| anyhow!("a thread in another network panicked"))?
 }
 
-/// A non-blocking socket in the network of a process, which timestamps the datagrams that it receives.
+/// Opens a non-blocking socket in the network namespace of a process. The socket timestamps the datagrams
+/// that it receives.
 pub fn udp_at(pid: u32, address: SocketAddr) -> Result<UdpSocket> {
     run_in_namespace(pid, move || {
         let socket = UdpSocket::bind(address).with_context(|| format!("cannot listen at {address}"))?;
@@ -42,7 +43,8 @@ pub fn udp_at(pid: u32, address: SocketAddr) -> Result<UdpSocket> {
     })
 }
 
-/// The next datagram and when the kernel received it, in Unix nanoseconds; `None` while none is waiting.
+/// Returns the next datagram and the time at which the kernel received it, in Unix nanoseconds. Returns
+/// `None` if no datagram is waiting.
 pub fn receive<const N: usize>(socket: &UdpSocket) -> Option<([u8; N], u64)> {
     let mut buffer = [0; N];
     let mut slices = [IoSliceMut::new(&mut buffer)];
@@ -58,7 +60,7 @@ pub fn receive<const N: usize>(socket: &UdpSocket) -> Option<([u8; N], u64)> {
     Some((buffer, came))
 }
 
-/// Unix nanoseconds, by the clock of the datagrams' timestamps.
+/// Returns the current time in Unix nanoseconds, from the clock that timestamps the datagrams.
 pub fn now_ns() -> Result<u64> {
     Ok(nanoseconds(clock_gettime(ClockId::CLOCK_REALTIME)?))
 }

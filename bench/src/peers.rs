@@ -1,4 +1,5 @@
-//! Many nodes that find each other from one seed: four validators, two blocks a second, one run each.
+//! Measures large testnets whose nodes discover each other from one seed node. They have four validators and
+//! make two blocks a second. Each figure comes from one run.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,7 +10,7 @@ use crate::harness::{Harness, Testnet};
 use crate::report::{Goal, Row, progress};
 
 const VALIDATORS: usize = 4;
-/// For the last handshakes to end; then as long for the measurement.
+/// The time allowed for the last handshakes to finish, and also the duration of the measurement that follows.
 const IDLE: Duration = Duration::from_secs(10);
 
 pub fn rows(harness: &Harness) -> Vec<Row> {
@@ -38,7 +39,7 @@ fn start(harness: &Harness, nodes: usize, limit: f64) -> Row {
     }
 }
 
-/// Per cent of a core, and MiB, of one node.
+/// Returns the mean usage of an idle node: its percentage of a core, and its memory in MiB.
 fn idle(harness: &Harness, nodes: usize) -> Result<(f64, f64)> {
     let testnet = up(harness, nodes)?;
     sleep(IDLE);

@@ -1,5 +1,5 @@
-//! Measures how quickly new blocks propagate, and how quickly a node syncs those that it missed. Each figure comes
-//! from one run.
+//! Measures how quickly new blocks propagate, and how quickly a node syncs those that it missed. Each figure
+//! comes from one run.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -44,7 +44,9 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
     ]
 }
 
-/// Flooding is computed: each node sends the whole block, and no vote, to all neighbours but one.
+/// Returns the percentage of blocks that arrive within 120 ms, and the consensus traffic as a percentage of
+/// what flooding would send. The figure for flooding is computed: each node sends the whole block, and no
+/// votes, to all its neighbours but one.
 fn spread(harness: &Harness) -> Result<(f64, f64)> {
     progress("blocks of 50 transfers to 50 nodes");
     let spec = format!("topology: {{regular: {{degree: {DEGREE}}}}}\n  links: {{latency: 20ms}}");
@@ -55,7 +57,7 @@ fn spread(harness: &Harness) -> Result<(f64, f64)> {
         "netsplit_peer_sent_bytes_total{class=\"consensus\"}",
         "netsplit_chain_block_bytes_sum",
     ];
-    // Until the nodes have chosen their sources.
+    // The nodes need this time to choose their sources.
     sleep(Duration::from_secs(25));
     let nodes = testnet.metrics_addresses()?;
     let before = read(&nodes, series)?;
@@ -83,7 +85,8 @@ fn headers(harness: &Harness) -> Result<f64> {
     Ok((height - left_at) / seconds)
 }
 
-/// Starts the last node again: the height of the first one, and the seconds until the last has it.
+/// Restarts the last node. Returns the height of the first node, and the seconds until the last node reaches
+/// that height.
 fn catch_up(testnet: &Testnet<'_>) -> Result<(f64, f64)> {
     let nodes = testnet.metrics_addresses()?;
     let ([height], began) = (read(&nodes[..1], [HEIGHT])?, Instant::now());

@@ -1,10 +1,10 @@
-//! Rows and how they are shown.
+//! The rows of results, and their formatting as a table.
 
 use std::{fmt::Write as _, time::Instant};
 
 use serde::Serialize;
 
-/// Which side of the goal is good.
+/// Whether a goal is an upper or a lower bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Goal {
@@ -12,24 +12,24 @@ pub enum Goal {
     AtLeast,
 }
 
-/// One measure. Keys of the JSON are stable: add, never rename.
+/// The result of one measurement. Its JSON keys are stable: you may add keys, but never rename one.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
     pub measure: String,
     pub unit: &'static str,
-    /// The samples in the order they were taken; empty when the measurement failed.
+    /// The samples in the order in which they were taken. The list is empty if the measurement failed.
     pub samples: Vec<f64>,
-    /// The figure that counts: a median, or what the measure's name says.
+    /// The figure that is compared with the goal. It is the median, unless the measure's name says otherwise.
     pub reached: Option<f64>,
     pub goal: Goal,
     pub to_reach: f64,
     pub baseline: Option<f64>,
-    /// The figure must also beat the baseline.
+    /// Whether the figure must also beat the baseline.
     pub beats_baseline: bool,
-    /// Load average over one minute when the row began.
+    /// The one-minute load average at the time when the row was created.
     pub load_average: f64,
-    /// Why there is no figure.
+    /// The reason why there is no figure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
 }
@@ -50,7 +50,7 @@ impl Row {
         }
     }
 
-    /// Of one run.
+    /// Creates a row from the result of a single run.
     pub fn once(
         measure: &str,
         unit: &'static str,
@@ -65,14 +65,14 @@ impl Row {
         }
     }
 
-    /// The median of `samples` counts.
+    /// Sets the row's figure to the median of `samples`.
     pub fn median_of(mut self, samples: Vec<f64>) -> Self {
         self.reached = quantile(&samples, 0.5);
         self.samples = samples;
         self
     }
 
-    /// The value below which `share` of `samples` lie counts.
+    /// Sets the row's figure to the `share` quantile of `samples`.
     pub fn quantile_of(mut self, samples: Vec<f64>, share: f64) -> Self {
         self.reached = quantile(&samples, share);
         self.samples = samples;
@@ -84,8 +84,8 @@ impl Row {
         self
     }
 
-    /// Whether the goal is met, and the baseline beaten if that is required; `None` without a figure, or
-    /// without the baseline that it must beat.
+    /// Returns whether the goal is met and, if required, the baseline is beaten. Returns `None` if there is
+    /// no figure, or if the baseline that it must beat is missing.
     pub fn ok(&self) -> Option<bool> {
         let reached = self.reached?;
         let meets = |bound: f64| match self.goal {
@@ -100,7 +100,7 @@ impl Row {
     }
 }
 
-/// The sample at `share` of the sorted ones; `None` without samples.
+/// Returns the sample at the `share` quantile, or `None` if there are no samples.
 pub fn quantile(samples: &[f64], share: f64) -> Option<f64> {
     let mut sorted = samples.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -109,23 +109,24 @@ pub fn quantile(samples: &[f64], share: f64) -> Option<f64> {
     sorted.get(index.saturating_sub(1).min(last)).copied()
 }
 
-/// Milliseconds since then.
+/// Returns the milliseconds that have passed since `since`.
 pub fn ms(since: Instant) -> f64 {
     since.elapsed().as_secs_f64() * 1000.0
 }
 
-/// Load average over one minute; 0 where the system has none.
+/// Returns the one-minute load average, or 0 if the system does not provide one.
 pub fn load_average() -> f64 {
     let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(0.0)
 }
 
-/// Prints what is measured now, on standard error: standard output has the figures.
+/// Prints the name of the current measurement. It goes to standard error, because standard output is reserved
+/// for the figures.
 pub fn progress(what: &str) {
     eprintln!("measuring: {what}");
 }
 
-/// The table that a person reads.
+/// Formats the rows as a human-readable table.
 pub fn table(rows: &[Row]) -> String {
     let head = ["measure", "reached", "to reach", "baseline", "ok", "samples", "load"].map(str::to_owned);
     let mut lines = vec![head.to_vec()];
@@ -179,7 +180,7 @@ fn cells(row: &Row) -> Vec<String> {
     ]
 }
 
-/// Three significant digits, and the unit.
+/// Formats a value with about three significant digits, followed by its unit.
 fn number(value: f64, unit: &str) -> String {
     let digits = match value.abs() {
         small if small < 10.0 => 2,

@@ -1,4 +1,5 @@
-//! A split of many nodes: four validators and full nodes, default topology, 5 transfers a second.
+//! Finds the largest testnet on which a split passes, and measures netsplit's own cost there. Each testnet
+//! has four validators, many full nodes, the default topology, and a load of 5 transfers a second.
 
 use std::fs;
 use std::time::Instant;
@@ -9,15 +10,15 @@ use crate::harness::{Harness, processor_seconds, pss_mib};
 use crate::report::{Goal, Row, progress};
 
 const FEW: u32 = 30;
-/// Tried in this order, until a run does not pass.
+/// The larger sizes, which are tested in this order until a run does not pass.
 const MORE: [u32; 5] = [60, 100, 150, 200, GOAL];
 const GOAL: u32 = 300;
-/// How much more netsplit itself may take for one node of many than for one of few.
+/// The factor by which netsplit's own cost per node may be higher on a large testnet than on a small one.
 const GROWTH: f64 = 1.2;
 const SPLIT: &str = "faults: [{at: 5s, for: 10s, partition: [[validator-0, validator-1, left], [validator-2, validator-3, right]]}], \
                      expect: [{stall: {within: 3s}}, {recover: {within: 10s}}, agreement]";
 
-/// A testnet on which all runs have passed; the costs are those of netsplit's own processes.
+/// The size of a testnet on which all runs passed, and the resource usage of netsplit's own processes on it.
 #[derive(Clone, Copy)]
 struct Passed {
     nodes: u32,
@@ -67,7 +68,7 @@ fn runs(harness: &Harness, nodes: u32, count: u32) -> Result<Passed> {
     Ok(Passed { nodes, percent, mib: sum(pss_mib)? })
 }
 
-/// A process and all below it, without the nodes.
+/// Returns a process and all its descendants, except the nodes.
 fn process_tree(root: u32, nodes: &[u32]) -> Result<Vec<u32>> {
     let mut all = vec![root];
     for thread in fs::read_dir(format!("/proc/{root}/task"))? {

@@ -1,5 +1,5 @@
-//! The baseline of latency and memory: four CometBFT validators under CometBFT's own load generator, `load`. Its tool
-//! `report` then computes the latencies from the stored blocks.
+//! The baseline of latency and memory: four CometBFT validators under CometBFT's own load generator, `load`.
+//! Its tool `report` then computes the latencies from the stored blocks.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -26,7 +26,8 @@ const CHANGES: [Change; 2] = [
 #[derive(Clone, Copy, Debug)]
 pub enum Source<'a> {
     CometBft,
-    /// The user's script gets the seconds and the rate as arguments, and prints `key=value` lines.
+    /// A script from the user, which receives the seconds and the rate as arguments, and prints `key=value`
+    /// lines.
     Script(&'a Path),
 }
 

@@ -61,7 +61,8 @@ fn changed_chain(changes: &[Change]) -> Result<String> {
     Ok(chain)
 }
 
-/// Runs a command that must succeed, and returns its standard output. Its standard error is shown to the user.
+/// Runs a command that must succeed, and returns its standard output. Its standard error is shown to the
+/// user.
 fn stdout_of(command: &mut Command) -> Result<String> {
     let program = Path::new(command.get_program()).display().to_string();
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();

@@ -1,4 +1,4 @@
-//! The built-in chain: signed transfers among 1,000 accounts, over gRPC.
+//! Drives the built-in chain with signed transfers among 1,000 accounts, over gRPC.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl ComparedChain for Builtin {
         harness.launch(CONSENSUS, &group(), "")
     }
 
-    /// An account keeps to one node, so that its nonces arrive in order.
+    /// Signs the requests for one node. Each account always uses the same node, so that its nonces arrive in
+    /// order.
     fn prepare(&self, node: usize, requests: usize) -> Vec<Self::Request> {
         let accounts = self.0.accounts() / NODES;
         let transfer =

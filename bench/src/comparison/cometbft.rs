@@ -1,4 +1,4 @@
-//! CometBFT: unsigned writes to 1,000 keys of its key-value store, over JSON-RPC.
+//! Drives CometBFT with unsigned writes to 1,000 keys of its key-value store, over JSON-RPC.
 
 use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -21,7 +21,7 @@ pub(super) const CHANGES: [Change; 3] = [
     ],
 ];
 const KEYS: usize = 1_000;
-/// With its key, a transaction is about as long as a transfer.
+/// The length of a value. Together with its key, it makes a transaction about as long as a transfer.
 const VALUE_BYTES: usize = 180;
 
 impl ComparedChain for CometBft {
@@ -48,7 +48,7 @@ impl ComparedChain for CometBft {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-        // Its error also fails the next request.
+        // The task's result is not needed, because an error of the connection also fails the next request.
         tokio::spawn(connection);
         Ok(sender)
     }

@@ -1,7 +1,9 @@
-//! The highest rate that four validators sustain: the built-in chain and CometBFT in turns, under one generator.
+//! Finds the highest rate that four validators sustain. The built-in chain and CometBFT are measured
+//! alternately, with the same load generator.
 //!
-//! Each step has a new testnet. Its requests are made before the clock starts, and go out by the clock, over one
-//! connection to each node. A node's own counter tells what is final.
+//! Each step uses a new testnet. Its requests are prepared before the measurement starts, and are sent on a
+//! fixed schedule over one connection to each node. The number of final transactions is read from a node's
+//! own counter.
 
 mod builtin;
 mod cometbft;
@@ -19,17 +21,18 @@ use crate::report::{Goal, Row, progress, quantile};
 
 const NODES: usize = 4;
 const CONSENSUS: &str = "bft: {blockTime: 100ms}";
-/// Transactions in one request.
+/// The number of transactions in one request.
 const BATCH: usize = 50;
-/// A rate is sustained if this share of what was offered is final so long after the last request was due.
+/// A rate is sustained if this share of the offered transactions is final [`SETTLE`] after the last request
+/// was due.
 const SUSTAINED: f64 = 0.99;
 const SETTLE: Duration = Duration::from_secs(2);
-/// The rates of the steps. Four steps double the rate.
+/// The rate of step 0, in transactions per second. The rate doubles every four steps.
 const LOWEST_RATE: f64 = 500.0;
 const STEPS_TO_DOUBLE: u32 = 4;
 const FIRST_STEP: u32 = 3 * STEPS_TO_DOUBLE;
 
-/// A chain as the generator sees it.
+/// The interface through which the load generator drives a chain.
 trait ComparedChain {
     const NAME: &str;
     /// The series that counts final transactions.
@@ -39,12 +42,13 @@ trait ComparedChain {
 
     fn launch<'a>(&self, harness: &'a Harness) -> Result<Testnet<'a>>;
 
-    /// The requests for one node, each with [`BATCH`] transactions.
+    /// Prepares the requests for one node, each with [`BATCH`] transactions.
     fn prepare(&self, node: usize, requests: usize) -> Vec<Self::Request>;
 
     async fn connect(address: &str) -> Result<Self::Connection>;
 
-    /// A transaction that the node refuses is no error: it does not become final.
+    /// Sends a request. It is not an error if the node refuses a transaction, which then simply never becomes
+    /// final.
     async fn send(connection: &mut Self::Connection, request: Self::Request) -> Result<()>;
 }
 
@@ -52,7 +56,7 @@ trait ComparedChain {
 #[derive(Clone, Copy, Debug)]
 struct Sustained {
     step: u32,
-    /// Processor time of all nodes for one transaction.
+    /// The processor time per transaction of all nodes together, in microseconds.
     micros: f64,
 }
 
@@ -97,7 +101,8 @@ async fn run_alternately(harness: &Harness, rounds: usize, lasts: Duration) -> R
     Ok([ours, theirs])
 }
 
-/// A sustained step whose next one is not. The first round takes long strides; later ones begin at the last result.
+/// Finds a step that the chain sustains while it does not sustain the next one. The first round searches in
+/// long strides, and later rounds begin at the previous result.
 async fn highest(
     before: Option<&Sustained>,
     offer: impl AsyncFn(u32) -> Result<Option<Sustained>>,
@@ -144,7 +149,7 @@ async fn offer<C: ComparedChain>(
         anyhow::Ok(())
     });
     let deadline = began + lasts + SETTLE;
-    // What a node has not taken by then is missing in the count.
+    // Transactions that a node has not accepted by the deadline are missing from the count.
     if let Ok(Err(error)) = timeout_at(deadline, try_join_all(senders)).await {
         eprintln!("{} takes no more requests: {error:#}", C::NAME);
     }

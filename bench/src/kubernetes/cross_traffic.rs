@@ -1,5 +1,5 @@
-//! Which datagrams cross between two halves of a testnet's pods, and when. They are sent and received in the
-//! pods' own networks, independently of the agents' reports.
+//! Records which datagrams cross between two halves of a testnet's pods, and when. The datagrams are sent and
+//! received in the pods' own network namespaces, so the result does not depend on the agents' reports.
 
 use std::{
     collections::BTreeSet,
@@ -22,35 +22,36 @@ use crate::{
 
 /// A port that the agents shape and cut; no node uses it with UDP yet.
 const PEER_PORT: u16 = 26600;
-/// Interval between the datagrams of a pair, and so the precision of the measurement.
+/// The interval between two datagrams of a pair, which is also the precision of the measurement.
 const EVERY: Duration = Duration::from_millis(20);
-/// A round over all pairs is sent in several bursts, to spread the machine's load.
+/// The number of bursts in which a round over all pairs is sent, to spread the load on the machine.
 const BURSTS: u32 = 5;
 
-/// Prime, and so coprime to the number of pairs of any two halves up to its own size.
+/// The stride with which the pairs are shuffled. It is prime, and therefore coprime to the number of pairs as
+/// long as each half has fewer pods than this.
 const STRIDE: usize = 101;
 
 /// A datagram that arrived.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
-    /// Sender and receiver, as indexes into the list of ends.
+    /// The sender and the receiver, as indexes into the list of ends.
     pub pair: (u8, u8),
     /// The receiving kernel's timestamp, in Unix milliseconds.
     pub at_ms: f64,
 }
 
-/// Sends on every pair between the halves until it is ended.
+/// Background traffic between every pair of pods in different halves, which flows until it is ended.
 #[derive(Debug)]
 pub struct CrossTraffic {
     stop: Arc<AtomicBool>,
-    /// Number of pairs on which a datagram has arrived.
+    /// The number of pairs on which a datagram has arrived.
     open: Arc<AtomicUsize>,
     sender: JoinHandle<Result<()>>,
     receiver: JoinHandle<Vec<Arrival>>,
 }
 
 impl CrossTraffic {
-    /// The first half of `ends` against the rest.
+    /// Starts the traffic between the first half of `ends` and the rest.
     pub fn start(ends: &[NodeLocation]) -> Result<Self> {
         let sockets: Vec<UdpSocket> = ends
             .iter()

@@ -1,4 +1,4 @@
-//! A real Kubernetes with the operator installed, and testnets on it.
+//! Starts a real Kubernetes cluster, installs the operator, and runs testnets on it.
 
 use std::{
     fs,
@@ -19,10 +19,10 @@ use tonic::transport::Endpoint;
 
 use crate::{harness::unix_ms, idle_nodes::NodeLocation};
 
-/// Selects one of this machine's clusters; tests use another one.
+/// The slot of the benchmark's cluster on this machine. The tests use other slots.
 pub const SLOT: u8 = 9;
 const NAMESPACE: &str = "bench";
-/// A node's API.
+/// The port of a node's API.
 const API_PORT: u16 = 26601;
 const TIMEOUT: Duration = Duration::from_mins(3);
 
@@ -32,12 +32,12 @@ pub struct Installation {
     pub cluster: Cluster,
 }
 
-/// A testnet on it; deleted when dropped.
+/// A testnet on the cluster, which is deleted when this value is dropped.
 #[derive(Debug)]
 pub struct Testnet<'a> {
     installation: &'a Installation,
     name: String,
-    /// When `kubectl apply` was started, in Unix milliseconds.
+    /// The time at which `kubectl apply` was started, in Unix milliseconds.
     pub applied_ms: u64,
 }
 
@@ -56,9 +56,9 @@ impl Installation {
         checked_output(command, input)
     }
 
-    /// Applies a testnet of 4 validators and as many full nodes as are left, and waits until it is ready.
-    /// Blocks are rare, so that the machine has time for the links: thirty nodes with ten blocks a second
-    /// would take both processors.
+    /// Applies a testnet of `nodes` nodes, of which four are validators and the rest are full nodes, and
+    /// waits until it is ready. The block time is long, so that the machine has capacity left for the links:
+    /// thirty nodes with ten blocks a second would use both processors.
     pub fn testnet(&self, nodes: usize) -> Result<Testnet<'_>> {
         let name = format!("bench-{nodes}");
         let full = match nodes - 4 {
@@ -76,8 +76,8 @@ impl Installation {
         Ok(testnet)
     }
 
-    /// Counts API requests of programs in pods, without leases, from the byte `since` of the audit log on;
-    /// returns the log's length too.
+    /// Counts the API requests that programs in pods have made, except those for Leases, starting at byte
+    /// `since` of the audit log. Returns the count and the length of the log.
     pub fn requests(&self, since: usize) -> Result<(usize, usize)> {
         let file = self.cluster.audit_log();
         let text = fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
@@ -93,7 +93,7 @@ impl Installation {
     }
 }
 
-/// A new cluster, and how long it took to be ready, images included.
+/// Starts a new cluster, and returns it with the time that it took to become ready, including its images.
 pub fn bring_up() -> Result<(Cluster, Duration)> {
     let started = Instant::now();
     let cluster = Cluster::up(SLOT).map_err(|why| anyhow!(why))?;
@@ -101,7 +101,7 @@ pub fn bring_up() -> Result<(Cluster, Duration)> {
 }
 
 impl Testnet<'_> {
-    /// When a node first finalized a block, in Unix milliseconds.
+    /// Returns the earliest time at which any node finalized a block, in Unix milliseconds.
     pub async fn first_final_ms(&self) -> Result<u64> {
         let mut first = u64::MAX;
         for address in self.pods()?.into_iter().map(|(_, address, _)| address) {
@@ -116,7 +116,7 @@ impl Testnet<'_> {
         Ok(first)
     }
 
-    /// Name, address and UID of each.
+    /// Returns the name, address and UID of each pod.
     fn pods(&self) -> Result<Vec<(String, IpAddr, String)>> {
         let path = "{range .items[*]}{.metadata.name} {.status.podIP} {.metadata.uid}{\"\\n\"}{end}";
         let selector = format!("--selector=netsplit.dev/testnet={}", self.name);
@@ -131,7 +131,7 @@ impl Testnet<'_> {
         printed.lines().map(line).collect()
     }
 
-    /// The nodes and their pods' locations, in the order of their names.
+    /// Returns the nodes and the locations of their pods, ordered by name.
     pub fn ends(&self) -> Result<Vec<(String, NodeLocation)>> {
         let prefix = format!("{}-", self.name);
         let pods = self.pods()?.into_iter();
@@ -143,7 +143,7 @@ impl Testnet<'_> {
         .collect()
     }
 
-    /// A partition of these two halves that lasts until it is deleted, as an object.
+    /// Returns the YAML of an Experiment that partitions the two halves until it is deleted.
     pub fn partition(&self, name: &str, halves: (&[String], &[String])) -> String {
         format!(
             "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: {name}}}\nspec:\n  testnet: {}\n  \
@@ -161,7 +161,7 @@ impl Drop for Testnet<'_> {
         if let Err(error) = self.installation.kubectl(&delete, None) {
             eprintln!("cannot delete {}: {error:#}", self.name);
         }
-        // The next testnet may have the same name: these pods must not be taken for its own.
+        // The next testnet may have the same name, and these pods must not be mistaken for its pods.
         let selector = format!("--selector=netsplit.dev/testnet={}", self.name);
         let gone = ["wait", "--for=delete", "pods", &selector, "--timeout=60s"];
         if let Err(error) = self.installation.kubectl(&gone, None) {
@@ -170,7 +170,7 @@ impl Drop for Testnet<'_> {
     }
 }
 
-/// Follows the states of the faults of all experiments from now on.
+/// A watch on the fault states of all experiments.
 #[derive(Debug)]
 pub struct FaultWatcher {
     kubectl: Child,
@@ -199,7 +199,7 @@ impl FaultWatcher {
         Ok(Self { kubectl, lines })
     }
 
-    /// Waits until the experiment's fault has this state; returns when, in Unix milliseconds.
+    /// Waits until the experiment's fault has this state, and returns the time of that in Unix milliseconds.
     pub fn wait_for(&self, experiment: &str, state: &str) -> Result<u64> {
         let wanted = format!("{experiment} {state}");
         let deadline = Instant::now() + TIMEOUT;

@@ -19,14 +19,15 @@ use crate::{
 
 const SMALL: usize = 4;
 const LARGE: usize = 30;
-/// How long requests at rest are counted.
+/// How long API requests are counted while the testnet is idle.
 const REST: Duration = Duration::from_mins(2);
 /// The longest wait for a heal.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long datagrams are observed before a fault, and after its proof.
 const OBSERVATION_TIME: Duration = Duration::from_millis(500);
-/// Chaos Mesh 2.8.3 with the same partition, in seconds, the median of three: its default chart with one
-/// controller, on Kubernetes 1.36.3 and two cores, a datagram over each crossing pair every 50 ms.
+/// The results of Chaos Mesh 2.8.3 for the same partition, in seconds, as the median of three runs. They were
+/// measured with its default chart and one controller, on Kubernetes 1.36.3 and two cores, with a datagram
+/// over each crossing pair every 50 ms.
 const CHAOS_MESH: ChaosMesh = ChaosMesh { all_cut: 4.10, window: 3.50, proven: 7.61, healed: 2.14 };
 
 struct ChaosMesh {
@@ -36,7 +37,7 @@ struct ChaosMesh {
     healed: f64,
 }
 
-/// How much is measured.
+/// The number and length of the measurements.
 #[derive(Clone, Copy, Debug)]
 pub struct Plan {
     pub ups: usize,
@@ -50,7 +51,7 @@ impl Plan {
     pub const QUICK: Self = Self { ups: 1, starts: 1, faults: 5, rest: Duration::from_mins(1) };
 }
 
-/// One partition of 15 against 15 pods and its heal, in seconds.
+/// The timings of one partition between two halves of 15 pods, and of its heal, in seconds.
 #[derive(Clone, Copy, Debug)]
 struct Split {
     all_cut: f64,
@@ -116,7 +117,7 @@ async fn small(installation: &Installation, plan: &Plan) -> [Row; 1] {
     [row.median_of(samples)]
 }
 
-/// Everything that is measured on the large testnet, while it runs.
+/// Takes all measurements that use the large testnet.
 async fn large(installation: &Installation, plan: &Plan) -> Vec<Row> {
     let first = first_final(LARGE, 20.0);
     let starting =
@@ -137,12 +138,12 @@ async fn large(installation: &Installation, plan: &Plan) -> Vec<Row> {
     }
 }
 
-/// The start of the large testnet, and its API requests for each node.
+/// The start-up time of the large testnet, and its API requests per node.
 struct Requests {
-    /// From `kubectl apply` to the first final block, in seconds.
+    /// The time from `kubectl apply` to the first final block, in seconds.
     first: f64,
     at_start: f64,
-    /// In a minute.
+    /// The requests per node and minute while the testnet is idle.
     at_rest: f64,
 }
 
@@ -231,8 +232,8 @@ fn split(
     let first = by_pair(&open, f64::min);
     let since = |at_ms: f64, from_ms: u64| (at_ms - from_ms as f64) / 1e3;
     let latest = |of: &BTreeMap<_, f64>| of.values().copied().fold(f64::MIN, f64::max);
-    // A pod is cut off in one transaction, so its last datagram from any pod shows when. The last one of each
-    // single pair is up to a round older.
+    // A pod is cut off in one transaction, so the last datagram that it received from any pod shows when that
+    // happened. The last datagram of a single pair can be up to one round older.
     let mut by_pod: BTreeMap<u8, f64> = BTreeMap::new();
     for ((_, to), at_ms) in &last {
         let latest = by_pod.entry(*to).or_insert(*at_ms);
@@ -260,7 +261,7 @@ fn by_pair(arrivals: &[Arrival], choose: fn(f64, f64) -> f64) -> BTreeMap<(u8, u
     chosen
 }
 
-/// Chains, sets and rules that nf_tables holds in these pods.
+/// Counts the nf_tables chains, sets and rules in these pods.
 fn objects_in(ends: &[(String, NodeLocation)]) -> Result<usize> {
     let mut count = 0;
     for (name, end) in ends {
