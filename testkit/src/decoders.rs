@@ -1,14 +1,15 @@
-//! Tries a decoder of peers' bytes on damaged copies of valid messages.
+//! A small fuzzer that tests a decoder of peer messages with corrupted copies of valid messages.
 
 use std::time::{Duration, Instant};
 
-/// Damaged copies of each sample.
+/// The number of corrupted copies that are tested for each sample.
 const COPIES: u32 = 2_000;
-/// If it is set, a check goes on for so many seconds, and damages further what the decoder has accepted.
+/// The environment variable that makes each check run for at least the given number of seconds. The extra
+/// time goes into further mutations of the inputs that the decoder has accepted.
 const SECONDS: &str = "NETSPLIT_FUZZ_SECONDS";
 const MAX_KEPT: usize = 4_096;
 
-/// SplitMix64, by Steele, Lea and Flood (2014).
+/// The SplitMix64 generator, by Steele, Lea and Flood (2014).
 struct Random(u64);
 
 impl Random {
@@ -23,7 +24,8 @@ impl Random {
         (self.next() % bound.max(1) as u64) as usize
     }
 
-    /// One change. Small numbers and extreme ones are what tags and lengths are made of.
+    /// Applies one random mutation. Small and extreme values are favoured, because they are the interesting
+    /// values of tags and lengths.
     fn damage(&mut self, bytes: &mut Vec<u8>, other: &[u8]) {
         let at = self.below(bytes.len());
         let end = bytes.len().min(at + 1 + self.below(8));
@@ -39,8 +41,11 @@ impl Random {
     }
 }
 
-/// `round_trip` decodes and encodes again. It must accept each sample, never panic, and accept only the one
-/// encoding of a message: ids and signatures are over bytes. The same samples give the same inputs.
+/// Fuzzes a decoder. `round_trip` decodes its input and encodes the result again.
+///
+/// The decoder must accept each sample and must never panic. It must also accept only the canonical encoding
+/// of a message, because ids and signatures are computed over the bytes. The same samples always produce the
+/// same inputs.
 pub fn check<B: AsRef<[u8]>>(samples: &[impl AsRef<[u8]>], round_trip: impl Fn(&[u8]) -> Option<B>) {
     let is_accepted = |bytes: &[u8]| {
         round_trip(bytes).inspect(|again| assert_eq!(again.as_ref(), bytes, "a second encoding")).is_some()

@@ -1,9 +1,9 @@
-//! Parts of documents that are generated from the code.
+//! Checks and updates the sections of the docs that are generated from the code.
 
 use std::{env, fs};
 
-/// Compares the section of a file of the repository that follows `<!-- SECTION, by make gen -->` with `text`.
-/// With `NETSPLIT_GENERATE` set it writes the section instead; one test at a time may do that.
+/// Asserts that the section of `file` that follows `<!-- SECTION, by make gen -->` equals `text`. If
+/// `NETSPLIT_GENERATE` is set, this writes the section instead; only one test may do that at a time.
 pub fn assert_generated(file: &str, section: &str, text: &str) {
     let package = env::current_dir().expect("a test runs in the folder of its package");
     let path = package.ancestors().map(|above| above.join(file)).find(|path| path.exists());

@@ -1,5 +1,5 @@
-//! What tests of several crates share: waiting for a condition with a deadline, never for a fixed time; the
-//! check of generated documents; damaged inputs for decoders; the notice of a skipped test.
+//! Helpers that the tests of several crates share. They wait for a condition with a deadline (never for a
+//! fixed time), check generated documents, fuzz decoders, and report skipped tests.
 
 pub mod decoders;
 mod generated;
@@ -8,24 +8,25 @@ use std::time::{Duration, Instant};
 
 pub use generated::assert_generated;
 
-/// Shortest and longest pause between two checks. In between it is four times what a check takes: a check may
-/// start a program, and would slow down scenarios that run side by side.
+/// The shortest and the longest pause between two checks. Within these bounds, the pause is four times as
+/// long as the check took, because a check may start a program, and would otherwise slow down the scenarios
+/// that run in parallel.
 const POLL: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 const POLL_ASYNC: Duration = Duration::from_millis(5);
 
-/// Says that the test returns without having proven anything. The summary of `make test` reads this line
-/// (scripts/results.py), since the test runner knows only whether a test has returned.
+/// Reports that the test is skipped. The test runner only knows that the test returned, so the summary of
+/// `make test` (scripts/results.py) looks for this line.
 pub fn skipped(why: &str) {
     eprintln!("\nSKIPPED: {why}");
 }
 
-/// Waits until `condition` holds. Panics with `what` at the deadline.
+/// Waits until `condition` is true. Panics with `what` at the deadline.
 pub fn until(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
     until_some(what, limit, || condition().then_some(()));
 }
 
-/// Waits for a value. Panics with `what` at the deadline.
+/// Waits until `look` returns a value. Panics with `what` at the deadline.
 pub fn until_some<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
@@ -38,7 +39,8 @@ pub fn until_some<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Opti
     }
 }
 
-/// [`until`] for async tests. The condition must be cheap: it is checked every few milliseconds.
+/// Works like [`until`], for async tests. The condition must be cheap, because it is checked every few
+/// milliseconds.
 pub async fn until_async(what: &str, limit: Duration, mut condition: impl FnMut() -> bool) {
     let began = Instant::now();
     while !condition() {
