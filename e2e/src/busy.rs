@@ -1,10 +1,11 @@
-//! A busy machine is not a failing chain: the trial that shows it, short in the tests and long in the soak.
+//! The trial that shows that netsplit does not mistake a busy machine for a failing chain. The tests run it
+//! briefly, and the soak runs it many times.
 
 use std::process::{Child, Command, Stdio};
 
 use crate::{Lab, exit};
 
-/// Busy loops. Dropping it ends them.
+/// Processes that spin in busy loops until this value is dropped.
 #[derive(Debug)]
 pub struct BusyLoops(Vec<Child>);
 
@@ -37,9 +38,9 @@ impl Drop for BusyLoops {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Busy {
     Passed,
-    /// Invalid, and the verdict blames the machine: the allowed way out.
+    /// The run was Invalid and the verdict blames the machine, which is acceptable.
     HostOverloaded,
-    /// Anything else; what the verdict says.
+    /// The run had any other result, which the text describes.
     Wrong(String),
 }
 

@@ -1,5 +1,5 @@
-//! A Kubernetes to run scenarios on: the one that `make test` holds for all of them, or one of this process's
-//! own, which ends with the process.
+//! Provides a Kubernetes cluster for the scenarios. It is either the one that `make test` keeps running for
+//! all of them, or one that this process starts and that ends with it.
 
 mod namespace;
 mod volume;
@@ -18,40 +18,43 @@ use crate::programs::{QUIET_HOST, programs};
 pub use namespace::Namespace;
 pub use volume::{Claim, Volume};
 
-/// Names an existing cluster to use instead of one of our own. Without it no user's cluster is touched.
+/// The variable that names the kubeconfig of an existing cluster to use instead of our own. Unless it is set,
+/// no user's cluster is touched.
 const THEIRS: &str = "NETSPLIT_KUBECONFIG";
-/// Where such a cluster finds the images, without the image's name: `registry.example/team`.
+/// The variable that names the registry from which such a cluster pulls the images, such as
+/// `registry.example/team`.
 const THEIR_IMAGES: &str = "NETSPLIT_IMAGE_REGISTRY";
-/// The images' tag, unless it is the version as in the chart; images.sh makes ours under it.
+/// The variable that overrides the images' tag, which defaults to the version, as in the chart. images.sh
+/// tags our images with it.
 const TAG: &str = "NETSPLIT_IMAGE_TAG";
-/// The kubeconfig of the cluster that scripts/test.sh holds for all tests, with the images of the binaries
-/// under test.
+/// The variable that names the kubeconfig of the cluster that scripts/test.sh keeps running for all tests.
+/// That cluster has the images of the binaries under test.
 const KEPT: &str = "NETSPLIT_HELD_CLUSTER";
-/// The slot of our own cluster on this machine, 0 (the default) to 15.
+/// The variable that selects the slot of our own cluster on this machine, from 0 (the default) to 15.
 const SLOT: &str = "NETSPLIT_CLUSTER_SLOT";
-/// Set: its pods have addresses of IPv6, too.
+/// The variable that, if set, gives the cluster's pods IPv6 addresses as well.
 const IPV6: &str = "NETSPLIT_CLUSTER_IPV6";
-/// The variables that choose its Kubernetes and its Helm, and their oldest values.
+/// The variables that choose the cluster's Kubernetes and Helm versions, with the oldest supported values.
 const OLDEST: [(&str, &str); 2] = [("NETSPLIT_CLUSTER_VERSION", "1.29"), ("NETSPLIT_CLUSTER_HELM", "3")];
 
-/// A Kubernetes that answers and knows the images of the binaries under test.
+/// A running Kubernetes cluster that has the images of the binaries under test.
 #[derive(Debug)]
 pub struct Cluster {
     kubeconfig: PathBuf,
-    /// Folder of kubectl and helm; `None` takes them from the PATH.
+    /// The folder that contains kubectl and helm. If it is `None`, they are found on the PATH.
     programs: Option<PathBuf>,
     images: Images,
-    /// Which of this machine's clusters it is; `None` for a user's own.
+    /// The cluster's slot on this machine, or `None` for a user's cluster.
     slot: Option<u8>,
-    /// `None` if scripts/test.sh holds it, or a user.
+    /// The script that owns the cluster, or `None` if scripts/test.sh or a user owns it.
     owner: Option<Owner>,
 }
 
-/// What a pod runs.
+/// The images that the pods run.
 #[derive(Clone, Debug)]
 pub struct Images {
     pub node: String,
-    /// The operator's and the agent's.
+    /// The image of the operator and the link agent.
     pub netsplit: String,
     pub pull_policy: &'static str,
 }
@@ -64,16 +67,17 @@ impl Images {
     }
 }
 
-/// The script that keeps our own cluster up until its standard input ends: also when this process is killed.
+/// The script that keeps our own cluster running until its standard input is closed, which also happens if
+/// this process is killed.
 #[derive(Debug)]
 struct Owner {
     script: Child,
-    /// `None` once released.
+    /// The script's standard input, or `None` once it has been closed.
     stdin: Option<ChildStdin>,
 }
 
 impl Cluster {
-    /// The cluster of most scenarios. Panics, saying why, if this machine can run none.
+    /// Returns the cluster that most scenarios use. Panics with the reason if this machine cannot run one.
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Result<Cluster, String>> = OnceLock::new();
         SHARED.get_or_init(Self::find).as_ref().unwrap_or_else(|why| {
@@ -92,8 +96,9 @@ impl Cluster {
         }
     }
 
-    /// Whether scenarios run on a cluster of our own. On a user's cluster, those that need more than its API
-    /// server are left out: this notes the scenario as skipped, with the reason.
+    /// Returns whether the scenarios run on a cluster of our own. Scenarios that need more than the API
+    /// server cannot run on a user's cluster, so in that case this reports the scenario as skipped, with the
+    /// reason.
     pub fn is_ours_or(why: &str) -> bool {
         let is_ours = their_kubeconfig().is_none();
         if !is_ours {
@@ -102,14 +107,14 @@ impl Cluster {
         is_ours
     }
 
-    /// Whether it was started for these tests, and ends with them. A user's cluster does not, and neither does one from
-    /// `make cluster-up`.
+    /// Returns whether the cluster was started for these tests, and ends with them. That is not true of a
+    /// user's cluster, or of one from `make cluster-up`.
     pub fn is_temporary(&self) -> bool {
         // cluster.sh records the process that will take the cluster down.
         self.slot.is_some() && self.kubeconfig.with_file_name("holder").exists()
     }
 
-    /// Of Kubernetes 1.34, 34.
+    /// Returns the server's minor version, such as 34 for Kubernetes 1.34.
     pub fn minor_version(&self) -> u32 {
         let printed = self.ok(self.kubectl(&["version"]));
         let minor = printed
@@ -118,7 +123,8 @@ impl Cluster {
         minor.unwrap_or_else(|| panic!("kubectl names no version: {printed}"))
     }
 
-    /// Whether it is 1.`minor` or newer. Otherwise this notes the scenario as skipped, with the reason.
+    /// Returns whether the server's version is at least 1.`minor`. If not, this reports the scenario as
+    /// skipped, with the reason.
     pub fn is_at_least_or(&self, minor: u32, why: &str) -> bool {
         let found = self.minor_version();
         if found < minor {
@@ -127,19 +133,19 @@ impl Cluster {
         found >= minor
     }
 
-    /// A cluster of our own; each slot from 0 to 15 is one. It ends when this is dropped, unless it was up
-    /// before.
+    /// Starts a cluster of our own in a slot from 0 to 15. It is taken down when this value is dropped,
+    /// unless it was already running.
     pub fn up(slot: u8) -> Result<Self, String> {
         Self::start_owned(slot, Command::new(tool("cluster.sh")).env_remove(IPV6))
     }
 
-    /// The same with pods of both families.
+    /// Works like [`Self::up`], but the pods have both IPv4 and IPv6 addresses.
     pub fn dual_stack(slot: u8) -> Result<Self, String> {
         Self::start_owned(slot, Command::new(tool("cluster.sh")).env(IPV6, "1"))
     }
 
-    /// The same with the oldest Kubernetes and Helm that the docs name. None, and the scenario is noted as
-    /// skipped, if they cannot be installed here.
+    /// Works like [`Self::up`], but uses the oldest Kubernetes and Helm that the docs name. If they cannot be
+    /// installed here, this reports the scenario as skipped and returns `None`.
     pub fn oldest(slot: u8) -> Option<Result<Self, String>> {
         let path = env::var_os("PATH").unwrap_or_default();
         if !env::split_paths(&path).any(|folder| folder.join("micromamba").exists()) {
@@ -221,12 +227,12 @@ impl Cluster {
         &self.images
     }
 
-    /// `kubectl`, not started yet.
+    /// Builds a `kubectl` command for this cluster.
     pub fn kubectl(&self, arguments: &[&str]) -> Command {
         self.client("kubectl", arguments)
     }
 
-    /// `helm`, not started yet.
+    /// Builds a `helm` command for this cluster.
     pub fn helm(&self, arguments: &[&str]) -> Command {
         self.client("helm", arguments)
     }
@@ -253,8 +259,9 @@ impl Cluster {
         demand(&format!("kubectl apply of\n{yaml}"), &ended)
     }
 
-    /// `helm install` or `upgrade` of the chart, not started yet; it waits until that is done. Values are
-    /// each `name=value`; what was set before and is not set again is as in the beginning.
+    /// Builds a `helm install` or `helm upgrade` command for the chart, which waits for the rollout. Each
+    /// value has the form `name=value`. A value that was set earlier and is not repeated returns to its
+    /// default.
     pub fn helm_chart(&self, verb: &str, namespace: &str, values: &[&str]) -> Command {
         let (registry, image) = self.images.netsplit.rsplit_once('/').expect("registry/name:tag");
         let (_, tag) = image.rsplit_once(':').expect("name:tag");
@@ -271,12 +278,14 @@ impl Cluster {
         helm
     }
 
-    /// The requests of service accounts to the API server of our own cluster, a line of JSON each.
+    /// Returns the path of our own cluster's audit log, which has a line of JSON for each request by a
+    /// service account.
     pub fn audit_log(&self) -> PathBuf {
         self.kubeconfig.with_file_name("log").join("audit.log")
     }
 
-    /// Starts one part of our own cluster (`apiserver`, `kubelet`, ...), or ends it as a crash does.
+    /// Starts one component of our own cluster (`apiserver`, `kubelet`, ...), or stops it abruptly as in a
+    /// crash.
     pub fn part(&self, verb: &str, part: &str) {
         self.ok(self.script(&[verb, part]));
     }
@@ -286,7 +295,7 @@ impl Cluster {
         self.image_with(&[program], user)
     }
 
-    /// The same with several programs.
+    /// Works like [`Self::image_of`] for several programs.
     pub fn image_with(&self, programs: &[&Path], user: &str) -> String {
         let name = |program: &&Path| {
             program.file_name().expect("a program has a name").to_string_lossy().into_owned()
@@ -311,7 +320,8 @@ impl Cluster {
         self.ok(self.script(&["tag", image, name]));
     }
 
-    /// Starts the deletion of an object. A failure is only printed, because this is called while a scenario unwinds.
+    /// Starts the deletion of an object. A failure is only printed, because this is called while a scenario
+    /// unwinds.
     fn discard(&self, kind: &str, name: &str) {
         let ended = run(&mut self.kubectl(&["delete", kind, name, "--wait=false"]), None);
         if !ended.status.success() {
@@ -326,13 +336,14 @@ impl Cluster {
         command
     }
 
-    /// Takes down what is left of the cluster of a slot, if anything is.
+    /// Takes down whatever is left of the cluster in a slot.
     pub fn clear(slot: u8) {
         let ended = run(Command::new(tool("cluster.sh")).arg("down").env(SLOT, slot.to_string()), None);
         demand("cluster.sh down", &ended);
     }
 
-    /// Kills the cluster's holder, as when a test run is killed: the cluster stays up until the next run.
+    /// Kills the script that owns the cluster, as happens when a test run is killed. The cluster stays up
+    /// until the next run.
     pub fn abandon(mut self) {
         let mut owner = self.owner.take().expect("a user's own cluster has no holder");
         owner.script.kill().expect("the holder runs until its input ends");
@@ -343,7 +354,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if let Some(owner) = &mut self.owner {
-            // The script ends when its input does.
+            // The script exits when its input is closed.
             drop(owner.stdin.take());
             if let Err(error) = owner.script.wait() {
                 eprintln!("cannot wait for the end of the cluster: {error}");
@@ -352,17 +363,17 @@ impl Drop for Cluster {
     }
 }
 
-/// The kubeconfig of a user's cluster, if one is to be used.
+/// Returns the kubeconfig of a user's cluster, if one is to be used.
 fn their_kubeconfig() -> Option<PathBuf> {
     env::var_os(THEIRS).filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
-/// The kubeconfig of the cluster that is held for all tests, if one is.
+/// Returns the kubeconfig of the cluster that is kept running for all tests, if there is one.
 fn kept_kubeconfig() -> Option<PathBuf> {
     env::var_os(KEPT).filter(|file| !file.is_empty()).map(PathBuf::from)
 }
 
-/// The slot of this test run's cluster; a run at the same time needs another one.
+/// Returns the slot of this test run's cluster. Concurrent test runs need different slots.
 fn own_slot() -> Result<u8, String> {
     match env::var(SLOT) {
         Ok(slot) => slot.parse().map_err(|_| format!("{SLOT}={slot} is no number from 0 to 15")),
@@ -370,12 +381,12 @@ fn own_slot() -> Result<u8, String> {
     }
 }
 
-/// A script of this crate's `cluster` folder.
+/// Returns the path of a script in this crate's `cluster` folder.
 fn tool(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster").join(name)
 }
 
-/// Archives of the binaries under test, beside them.
+/// Builds the image archives of the binaries under test, next to those binaries, and returns their folder.
 fn make_images() -> Result<PathBuf, String> {
     let folder = programs().join("images");
     if kept_kubeconfig().is_some() {

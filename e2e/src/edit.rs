@@ -1,8 +1,8 @@
 //! Scenarios derive their YAML from the examples by replacing text.
 
-/// A replacement that cannot go unnoticed when the example changes.
+/// A text replacement that fails loudly if the example does not match.
 pub trait Edit {
-    /// Like [`str::replace`], but panics if `from` does not occur.
+    /// Works like [`str::replace`], but panics if `from` does not occur.
     fn edited(&self, from: &str, to: &str) -> String;
 }
 

@@ -1,15 +1,15 @@
-//! Limits that a correct chain meets on a busy machine too. They cost no time, because a wait or a run ends as soon
-//! as its condition holds.
+//! Limits that a correct chain meets even on a busy machine. They cost no time, because a wait or a run ends
+//! as soon as its condition is met.
 
 use std::time::Duration;
 
 /// The deadline of one step of a scenario on this machine.
 pub const PATIENCE: Duration = Duration::from_mins(1);
-/// The same as a limit in YAML.
+/// [`PATIENCE`] as a limit in YAML.
 pub(crate) const GENEROUS: &str = "1m";
 
-/// The expectations whose limit depends on the speed of the machine: the name, the field, and a generous value. The
-/// limit of `stall` is not among them, because a slow machine makes no additional blocks.
+/// The expectations whose limit depends on the speed of the machine: the name, the field, and a generous
+/// value. The limit of `stall` is not among them, because a slow machine makes no additional blocks.
 const LIMITS: [(&str, &str, &str); 6] = [
     ("progress", "within", GENEROUS),
     ("recover", "within", GENEROUS),
@@ -19,8 +19,8 @@ const LIMITS: [(&str, &str, &str); 6] = [
     ("throughput", "atLeast", "1/s"),
 ];
 
-/// Returns an example with generous limits. Examples are written for a user's machine, not for one that runs other
-/// scenarios beside them; `make soak SOAK_ONLY=examples` runs them with their own limits.
+/// Returns an example with generous limits. Examples are written for a user's machine, not for one that runs
+/// other scenarios beside them; `make soak SOAK_ONLY=examples` runs them with their own limits.
 ///
 /// Each expectation must be on a line of its own, as in `- recover: {within: 5s}`.
 pub fn with_generous_limits(example: &str) -> String {
@@ -34,8 +34,8 @@ pub fn with_generous_limits(example: &str) -> String {
     example.split_inclusive('\n').map(|line| relax(line).unwrap_or_else(|| line.to_owned())).collect()
 }
 
-/// Returns a testnet without its `links`. netsplit measures shaped links, and a run is Invalid if a busy machine
-/// delays them, so a scenario that is about something else shapes none.
+/// Returns a testnet without its `links`. netsplit measures shaped links, and a run is Invalid if a busy
+/// machine delays them, so a scenario that is about something else shapes none.
 pub fn without_links(testnet: &str) -> String {
     let (before, links) = testnet.split_once("\n  links:").expect("the testnet has links");
     let after = links.split_inclusive('\n').skip(1).skip_while(|line| line.starts_with("    "));

@@ -1,4 +1,4 @@
-//! One request to a node's or the operator's HTTP port.
+//! A minimal HTTP client for the ports of nodes and of the operator.
 
 use std::{
     io::{Read as _, Write as _},
@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-/// The body of the answer, if there is one.
+/// Sends a GET request, and returns the body of the response, or `None` if there is no response.
 pub fn http_get(address: SocketAddr, path: &str) -> Option<String> {
     const LIMIT: Duration = Duration::from_secs(2);
     let mut stream = TcpStream::connect_timeout(&address, LIMIT).ok()?;

@@ -25,25 +25,25 @@ use crate::{
     programs::{QUIET_HOST, programs},
 };
 
-/// The limit of a single command, so that a hung one does not hang the suite.
+/// The time limit of a single command, so that a hung command does not hang the suite.
 const COMMAND_LIMIT: Duration = Duration::from_mins(4);
 
-/// Where reports of experiments are written, in the working directory.
+/// The folder in the working directory to which experiments write their reports.
 const REPORT: &str = "report";
 
-/// Scenarios of one process run one after another; .config/nextest.toml sets how many run side by side.
+/// The lock that serializes the scenarios of one process. .config/nextest.toml sets how many processes run.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// One scenario's binary, files and testnets. Dropping it ends all of them.
+/// One scenario's programs, files and testnets. Dropping it kills its processes and deletes its files.
 #[derive(Debug)]
 pub struct Lab {
     programs: PathBuf,
-    /// Its paths hold Unix sockets: short.
+    /// The lab's directory. Its path is short, because it contains Unix sockets.
     root: TempDir,
     user: Option<u32>,
-    /// The kubeconfig and the namespace that commands are about; none: this machine.
+    /// The kubeconfig and the namespace that commands target, or `None` for this machine.
     on: Option<(PathBuf, String)>,
-    /// Variables of every command.
+    /// The environment variables that every command gets.
     environment: Vec<(&'static str, PathBuf)>,
     /// Whether netsplit measures the host, and competes with the busy loops that the scenario starts.
     is_on_the_real_host: bool,
@@ -60,7 +60,7 @@ pub struct Ended {
 }
 
 impl Lab {
-    /// As the user who runs the tests. Panics if this machine cannot run testnets.
+    /// Creates a lab for the user who runs the tests. Panics if this machine cannot run testnets.
     pub fn new() -> Self {
         static CHECKED: OnceLock<Option<String>> = OnceLock::new();
         let lab = Self::at(programs(), None);
@@ -68,15 +68,16 @@ impl Lab {
         lab
     }
 
-    /// As [`Self::new`], but netsplit measures the real host. In all other labs it assumes a quiet one, so that a
-    /// missed limit is Failed however busy the machine is.
+    /// Creates a lab in which netsplit measures the real host. In all other labs it assumes a quiet host, so
+    /// that a missed limit is Failed however busy the machine is.
     pub fn on_the_real_host() -> Self {
         let mut lab = Self::new();
         lab.is_on_the_real_host = true;
         lab
     }
 
-    /// With programs of the scenario's own: a directory with `netsplit` and `netsplit-node`.
+    /// Creates a lab with its own programs. `prepare` gets the folder of the original programs, and the
+    /// folder in which it must create `netsplit` and `netsplit-node`.
     pub fn with_programs(prepare: impl FnOnce(&Path, &Path)) -> Self {
         let mut lab = Self::new();
         let own = lab.root.path().join("bin");
@@ -86,7 +87,7 @@ impl Lab {
         lab
     }
 
-    /// With CometBFT, which is built the first time.
+    /// Creates a lab that can run CometBFT, which is built on first use.
     pub fn with_cometbft() -> Self {
         let program = crate::cometbft();
         let mut lab = Self::new();
@@ -101,9 +102,9 @@ impl Lab {
         self.environment.push((variable, value.to_owned()));
     }
 
-    /// As a user without privileges. Panics if this machine cannot run testnets for such a user.
+    /// Creates a lab for an unprivileged user. Panics if this machine cannot run testnets for such a user.
     pub fn unprivileged() -> Self {
-        /// No account of any system.
+        /// A user id that no system assigns to an account.
         const UNUSED_UID: u32 = 54_321;
         if !geteuid().is_root() {
             return Self::new();
@@ -132,8 +133,8 @@ impl Lab {
         lab
     }
 
-    /// Its commands are about testnets in a namespace of a cluster. What they leave there is deleted with the
-    /// namespace.
+    /// Creates a lab whose commands target a namespace of a cluster. Whatever they leave there is deleted
+    /// with the namespace.
     pub fn on(cluster: &Cluster, namespace: &str) -> Self {
         let mut lab = Self::at(programs(), None);
         lab.on = Some((cluster.kubeconfig().to_owned(), namespace.to_owned()));
@@ -157,7 +158,7 @@ impl Lab {
         }
     }
 
-    /// What the machine lacks.
+    /// Runs `netsplit doctor`, and returns its output if the machine is missing something.
     fn doctor(&self) -> Option<String> {
         let doctor = self.run(&["doctor"]);
         (doctor.code != Some(0)).then(|| format!("{}{}", doctor.stdout, doctor.stderr))
@@ -172,12 +173,12 @@ impl Lab {
         }
     }
 
-    /// Where testnets keep their state.
+    /// Returns the folder in which testnets keep their state.
     pub fn state(&self) -> PathBuf {
         self.root.path().join("state")
     }
 
-    /// Where commands run, and files for them lie.
+    /// Returns the working directory of the commands, which also contains their input files.
     pub fn work(&self) -> PathBuf {
         self.root.path().join("work")
     }
@@ -189,7 +190,7 @@ impl Lab {
         name.to_owned()
     }
 
-    /// The command, not started yet.
+    /// Builds a `netsplit` command.
     pub fn netsplit(&self, arguments: &[&str]) -> Command {
         let mut command = self.command(&self.programs.join("netsplit"));
         if let Some((kubeconfig, namespace)) = &self.on {
@@ -200,7 +201,7 @@ impl Lab {
         command
     }
 
-    /// Any program that uses the lab's testnets, not started yet.
+    /// Builds a command for any program that uses the lab's testnets.
     pub fn command(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.work()).env("NETSPLIT_STATE_DIR", self.state());
@@ -215,7 +216,7 @@ impl Lab {
         command
     }
 
-    /// Starts a command and lets it run.
+    /// Starts a command in the background.
     pub fn start(&self, arguments: &[&str]) -> Background {
         let file = |suffix: &str| {
             tempfile::Builder::new()
@@ -235,7 +236,7 @@ impl Lab {
         Background { child, what: arguments.join(" "), stdout, stderr, since: Instant::now(), ended: false }
     }
 
-    /// Runs a command to its end, whatever that is.
+    /// Runs a command to completion, whatever its exit code is.
     pub fn run(&self, arguments: &[&str]) -> Ended {
         self.start(arguments).wait(COMMAND_LIMIT)
     }
@@ -247,7 +248,7 @@ impl Lab {
         ended.stdout
     }
 
-    /// What a command that must succeed prints with `--json`.
+    /// Runs a command with `--json`, which must succeed, and returns its parsed output.
     pub fn json(&self, arguments: &[&str]) -> serde_json::Value {
         let printed = self.ok(&[arguments, &["--json"]].concat());
         serde_json::from_str(&printed).unwrap_or_else(|error| panic!("{arguments:?}: {error}\n{printed}"))
@@ -258,7 +259,7 @@ impl Lab {
         self.start(&["run", file, "--json", "--report", REPORT]).verdict()
     }
 
-    /// A file of the last experiment's report.
+    /// Reads a file of the last experiment's report.
     pub fn report(&self, file: &str) -> String {
         let path = self.work().join(REPORT).join(file);
         fs::read_to_string(&path).unwrap_or_else(|error| panic!("cannot read {}: {error}", path.display()))
@@ -271,7 +272,7 @@ impl Lab {
         outcome
     }
 
-    /// The state of a testnet; `None` while none of this name runs.
+    /// Returns the status of a testnet, or `None` if no testnet with this name is running.
     pub fn try_status(&self, testnet: &str) -> Option<Status> {
         let ended = self.run(&["status", "--json", "-t", testnet]);
         (ended.code == Some(0)).then(|| {
@@ -284,7 +285,7 @@ impl Lab {
         self.try_status(testnet).unwrap_or_else(|| panic!("no testnet {testnet} runs"))
     }
 
-    /// What `netsplit links` prints.
+    /// Returns the links that `netsplit links` prints.
     pub fn links(&self, testnet: &str) -> Vec<Link> {
         #[derive(serde::Deserialize)]
         struct Links {
@@ -303,13 +304,13 @@ impl Lab {
         })
     }
 
-    /// Keeps the lab's files, and returns their folder. Its processes still end.
+    /// Keeps the lab's files, and returns their folder. Its processes are still killed.
     pub fn keep_files(&mut self) -> PathBuf {
         self.root.disable_cleanup(true);
         self.root.path().to_owned()
     }
 
-    /// Everything that runs in this lab.
+    /// Returns all processes that run in this lab.
     pub fn processes(&self) -> Vec<Process> {
         process::of_state_dir(&self.state())
     }
@@ -318,12 +319,13 @@ impl Lab {
         self.processes().into_iter().filter(|process| process.kind == kind).collect()
     }
 
-    /// Runs `during` while the link agent of the lab's only testnet is stopped, and so is each one that replaces it.
+    /// Runs `during` while the link agent of the lab's only testnet, and each replacement of it, is stopped.
     pub fn while_agents_hang(&self, during: impl FnOnce()) {
         let sandbox = self.processes_of(Kind::Sandbox)[0].pid;
         let (running, has_ended) = mpsc::channel::<()>();
         std::thread::scope(|scope| {
-            // A new agent must be stopped before its first report. This check is cheap enough to make every 2 ms.
+            // A new agent must be stopped before its first report. This check is cheap enough to make every
+            // 2 ms.
             scope.spawn(move || {
                 while has_ended.recv_timeout(Duration::from_millis(2)) == Err(RecvTimeoutError::Timeout) {
                     for child in process::children_of(sandbox) {
@@ -346,7 +348,7 @@ impl Lab {
         });
     }
 
-    /// Nothing runs and no testnet has left a file.
+    /// Asserts that no process is running, and that no testnet has left a file.
     pub fn assert_nothing_left(&self) {
         assert!(self.processes().is_empty(), "left running: {:#?}", self.processes());
         let left: Vec<_> = fs::read_dir(self.state())
@@ -356,7 +358,7 @@ impl Lab {
         assert!(left.is_empty(), "left on disk: {left:?}");
     }
 
-    /// What the supervisors wrote, for the report of a failure.
+    /// Returns the supervisors' logs, which are printed after a failure.
     fn logs(&self) -> String {
         let Ok(entries) = fs::read_dir(self.state()) else { return String::new() };
         let logs =
@@ -376,7 +378,7 @@ impl Drop for Lab {
         if std::thread::panicking() {
             eprintln!("supervisors' logs:\n{}", self.logs());
         }
-        // A stopped process does not act on a request to end.
+        // A stopped process does not react to a request to exit.
         for process in self.processes() {
             kill(process.pid, Signal::SIGCONT);
         }
@@ -390,7 +392,7 @@ impl Drop for Lab {
     }
 }
 
-/// A command that runs. Dropping it kills it.
+/// A running command, which is killed when this value is dropped.
 #[derive(Debug)]
 pub struct Background {
     child: Child,
@@ -406,23 +408,23 @@ impl Background {
         kill(self.child.id().cast_signed(), signal);
     }
 
-    /// The number of its children, with those that have ended and that it has not reaped.
+    /// Counts the command's children, including those that have exited and are not reaped yet.
     pub fn children(&self) -> usize {
         process::children_of(self.child.id().cast_signed()).len()
     }
 
-    /// What it has written to standard output so far.
+    /// Returns what the command has written to standard output so far.
     pub fn printed(&self) -> String {
         read(&self.stdout)
     }
 
-    /// Waits until it has written `text` to standard error or output.
+    /// Waits until the command has written `text` to standard output or standard error.
     pub fn wait_for(&mut self, text: &str, limit: Duration) {
         until(&format!("`{text}` from netsplit {}", self.what), limit, || {
             let found = [&self.stdout, &self.stderr].iter().any(|file| read(file).contains(text));
             if !found && let Some(status) = self.child.try_wait().expect("a child can be waited for") {
                 self.ended = true;
-                // It may have been written just before the end.
+                // The text may have been written just before the command exited.
                 let (out, err) = (read(&self.stdout), read(&self.stderr));
                 assert!(
                     out.contains(text) || err.contains(text),
@@ -435,7 +437,7 @@ impl Background {
         });
     }
 
-    /// Waits for its end.
+    /// Waits until the command exits.
     pub fn wait(mut self, limit: Duration) -> Ended {
         let what = format!("the end of netsplit {}", self.what);
         let status = until_some(&what, limit, || self.child.try_wait().expect("a child can be waited for"));
@@ -448,7 +450,7 @@ impl Background {
         }
     }
 
-    /// Waits for the verdict of `run --json`: exit code and answer.
+    /// Waits for the verdict of `run --json`, and returns the exit code and the outcome.
     pub fn verdict(self) -> (i32, Outcome) {
         let ended = self.wait(COMMAND_LIMIT);
         let outcome = serde_json::from_str(&ended.stdout)
@@ -468,7 +470,7 @@ impl Drop for Background {
                     read(&self.stderr)
                 );
             }
-            // Killing fails only if it has ended; then it only has to be waited for.
+            // Killing fails only if the command has exited, and then it only has to be reaped.
             self.child.kill().ok();
             self.child.wait().ok();
         }
@@ -479,7 +481,7 @@ fn read(file: &Path) -> String {
     fs::read(file).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
 }
 
-/// The library of RocksDB that a node loads; none if it is compiled into it.
+/// Returns the RocksDB library that a node loads, or `None` if RocksDB is linked statically.
 fn rocksdb_of(program: &Path) -> Option<PathBuf> {
     let loads = Command::new("ldd").arg(program).output().expect("a machine that links programs has ldd");
     let loads = String::from_utf8_lossy(&loads.stdout).into_owned();

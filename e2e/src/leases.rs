@@ -1,5 +1,5 @@
-//! Faults expire when their lease is not renewed: the trial that shows it, short in the tests and long in the
-//! soak.
+//! The trial that shows that faults expire when their lease is not renewed. The tests run it briefly, and the
+//! soak runs it many times.
 
 use std::{
     process::{Command, Stdio},
@@ -10,15 +10,16 @@ use nix::{sys::signal::Signal, unistd::geteuid};
 
 use crate::{Kind, Lab, PATIENCE, Testnet, kill, until};
 
-/// Testnets whose faults end at the same time, since most of a round is waiting for that.
+/// The number of testnets that are tested in parallel, since most of a round is spent waiting for faults to
+/// expire.
 const BESIDE: u32 = 5;
-/// By how much a busy machine may exceed a lease.
+/// The time by which a fault may outlast its lease on a busy machine.
 const SLACK: Duration = Duration::from_secs(3);
-/// A connection over links without a fault takes less, in milliseconds; one over the slow link takes more.
+/// The connection time, in milliseconds, that separates a link without a fault from the slow link.
 const FAST: f64 = 300.0;
 const SLOW: &str = "600ms";
 
-/// Between two validators, one way is cut and the other one slow.
+/// Two validators whose link is cut in one direction and slow in the other.
 #[derive(Clone, Debug)]
 struct Trial {
     testnet: String,
@@ -26,9 +27,12 @@ struct Trial {
     to: String,
 }
 
-/// During a cut and a slow link, sends SIGSTOP to everything that netsplit runs but the nodes: the faults
-/// must expire within the `lease` that the lab's testnets have. Then applies the same faults and sends
-/// SIGKILL to all of it: no process may be left. Each at least `times` times; returns what did not hold.
+/// Checks that no fault outlives netsplit, and returns a description of each violation.
+///
+/// During a cut and a slow link, this sends SIGSTOP to all of netsplit's processes except the nodes. The
+/// faults must then expire within `lease`, which is the lease of the lab's testnets. It then applies the same
+/// faults again and sends SIGKILL to the same processes, after which no process may be left. Both steps are
+/// tested at least `times` times.
 pub fn faults_beyond_their_lease(
     lab: &Lab,
     lease: Duration,
@@ -93,7 +97,7 @@ fn break_links(lab: &Lab, trials: &[Trial]) {
     }
 }
 
-/// How long it took until all links were free.
+/// Stops netsplit's processes, and returns how long it took until all links were free of faults.
 fn stop(lab: &Lab, trials: &[Trial], lease: Duration, wrong: &mut Vec<String>) -> Duration {
     signal(lab, Signal::SIGSTOP);
     let began = Instant::now();
@@ -122,8 +126,8 @@ fn signal(lab: &Lab, signal: Signal) {
 }
 
 impl Trial {
-    /// How long a connection to the other validator's peer port takes, without any process of netsplit;
-    /// `None`: over a second.
+    /// Measures how long it takes to connect to the other validator's peer port, without the help of any
+    /// netsplit process. Returns `None` if the connection fails or takes more than a second.
     fn connect_ms(&self) -> Option<f64> {
         let script =
             "s=${EPOCHREALTIME/./}; exec 3<>/dev/tcp/$0/26600; e=${EPOCHREALTIME/./}; echo $((e - s))";

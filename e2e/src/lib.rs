@@ -1,8 +1,8 @@
-//! What the scenarios need to drive `netsplit` as a person does: the real binary, a state directory of their
-//! own, and the certainty that nothing outlives them.
+//! The harness with which the scenarios drive `netsplit` as a user does. Each scenario gets the real binary,
+//! its own state directory, and a guarantee that nothing outlives it.
 //!
-//! Everything here panics when it fails: it serves tests only, and a panic is how a test says what went
-//! wrong.
+//! Everything here panics on failure. The crate is only for tests, and a panic is how a test reports what
+//! went wrong.
 
 mod busy;
 mod cluster;
@@ -39,7 +39,7 @@ pub use shape::shape_differences;
 pub use spec::{Experiment, Testnet};
 pub use tools::{address_in, assert_well_formed, observe_script};
 
-/// Exit codes of `netsplit`, as its help promises them.
+/// The exit codes of `netsplit`, as documented in its help.
 pub mod exit {
     pub const PASSED: i32 = 0;
     pub const FAILED: i32 = 1;

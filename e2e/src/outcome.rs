@@ -1,9 +1,9 @@
-//! What `netsplit run --json` and `netsplit status --json` promise. A key that is missing fails the test that
-//! reads it.
+//! The documented output of `netsplit run --json` and `netsplit status --json`. A missing key fails the test
+//! that reads it.
 
 use serde::Deserialize;
 
-/// The answer of `netsplit run --json`.
+/// The output of `netsplit run --json`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outcome {
@@ -50,13 +50,13 @@ pub struct NodeOutcome {
 }
 
 impl Outcome {
-    /// Whether any expectation or reason says that the machine, not the chain, was to blame.
+    /// Returns whether any expectation or reason blames the machine rather than the chain.
     pub fn blames_host(&self) -> bool {
         let details = self.verdict.expectations.iter().map(|expectation| &expectation.detail);
         details.chain(&self.verdict.reasons).any(|text| text.contains("host overloaded"))
     }
 
-    /// All that the verdict says, for an assertion on its words.
+    /// Returns the whole text of the verdict, for assertions about its wording.
     pub fn words(&self) -> String {
         let of = |e: &Expectation| format!("{}: {}, {}", e.text, e.outcome, e.detail);
         let lines = self.verdict.expectations.iter().map(of).chain(self.verdict.reasons.iter().cloned());
@@ -64,7 +64,7 @@ impl Outcome {
     }
 }
 
-/// The answer of `netsplit status --json`.
+/// The output of `netsplit status --json`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
@@ -90,9 +90,9 @@ pub struct NodeStatus {
     pub final_height: u64,
     #[serde(deserialize_with = "zero_if_unknown")]
     pub peers: u32,
-    /// Its gRPC API on this machine.
+    /// The address of the node's gRPC API on this machine.
     pub api: String,
-    /// Its metrics and health, as [`Self::api`].
+    /// The address of the node's metrics and health endpoints on this machine.
     pub http: String,
     pub version: String,
     pub program: String,
@@ -100,7 +100,7 @@ pub struct NodeStatus {
     pub digest: String,
 }
 
-/// On a cluster, the figures of a node that does not answer are `null`.
+/// Reads `null` as zero. On a cluster, the figures of a node that does not answer are `null`.
 fn zero_if_unknown<'de, D, T>(from: D) -> Result<T, D::Error>
 where
     D: serde::Deserializer<'de>,
@@ -109,7 +109,7 @@ where
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
-/// A load so far.
+/// The figures of a load so far.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadStatus {
@@ -120,7 +120,7 @@ pub struct LoadStatus {
     pub latency_ms: LatencyStatus,
 }
 
-/// From submit to final, in milliseconds.
+/// The time from submitting a transaction until it is final, in milliseconds.
 #[derive(Clone, Debug, Deserialize)]
 pub struct LatencyStatus {
     pub p50: f64,
@@ -136,15 +136,15 @@ pub struct ActiveFault {
     pub dropped: u64,
 }
 
-/// One link of the answer of `netsplit links --json`.
+/// One link in the output of `netsplit links --json`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Link {
     pub from: String,
     pub to: String,
-    /// In the words of the YAML.
+    /// The link's configuration, in the notation of the YAML.
     pub asked: serde_json::Value,
-    /// None: it is not measured.
+    /// The measurements, or `None` if the link is not measured.
     pub measured: Option<MeasuredLink>,
     pub as_asked: Option<bool>,
 }
@@ -153,7 +153,7 @@ pub struct Link {
 #[serde(rename_all = "camelCase")]
 pub struct MeasuredLink {
     pub latency_ms: Option<f64>,
-    /// Lost packets of the nodes.
+    /// The number of the nodes' own packets that were lost.
     pub lost: u64,
 }
 
@@ -163,12 +163,12 @@ impl Status {
         found.unwrap_or_else(|| panic!("no node {name} in {self:?}"))
     }
 
-    /// The highest final height of any node.
+    /// Returns the highest final height of any node.
     pub fn top(&self) -> u64 {
         self.nodes.iter().map(|node| node.final_height).max().unwrap_or(0)
     }
 
-    /// The final height that every node has.
+    /// Returns the final height that every node has reached.
     pub fn floor(&self) -> u64 {
         self.nodes.iter().map(|node| node.final_height).min().unwrap_or(0)
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// The id of a process of the pod with this UID, by the name of its program; none while it does not run.
+/// Finds the process that runs `program` in the pod with this UID. Returns `None` if it is not running.
 pub fn process_of_pod(uid: &str, program: &str) -> Option<u32> {
     let group = format!("pod{uid}");
     fs::read_dir("/proc").ok()?.filter_map(Result::ok).find_map(|entry| {

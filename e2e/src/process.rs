@@ -1,5 +1,5 @@
-//! The processes of one lab, found by the state directory in their environment: also those whose parent is
-//! gone.
+//! Finds the processes of one lab by the state directory in their environment, which also works for orphaned
+//! processes.
 
 use std::{fs, os::unix::process::CommandExt as _, path::Path, process::Command};
 
@@ -11,18 +11,18 @@ use nix::{
     unistd::{Pid, setsid},
 };
 
-/// What a process is, by its command line.
+/// The role of a process, as its command line shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// The supervisor of a testnet.
     Supervisor,
-    /// The owner of its namespaces.
+    /// The process that owns a testnet's namespaces.
     Sandbox,
     /// The link agent.
     Agent,
-    /// Resumes paused nodes if the sandbox hangs; runs once a node was paused.
+    /// The process that resumes paused nodes if the sandbox hangs. It starts when the first node is paused.
     Watchdog,
-    /// Ends what is left in the nodes' networks when the sandbox is gone.
+    /// The process that kills whatever is left in the nodes' network namespaces when the sandbox is gone.
     OrphanKiller,
     Node,
     /// The command line, or a command that `exec` runs.
@@ -48,12 +48,12 @@ impl Kind {
 pub struct Process {
     pub pid: i32,
     pub kind: Kind,
-    /// The node that it is, or in whose network it runs.
+    /// The name of the node that this process is, or in whose network namespace it runs.
     pub node: Option<String>,
     pub command: String,
 }
 
-/// All processes, zombies excepted, that were started with this state directory.
+/// Returns all processes that were started with this state directory, except zombies.
 pub fn of_state_dir(dir: &Path) -> Vec<Process> {
     let wanted = format!("NETSPLIT_STATE_DIR={}", dir.display());
     let entries = fs::read_dir("/proc").expect("this is Linux with /proc");
@@ -61,7 +61,7 @@ pub fn of_state_dir(dir: &Path) -> Vec<Process> {
     pids.filter(|pid| *pid != std::process::id().cast_signed()).filter_map(|pid| read(pid, &wanted)).collect()
 }
 
-/// `None` for a process of another lab, and for one that has ended meanwhile.
+/// Reads a process's details. Returns `None` if it belongs to another lab or has exited in the meantime.
 fn read(pid: i32, wanted: &str) -> Option<Process> {
     let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
     let mut entries = environment.split(|byte| *byte == 0);
@@ -78,12 +78,13 @@ fn arguments_of(pid: i32) -> Option<Vec<String>> {
     Some(arguments.map(|argument| String::from_utf8_lossy(argument).into_owned()).collect())
 }
 
-/// What a process is; `None` if it has ended.
+/// Returns the role of a process, or `None` if it has exited.
 pub(crate) fn kind_of(pid: i32) -> Option<Kind> {
     Kind::of(&arguments_of(pid)?)
 }
 
-/// The children of a process, with those that have ended and that it has not reaped. A process that is gone has none.
+/// Returns the children of a process, including those that have exited and are not reaped yet. A process that
+/// is gone has no children.
 pub(crate) fn children_of(pid: i32) -> Vec<i32> {
     let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let lists: Vec<String> =
@@ -91,7 +92,7 @@ pub(crate) fn children_of(pid: i32) -> Vec<i32> {
     lists.iter().flat_map(|list| list.split_whitespace()).filter_map(|child| child.parse().ok()).collect()
 }
 
-/// Sends a signal to a process of a lab. One that has ended meanwhile is no error.
+/// Sends a signal to a process of a lab. It is not an error if the process has exited in the meantime.
 pub fn kill(pid: i32, signal: Signal) {
     assert!(pid > 1, "{pid} is no process of a testnet");
     match signal::kill(Pid::from_raw(pid), signal) {
@@ -100,11 +101,13 @@ pub fn kill(pid: i32, signal: Signal) {
     }
 }
 
-/// Makes a command start in a session of its own. Most distributions divide processor time between sessions first
-/// (autogroup scheduling, see sched(7)). In the session of the test runner, all testnets together would get no more
-/// than one busy program in another terminal, and a testnet with many threads would starve the others.
+/// Makes a command start in a session of its own. Most distributions divide processor time between sessions
+/// first (autogroup scheduling, see sched(7)). In the session of the test runner, all testnets together would
+/// get no more than one busy program in another terminal, and a testnet with many threads would starve the
+/// others.
 ///
-/// The terminal's Ctrl-C no longer reaches the command, so it gets SIGTERM when the thread that started it ends.
+/// The terminal's Ctrl-C no longer reaches the command, so it gets SIGTERM when the thread that started it
+/// ends.
 #[allow(unsafe_code, reason = "std offers no stable way to start a session")]
 pub(crate) fn start_in_own_session(command: &mut Command) {
     // SAFETY: the closure runs in the forked child and only makes system calls.

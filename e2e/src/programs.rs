@@ -7,11 +7,12 @@ use std::{
     process::{Command, Stdio},
 };
 
-/// Makes a `netsplit` with the feature `replaceable-host` assume that its host is never under pressure.
+/// The variable and value that make a `netsplit` with the feature `replaceable-host` assume that its host is
+/// never under pressure.
 pub(crate) const QUIET_HOST: (&str, &str) = ("NETSPLIT_TEST_HOST", "quiet");
 
-/// Where the programs under test are: `$NETSPLIT_BIN`, else beside this program, or beside its folder if it
-/// is a test: where cargo puts them.
+/// Returns the folder of the programs under test. It is `$NETSPLIT_BIN` if that is set. Otherwise it is where
+/// cargo puts them: this program's folder or, for a test, the folder above.
 pub fn programs() -> PathBuf {
     let dir = env::var_os("NETSPLIT_BIN").filter(|dir| !dir.is_empty()).map_or_else(
         || {
@@ -32,7 +33,7 @@ pub fn programs() -> PathBuf {
     dir
 }
 
-/// CometBFT, which is built the first time.
+/// Returns the path of CometBFT, which is built on first use.
 pub fn cometbft() -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cometbft.sh");
     let built = Command::new(&script)

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// Objects whose keys are data: reasons, each with a number.
+/// The objects whose keys are data rather than field names. Each maps reasons to counts.
 const MAPS: [&str; 3] = ["dropped", "refused", "refusedByReason"];
 
-/// A line `path: type` for each value. An array's elements are merged; names of nodes and other keys that are
-/// data become `*`.
+/// Returns a line `path: type` for each value. An array's elements are merged, and keys that are data, such
+/// as the names of nodes, become `*`.
 fn shape(value: &Value) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     add(value, "$", &mut lines);
@@ -39,8 +39,11 @@ fn add(value: &Value, path: &str, lines: &mut BTreeSet<String>) {
     lines.insert(format!("{path}: {kind}"));
 }
 
-/// What `shapes` lacks of the JSON that `command` printed (`+`), and what the JSON lacks (`-`). In `shapes` a
-/// command's lines follow its name and end with an empty line; `? ` marks a line that the JSON may lack.
+/// Compares the JSON that `command` printed with `shapes`. Returns the lines that only the JSON has (marked
+/// `+`), and those that only `shapes` has (marked `-`).
+///
+/// In `shapes`, a command's lines follow its name and end with an empty line. The prefix `? ` marks an
+/// optional line.
 pub fn shape_differences(shapes: &str, command: &str, json: &str) -> Vec<String> {
     let json: Value = serde_json::from_str(json).unwrap_or_else(|error| panic!("{command}: {error}\n{json}"));
     let printed = shape(&json);

@@ -1,23 +1,23 @@
-//! The YAML of the scenarios: small testnets, short faults.
+//! Builds the YAML of the scenarios, which use small testnets and short faults.
 
 use std::fmt::Write as _;
 
 use crate::generous::GENEROUS;
 
-/// By default four validators with 200 ms between blocks.
+/// A testnet, by default of four validators with a block time of 200 ms.
 #[derive(Clone, Debug)]
 pub struct Testnet {
     pub name: String,
     pub validators: u32,
     pub full: u32,
     pub topology: &'static str,
-    /// Transfers a second; none for 0.
+    /// The load in transfers per second, or 0 for no load.
     pub load: u32,
-    /// What every link does, such as `latency: 10ms`; nothing when empty.
+    /// The settings of every link, such as `latency: 10ms`. Links are not shaped if this is empty.
     pub links: &'static str,
-    /// Such as `{cometbft: {}}`.
+    /// The value of `spec.chain`, such as `{cometbft: {}}`.
     pub chain: &'static str,
-    /// The family of the nodes' addresses, such as `IPv6`; the default when empty.
+    /// The family of the nodes' addresses, such as `IPv6`. The default applies if this is empty.
     pub ip_family: &'static str,
 }
 
@@ -59,21 +59,21 @@ impl Testnet {
     }
 }
 
-/// One fault called `split`, by default a partition, after a baseline of 2 s.
+/// An experiment with a baseline of 2 s and one fault named `split`, which is a partition by default.
 #[derive(Clone, Debug)]
 pub struct Experiment {
     pub name: String,
     pub testnet: String,
     /// The fault's fields, such as `partition: [[a], [b]]`.
     pub fault: String,
-    /// Seconds.
+    /// The fault's duration in seconds.
     pub lasts: u32,
-    /// Such as `stall: {within: 1s}`.
+    /// The expectations, such as `stall: {within: 1s}`.
     pub expect: Vec<String>,
 }
 
 impl Experiment {
-    /// Two validators on each side, for 4 s.
+    /// Returns a partition that lasts 4 s and has two validators on each side.
     pub fn halves(testnet: &str) -> Self {
         Self {
             name: "halves".to_owned(),
@@ -90,13 +90,14 @@ impl Experiment {
         self
     }
 
-    /// Expects everything that a chain should do that is split in halves, with a generous limit for its recovery.
+    /// Expects everything that a chain should do when it is split in halves, with a generous limit for its
+    /// recovery.
     #[must_use]
     pub fn expect_all(self) -> Self {
         self.expect_all_within(GENEROUS)
     }
 
-    /// The same with another limit for the recovery.
+    /// Works like [`Self::expect_all`], with the specified limit for the recovery.
     #[must_use]
     pub fn expect_all_within(self, recovery: &str) -> Self {
         let expected = self.expect("stall: {within: 2s}").expect(&format!("recover: {{within: {recovery}}}"));
@@ -116,7 +117,7 @@ impl Experiment {
         text
     }
 
-    /// With its testnet in the same file.
+    /// Returns the YAML of the testnet and this experiment, for a single file.
     pub fn with(&self, testnet: &Testnet) -> String {
         format!("{}---\n{}", testnet.yaml(), self.yaml())
     }

@@ -14,7 +14,7 @@ pub fn observe_script(script: &str, arguments: &[&str]) {
     assert!(status.expect("python.sh can be started").success(), "{script} failed");
 }
 
-/// `promtool check metrics` finds nothing to mend.
+/// Asserts that `promtool check metrics` finds no problem in a scrape.
 pub fn assert_well_formed(scrape: &str) {
     assert!(scrape.contains("\nprocess_cpu_seconds_total"), "this is no scrape: {scrape}");
     let mut file = tempfile::tempfile().expect("a temporary file");
@@ -23,7 +23,7 @@ pub fn assert_well_formed(scrape: &str) {
     assert!(status.expect("promtool is on the PATH: `make setup-observe` installs it").success());
 }
 
-/// The address in `http://ADDRESS/...`.
+/// Extracts the address from `http://ADDRESS/...`.
 pub fn address_in(url: &str) -> SocketAddr {
     url.split('/')
         .nth(2)

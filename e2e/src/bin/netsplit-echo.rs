@@ -1,7 +1,7 @@
-//! `netsplit-echo ADDRESS` pings an address five times and prints the shortest time, in milliseconds: a busy
-//! machine only makes pings slower.
+//! `netsplit-echo ADDRESS` pings an address five times and prints the shortest round trip in milliseconds. It
+//! takes the shortest because a busy machine can only make pings slower.
 //!
-//! It replaces `ping`, which some machines lack.
+//! It replaces `ping`, which is not installed on every machine.
 
 use std::{
     env,
@@ -50,8 +50,8 @@ fn run() -> Result<Duration> {
 }
 
 fn echo(socket: &OwnedFd, address: IpAddr, number: u16) -> Result<Duration> {
-    // On IPv4 a raw socket also returns the IP header, and its user computes the checksum: the complement of
-    // the sum of the two words that are not zero.
+    // With IPv4, a raw socket also returns the IP header, and the caller has to compute the checksum. That is
+    // the complement of the sum of the two words that are not zero.
     let (request, reply, header) = if address.is_ipv4() { (8_u8, 0_u8, 20) } else { (128, 129, 0) };
     let [high, low] = number.to_be_bytes();
     let [check_high, check_low] = (!((u16::from(request) << 8) + number)).to_be_bytes();

@@ -1,14 +1,17 @@
-//! A Byzantine validator: two unchanged nodes with one key.
+//! A Byzantine validator that consists of two unmodified nodes with the same key.
 //!
-//! It runs one honest node until the file `$NETSPLIT_BETRAY` appears. Then it kills that node, copies its
-//! data and starts two nodes with the same key. Each knows the honest peers of one side only
-//! (`$NETSPLIT_SIDE_A`, `$NETSPLIT_SIDE_B`, names with commas) and the same copy of each other Byzantine
-//! node. The write-ahead log keeps a node from signing twice, but not two nodes with the same key. Peers
-//! still connect to one address, where each is forwarded to its side's copy by its source address. No copy
-//! serves the API at the node's address: what a Byzantine node reports of its chain proves nothing.
+//! This program runs one honest node until the file `$NETSPLIT_BETRAY` appears. It then kills that node,
+//! copies its data, and starts two nodes with the same key. The write-ahead log prevents one node from
+//! signing twice, but cannot stop two nodes that share a key.
 //!
-//! `$NETSPLIT_HONEST_NODE` is the program of a node. Signals reach the whole process group, so this program
-//! forwards none.
+//! Each copy knows only the honest peers of one side (`$NETSPLIT_SIDE_A` and `$NETSPLIT_SIDE_B`, as
+//! comma-separated names), and that side's copy of every other Byzantine node. Peers still connect to the
+//! original address, where each connection is forwarded to the right copy according to its source address.
+//! Neither copy serves the API at the original address, because what a Byzantine node reports about its chain
+//! proves nothing.
+//!
+//! `$NETSPLIT_HONEST_NODE` names the node's program. Signals reach the whole process group, so this program
+//! does not forward them.
 
 use std::{
     env, fs, io,
@@ -29,7 +32,7 @@ const POLL: Duration = Duration::from_millis(20);
 struct Side {
     name: &'static str,
     honest: Vec<String>,
-    /// Added to the ports of peers, API and HTTP.
+    /// The offset that is added to the peer, API and HTTP ports.
     ports: u16,
 }
 
@@ -62,7 +65,8 @@ fn run() -> anyhow::Result<std::convert::Infallible> {
         ensure_running(&mut honest)?;
         thread::sleep(POLL);
     }
-    // As in a crash: its log has what it signed, and so do both copies.
+    // The node is killed as in a crash. Its write-ahead log records what it has signed, and both copies
+    // inherit that.
     honest.kill().context("cannot kill the honest node")?;
     honest.wait().context("cannot wait for the honest node")?;
 
@@ -103,7 +107,7 @@ fn node(config: &Path) -> anyhow::Result<Child> {
     command.spawn().with_context(|| format!("cannot start {program}"))
 }
 
-/// An error if the node has ended.
+/// Fails if the node has exited.
 fn ensure_running(node: &mut Child) -> anyhow::Result<()> {
     match node.try_wait().context("cannot wait for a node")? {
         Some(status) => bail!("a node ended: {status}"),
@@ -116,7 +120,7 @@ impl Side {
         SocketAddr::new(address.ip(), address.port() + self.ports)
     }
 
-    /// The node's configuration as this side's copy has it. Peers on neither side are Byzantine, too.
+    /// Returns the configuration of this side's copy. Peers that are on neither side are Byzantine too.
     fn config(&self, config: &NodeConfig) -> anyhow::Result<NodeConfig> {
         let mut own = config.clone();
         own.data_dir.set_file_name(format!("data-{}", self.name));
@@ -157,14 +161,14 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         if entry.file_type()?.is_dir() {
             copy(&entry.path(), &target)?;
         } else if entry.file_type()?.is_file() {
-            // A node that was killed leaves its admin socket behind.
+            // Only regular files are copied, because a node that was killed leaves its admin socket behind.
             fs::copy(entry.path(), target)?;
         }
     }
     Ok(())
 }
 
-/// The address of each honest peer, and the copy that serves it.
+/// Returns the address of each honest peer, together with the address of the copy that serves it.
 fn routes(config: &NodeConfig, sides: &[Side]) -> anyhow::Result<Vec<(IpAddr, SocketAddr)>> {
     let mut routes = Vec::new();
     for peer in &config.peer.peers {

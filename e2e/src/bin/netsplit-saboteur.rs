@@ -1,6 +1,8 @@
-//! `netsplit-saboteur PID` removes every cut in the network namespace of a process, unknown to netsplit.
+//! `netsplit-saboteur PID` removes every cut in the network namespace of a process, without netsplit's
+//! knowledge.
 //!
-//! A program of its own, since only one without threads can enter the user namespace of a rootless testnet.
+//! It is a separate program because only a single-threaded process can enter the user namespace of a rootless
+//! testnet.
 
 use std::{env, fs::File, process::ExitCode};
 

@@ -8,7 +8,8 @@ use std::{
 use super::{Cluster, demand, run};
 
 impl Cluster {
-    /// Makes a namespace for one scenario. It is deleted, with all in it, when this is dropped.
+    /// Creates a namespace for one scenario. It is deleted with its contents when the returned value is
+    /// dropped.
     pub fn namespace(&self, purpose: &str) -> Namespace<'_> {
         static NUMBER: AtomicU32 = AtomicU32::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
@@ -26,7 +27,7 @@ pub struct Namespace<'a> {
 }
 
 impl Namespace<'_> {
-    /// `kubectl` in this namespace, not started yet.
+    /// Builds a `kubectl` command for this namespace.
     pub fn kubectl(&self, arguments: &[&str]) -> Command {
         let mut command = self.cluster.kubectl(&["--namespace", &self.name]);
         command.args(arguments);

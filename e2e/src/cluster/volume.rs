@@ -8,7 +8,7 @@ impl Cluster {
         assert!(self.slot.is_some(), "a user's own cluster has volumes of its own");
         let Claim { namespace, name, class, size } = claim;
         let volume = format!("{namespace}-{name}");
-        // Everything of our own cluster lies beside its kubeconfig, and its node sees it there.
+        // All files of our own cluster are next to its kubeconfig, and its node sees them at the same path.
         let folder = self.kubeconfig.with_file_name("volumes").join(&volume);
         std::fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("{}: {error}", folder.display()));
         self.apply(&format!(
@@ -22,12 +22,12 @@ impl Cluster {
     }
 }
 
-/// What a volume is made for.
+/// The claim for which a volume is created.
 #[derive(Clone, Copy, Debug)]
 pub struct Claim<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
-    /// Its storage class; empty for none.
+    /// The claim's storage class, or an empty string for none.
     pub class: &'a str,
     pub size: &'a str,
 }

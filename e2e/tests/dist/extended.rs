@@ -1,4 +1,5 @@
-//! What `make dist` packs, here from the programs under test. Packing takes a while, so `make test-all` runs it.
+//! Tests the packages that `make dist` produces, built from the programs under test. Packing takes a while,
+//! so only `make test-all` runs this.
 
 use std::path::Path;
 
@@ -60,7 +61,7 @@ fn the_chart_is_its_folder(folder: &Path) {
     sh(folder, &format!(r#"{helm} package "$CHECKOUT/charts/netsplit" --destination helm"#));
     sh(folder, &unpack("helm"));
     sh(folder, &unpack("dist"));
-    // Helm writes that file anew.
+    // Helm rewrites Chart.yaml when it packages the chart.
     sh(folder, "diff --recursive --exclude=Chart.yaml helm-chart dist-chart");
     sh(folder, &format!("{helm} template dist/netsplit-$VERSION.tgz --kube-version 1.34.0"));
 }

@@ -1,4 +1,4 @@
-//! A user's ways in: the packages, the README, and the action for GitHub.
+//! Tests the ways in which users get started: the packages, the README, and the GitHub action.
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
 mod extended;
@@ -25,7 +25,7 @@ fn attempt(folder: &Path, line: &str) -> Output {
     shell.env("CHECKOUT", checkout()).env("BIN", programs()).env("VERSION", VERSION).output().unwrap()
 }
 
-/// The same, which must succeed; returns its output.
+/// Works like [`attempt`], but the line must succeed. Returns its output.
 fn sh(folder: &Path, line: &str) -> String {
     let ended = attempt(folder, line);
     let said = String::from_utf8_lossy(&ended.stdout).into_owned();
@@ -56,7 +56,8 @@ fn the_file_in_the_readme_is_an_experiment() {
     sh(folder.path(), r#""$BIN/netsplit" run readme.yaml --dry-run"#);
 }
 
-/// Ends with the code that its file is named after, and writes a report unless that is 2. A suite passes.
+/// A fake `netsplit`. It exits with the code that its experiment file is named after, and writes a report
+/// unless that code is 2. A suite always passes.
 const NETSPLIT: &str = r#"#!/bin/bash
 [ "$1" != --version ] || exec echo netsplit 1.2.3
 [ "$2" != suite/ ] || { mkdir -p "${!#}"; echo '### PASSED' | tee "${!#}/index.html" >"${!#}/summary.md"; exit; }

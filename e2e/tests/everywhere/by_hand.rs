@@ -1,5 +1,5 @@
-//! The commands that a user types on a testnet that stays up, step by step: four validators and a full node,
-//! called `hand`.
+//! The commands that a user types, step by step, on a testnet that stays up. The testnet is named `hand`, and
+//! has four validators and a full node.
 
 use std::{io::Write as _, process::Stdio};
 
@@ -11,7 +11,7 @@ use super::Place;
 pub const NODES: [&str; 5] = ["validator-0", "validator-1", "validator-2", "validator-3", "full-0"];
 const SIDES: [&str; 2] = ["validator-0,validator-1,full-0", "validator-2,validator-3"];
 
-/// Brings it up, detached, and returns its status.
+/// Starts the testnet in the background, and returns its status.
 pub fn is_brought_up_once(place: &impl Place) -> Status {
     let lab = place.lab();
     let ended = lab.run(&["status"]);
@@ -81,7 +81,7 @@ pub fn a_split_ends_by_itself(place: &impl Place) {
     lab.above("hand", height, place.limit());
 }
 
-/// The chain goes on while one node does not hear another: gossip goes around the cut.
+/// The chain continues while one node cannot hear another, because gossip goes around the cut.
 pub fn a_one_way_cut_is_told_apart(place: &impl Place) {
     let lab = place.lab();
     let line = ["validator-0", "validator-1", "--one-way", "--for", "10m"];
@@ -104,7 +104,7 @@ pub fn mistakes_are_told(place: &impl Place) {
         assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains(hint), "{hint}: {ended:#?}");
     };
     wrong(&["split", "validatr-0", SIDES[1]], "did you mean `validator-0`");
-    // It is on neither side.
+    // `full-0` is on neither side.
     wrong(&["split", "validator-0,validator-1", SIDES[1]], "full-0");
     wrong(&["exec", "ful-0", "--", "true"], "did you mean `full-0`");
     wrong(&["restart", "validator-9"], "did you mean `validator-");
@@ -150,7 +150,7 @@ pub fn a_load_by_hand_goes_first(place: &impl Place, testnet: &str) {
     until("its transfers become final", place.limit(), || total().is_some_and(|total| total > before + 10));
 }
 
-/// The command's own output and exit code.
+/// `netsplit exec` passes on the command's own output and exit code.
 pub fn a_command_runs_at_a_node(place: &impl Place) {
     let lab = place.lab();
     let program = place.program();
@@ -183,7 +183,7 @@ pub fn a_command_reads_its_input_to_the_end(place: &impl Place) {
     assert!(ended.status.code() == Some(1) && said.contains("no_such_setting"), "{ended:?}: {said}");
 }
 
-/// Three of four go on; the fourth comes back with its data.
+/// Three of the four validators continue, and the fourth comes back with its data.
 pub fn a_node_comes_back_with_its_data(place: &impl Place) {
     let lab = place.lab();
     let before = lab.status("hand");
@@ -198,7 +198,7 @@ pub fn a_node_comes_back_with_its_data(place: &impl Place) {
     neighbour.signal(Signal::SIGINT);
     let followed = neighbour.wait(place.limit());
     assert!(followed.code == Some(0) && followed.stderr.is_empty(), "{followed:#?}");
-    // Its log may be late. A node without its data would start at height 0.
+    // The node's log may arrive late. A node without its data would start at height 0.
     until("its log shows a start with its data", place.limit(), || {
         let log = lab.ok(&["logs", "validator-3"]);
         let starts = log.lines().rfind(|line| line.contains("node starts")).unwrap_or_default();

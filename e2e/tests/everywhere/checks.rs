@@ -1,15 +1,16 @@
-//! Checks of a user's own on the built-in chain, in one run: some are met, some missed, some cannot be judged.
+//! Custom checks on the built-in chain, in a single run in which some are met, some are missed, and some
+//! cannot be judged.
 
 use netsplit_e2e::exit;
 
 use super::Place;
 
-/// An expectation, its outcome, and words of its detail.
+/// An expectation, its expected outcome, and a text that its detail must contain.
 pub type Case<'a> = [&'a str; 3];
 
 const CASES: [Case<'static>; 12] = [
     ["log: {never: panicked}", "Passed", "no such line on 3 nodes"],
-    // Each node logs it when it starts: only that after the kill is a line of the run.
+    // Each node logs this line when it starts, but only the start after the kill happens during the run.
     ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
     ["log: {never: node starts}", "Failed", "full-0 logged at"],
     ["log: {seen: node starts, within: 1m, after: crash, of: [full]}", "Passed", "full-0 logged at"],
@@ -35,7 +36,8 @@ const CASES: [Case<'static>; 12] = [
     ["durability: {}", "Passed", "each once on 3 nodes"],
 ];
 
-/// `load_script` has the fields of the testnet's own; `scripts` are further cases.
+/// Runs all cases. `load_script` contains the fields of the testnet's `loadScript`, and `scripts` are
+/// additional cases.
 pub fn each_check_gets_its_result(place: &impl Place, load_script: &str, scripts: &[Case<'_>]) {
     let lab = place.lab();
     let cases: Vec<&Case<'_>> = CASES.iter().chain(scripts).collect();

@@ -1,4 +1,4 @@
-//! An experiment offsets the wall clocks of nodes.
+//! Scenarios in which an experiment shifts the wall clocks of nodes.
 
 use std::{
     net::SocketAddr,
@@ -16,7 +16,7 @@ use tonic::transport::Endpoint;
 
 use super::Place;
 
-/// For one answer of a running node.
+/// The timeout for one response from a running node.
 const ANSWER: Duration = Duration::from_secs(2);
 
 fn testnet(name: &str) -> Testnet {
@@ -34,7 +34,7 @@ fn experiment(testnet: &str, faults: &[&str], expect: &[&str]) -> String {
     )
 }
 
-/// Reads a node's time from its API, as a user would.
+/// An independent client that reads a node's time from its API, as a user would.
 pub struct Witness(Runtime);
 
 impl Witness {
@@ -42,7 +42,8 @@ impl Witness {
         Self(tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime"))
     }
 
-    /// By how much the time of the node with this API is ahead of ours; `None` while it does not answer.
+    /// Returns how far the clock of the node with this API is ahead of ours, or `None` if the node does not
+    /// answer.
     pub fn lead_ms(&self, api: SocketAddr) -> Option<i64> {
         let ask = async {
             let mut client = NodeClient::connect(format!("http://{api}")).await.ok()?;
@@ -58,8 +59,8 @@ impl Witness {
         self.lead_ms(api).is_some_and(|lead| lead.abs_diff(wanted_ms) < 400)
     }
 
-    /// Of its final blocks up to a height: by how much a block's own time was ahead of the time at which the
-    /// node finalized it, at most.
+    /// Returns the largest amount by which a block's timestamp was ahead of the time at which the node
+    /// finalized it, among the final blocks up to height `last`.
     fn furthest_ahead_ms(&self, api: SocketAddr, last: u64) -> i64 {
         self.0.block_on(async {
             let mut client = NodeClient::connect(format!("http://{api}")).await.expect("the node answers");
@@ -75,8 +76,8 @@ impl Witness {
     }
 }
 
-/// One validator's clock is two seconds ahead, also after a kill. Another one is further ahead than a block
-/// may be: its proposals are refused, and the others go on.
+/// One validator's clock is two seconds ahead, and stays so after a kill. Another validator's clock is
+/// further ahead than a block's time may be, so its proposals are refused while the others continue.
 pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &impl Place) {
     let (lab, witness) = (place.lab(), Witness::new());
     let faults = [
@@ -98,7 +99,8 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
     let found = (socket.mode() & 0o777, socket.uid(), socket.gid());
     assert_eq!(found, place.admin_rights(), "{:o}", found.0);
 
-    // An offset lasts seconds, and a command can take as long: during the run only the witness is asked.
+    // An offset lasts only seconds, and a command can take that long, so only the witness is used during the
+    // run.
     let before = lab.status("clocks");
     let api = |node: &str| place.api(before.node(node));
     let until_at = |node: &str, wanted_ms| {
@@ -118,7 +120,7 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
     let skew = outcome.faults.iter().find(|fault| fault.id == "clocks/skew").expect("it is in the outcome");
     assert!(skew.evidence.starts_with("validator-0: clock reports +2s, "), "{skew:?}");
     until_at("validator-2", 0);
-    // Blocks of validator-0 were ahead, within the limit for a block.
+    // The blocks of validator-0 had timestamps in the future, but within the allowed limit.
     let status = lab.status("clocks");
     let other = status.node("validator-3");
     let ahead = witness.furthest_ahead_ms(place.api(other), other.final_height);
@@ -129,7 +131,7 @@ pub fn a_clock_offset_is_proven_and_blocks_from_the_future_are_refused(place: &i
     place.nothing_left();
 }
 
-/// The clock shows the right time instead of the configured offset.
+/// The node's clock is reset to the correct time while the fault should still shift it.
 pub fn a_clock_that_is_reset_from_outside_makes_the_run_invalid(place: &impl Place) {
     let (lab, witness) = (place.lab(), Witness::new());
     let faults = ["{name: skew, at: 2s, for: 30s, clock: [validator-0], offset: -2s}"];
@@ -139,8 +141,8 @@ pub fn a_clock_that_is_reset_from_outside_makes_the_run_invalid(place: &impl Pla
     let socket = format!("unix://{}", place.admin_socket("righted", "validator-0").display());
     let endpoint = Endpoint::from_shared(socket).expect("an address");
     let mut admin = AdminClient::new(witness.0.block_on(endpoint.connect()).expect("a node"));
-    // A renewal reads the clock and then sets it, and would overwrite a reset between the two before it had any effect.
-    // So the reset follows a renewal, when the next one is seconds away.
+    // A renewal reads the clock and then sets it, and would overwrite a reset between the two before it had
+    // any effect. So the reset follows a renewal, when the next one is seconds away.
     let mut earlier_ms = u64::MAX;
     until("the lease is renewed", place.limit(), || {
         let clock = witness.0.block_on(admin.get_clock(GetClockRequest {})).expect("the node answers");

@@ -1,15 +1,15 @@
-//! Miners and elected validators, in the examples.
+//! Scenarios that run the examples with miners and with elected validators.
 
 use netsplit_e2e::{Edit as _, exit, until, with_generous_limits};
 use serde_json::Value;
 
 use super::{Place, peers::passes_and_stays_up};
 
-/// `then` gets the testnet after the verdict.
+/// `then` is called after the verdict, while the testnet is still running.
 pub fn a_split_forks_a_mined_chain_and_one_side_loses(place: &impl Place, then: impl FnOnce()) {
     let lab = place.lab();
-    // The sides must find each other again before either has mined so many blocks, which takes longer on a busy machine.
-    // Less load leaves the miners more processor time for each other's blocks.
+    // The sides must reconnect before either has mined `finalDepth` blocks, and reconnecting takes longer on
+    // a busy machine. A lower load leaves the miners more processor time for each other's blocks.
     let example = include_str!("../../../examples/mining.yaml")
         .edited("finalDepth: 50", "finalDepth: 100")
         .edited("transfersPerSecond: 50", "transfersPerSecond: 10");
@@ -34,7 +34,7 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
         assert!(outcome.words().contains("blocks have lost"), "{}", outcome.words());
         lab.ok(&["down"]);
     }
-    // The control: the same miners meet both limits when all are honest.
+    // As a control, the same miners meet both limits when all of them are honest.
     let honest = documents[2..]
         .join("---")
         .edited(", byzantine: selfish", "")
@@ -45,7 +45,8 @@ pub fn miners_that_withhold_blocks_fail_the_run(place: &impl Place) {
 
 pub fn stake_elects_validators_and_a_double_signer_loses_some(place: &impl Place) {
     let lab = place.lab();
-    // The traitor may lose its seat before the baseline, so its attack counts only if the run starts the testnet.
+    // The traitor may lose its seat before the baseline, so its attack counts only if the run starts the
+    // testnet.
     let file = lab.write("stake.yaml", &with_generous_limits(include_str!("../../../examples/stake.yaml")));
     let (code, outcome) = lab.start(&["run", &file, "--json", "--report", "report", "--keep"]).verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());

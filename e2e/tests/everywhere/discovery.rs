@@ -6,7 +6,7 @@ use super::Place;
 
 pub const EXAMPLE: &str = include_str!("../../../examples/discovery.yaml");
 
-/// `testnet` is [`EXAMPLE`], perhaps with other counts and methods.
+/// `testnet` is [`EXAMPLE`], possibly with other node counts and discovery methods.
 pub fn the_network_is_found_and_outlives_its_seed(place: &impl Place, testnet: &str) {
     let lab = place.lab();
     let others = || lab.status("discovery").nodes.split_off(1);
@@ -18,7 +18,7 @@ pub fn the_network_is_found_and_outlives_its_seed(place: &impl Place, testnet: &
     until("three peers each", place.limit(), || others().iter().all(|node| node.peers >= 3));
 
     lab.ok(&["kill", "seed"]);
-    // Long enough for the sessions across to time out, and to be replaced.
+    // The split lasts long enough for the sessions across it to time out and be replaced.
     lab.ok(&["split", "validator-0,validator-1,east", "validator-2,validator-3,west,seed", "--for", "6s"]);
     all_go_on("the sides have found each other");
 

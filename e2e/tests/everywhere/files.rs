@@ -6,7 +6,7 @@ use netsplit_e2e::{Edit as _, exit, until, until_some};
 
 use super::{Place, peers::passes_and_stays_up};
 
-/// The way from `origin` to `far` leads through `middle`.
+/// A testnet in which the only path from `origin` to `far` leads through `middle`.
 const LINE: &str = "
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
@@ -23,7 +23,8 @@ spec:
 ";
 
 pub fn leechers_get_little(place: &impl Place) {
-    // The share that honest nodes keep compares two times on a shared machine. `node/files` holds it to 90 % under virtual time.
+    // `honestKeep` compares two durations, which vary on a shared machine. The tests of `node/files` require
+    // 90 % under virtual time.
     passes_and_stays_up(
         place.lab(),
         &include_str!("../../../examples/files.yaml")

@@ -18,44 +18,45 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use netsplit_e2e::{Edit as _, Lab, NodeStatus};
 
-/// Where testnets run.
+/// An environment in which testnets run: this machine, or a namespace of a cluster.
 pub trait Place {
-    /// Its commands are about this place.
+    /// Returns the lab whose commands target this place.
     fn lab(&self) -> &Lab;
 
-    /// The limit of a single step, far above what it takes on an idle machine.
+    /// Returns the time limit of a single step, which is far above what a step takes on an idle machine.
     fn limit(&self) -> Duration;
 
-    /// The process of a node that runs: every place is on this machine.
+    /// Returns the process id of a running node. Even pods are processes of this machine.
     fn process(&self, testnet: &str, node: &str) -> i32;
 
-    /// The same for a node that may have no process now.
+    /// Returns the process id of a node, or `None` if it currently has no process.
     fn find_process(&self, testnet: &str, node: &str) -> Option<i32>;
 
-    /// Where a node's metrics are read from here.
+    /// Returns the address at which the test can read a node's metrics.
     fn http(&self, node: &NodeStatus) -> SocketAddr;
 
-    /// Where a node's API is reached from here.
+    /// Returns the address at which the test can reach a node's API.
     fn api(&self, node: &NodeStatus) -> SocketAddr;
 
-    /// The admin socket of a running node.
+    /// Returns the path of a running node's admin socket.
     fn admin_socket(&self, testnet: &str, node: &str) -> PathBuf;
 
-    /// Its mode, user and group.
+    /// Returns the mode, user and group that the admin socket should have.
     fn admin_rights(&self) -> (u32, u32, u32);
 
-    /// Whether the load of a testnet's spec waits for one by hand.
+    /// Returns whether the testnet's own load is waiting for a manual load.
     fn own_load_waits(&self, testnet: &str) -> bool;
 
-    /// The node's program, as `netsplit exec` finds it.
+    /// Returns the path of the node's program, as `netsplit exec` finds it.
     fn program(&self) -> String;
 
     /// Waits until nothing is left of any testnet.
     fn nothing_left(&self);
 }
 
-/// The example without its load. Litecoin's wallet signs slowly and answers no other call meanwhile, so on a busy machine
-/// the node that sends cannot be observed. `make soak SOAK_ONLY=examples` runs it with the load.
+/// Returns the Litecoin example without its load. Litecoin's wallet signs slowly and answers no other call
+/// meanwhile, so on a busy machine the node that sends cannot be observed. `make soak SOAK_ONLY=examples`
+/// runs the example with its load.
 pub fn litecoin_example() -> String {
     include_str!("../../../examples/litecoin.yaml").edited("  load: {transfersPerSecond: 2}\n", "")
 }

@@ -6,7 +6,7 @@ use netsplit_e2e::{Testnet, exit, until};
 
 use super::Place;
 
-/// An experiment with these faults, on a testnet of four validators that it brings along.
+/// Returns the YAML of a testnet of four validators, and of an experiment on it with these faults.
 pub fn experiment(testnet: &str, faults: &[&str], expect: &[&str]) -> String {
     let list = |items: &[&str]| format!("    - {}\n", items.join("\n    - "));
     format!(
@@ -18,7 +18,7 @@ pub fn experiment(testnet: &str, faults: &[&str], expect: &[&str]) -> String {
     )
 }
 
-/// Whether the kernel has stopped a process; `None` if there is none.
+/// Returns whether the kernel has stopped a process, or `None` if the process does not exist.
 pub fn is_stopped(pid: i32) -> Option<bool> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     Some(stat.rsplit_once(") ")?.1.starts_with('T'))
@@ -52,7 +52,8 @@ pub fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted(place
     });
     run("restart: [validator-2]", "validator-2: no process, no stream of blocks, and no answer", &|| {});
 
-    // A manual fault lasts until it is healed, so the others have all the time that they need to go on without the node.
+    // A manual fault lasts until it is healed, so the others have all the time that they need to go on
+    // without the node.
     for verb in ["kill", "pause"] {
         lab.ok(&[verb, "validator-3"]);
         let height = lab.status("nodes").top();

@@ -1,11 +1,11 @@
-//! The live page in a real browser, and `top`, on four validators that are up.
+//! Tests the live page in a real browser, and `netsplit top`, on a running testnet of four validators.
 
 use netsplit_e2e::observe_script;
 use serde_json::Value;
 
 use super::Place;
 
-/// What `netsplit page --json` prints.
+/// Returns the output of `netsplit page --json`.
 pub fn addresses(place: &impl Place) -> Value {
     serde_json::from_str(&place.lab().ok(&["page", "--json"])).expect("it prints JSON")
 }

@@ -1,4 +1,4 @@
-//! Nodes that come, go and cheat, in the examples.
+//! Scenarios that run the examples in which nodes join, leave and cheat.
 
 use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
 

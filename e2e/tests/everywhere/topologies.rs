@@ -1,10 +1,10 @@
-//! Topologies without a link between every two nodes: votes and blocks are forwarded.
+//! Scenarios with topologies that are not a full mesh, so that votes and blocks have to be forwarded.
 
 use netsplit_e2e::{Experiment, Testnet, exit, until};
 
 use super::Place;
 
-/// The ring is cut into two arcs of two.
+/// The ring is cut into two arcs of two nodes each.
 pub fn a_ring_splits_and_heals(place: &impl Place) {
     splits_and_heals(place, "{ring: {nodes: [validator]}}", 8);
 }

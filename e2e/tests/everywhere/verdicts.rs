@@ -1,11 +1,11 @@
-//! Verdicts on a testnet that runs: `hand`, of four validators and a full node.
+//! Verdicts on the running testnet `hand`, which has four validators and a full node.
 
 use netsplit_e2e::{Edit as _, Experiment, exit, kill};
 use nix::sys::signal::Signal;
 
 use super::Place;
 
-/// The full node is on the side of the first half.
+/// Returns a split in which the full node is on the side of the first two validators.
 fn halves(name: &str) -> Experiment {
     let fault = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3]]".to_owned();
     Experiment { name: name.to_owned(), fault, ..Experiment::halves("hand") }
@@ -20,8 +20,8 @@ pub fn a_split_brain_passes(place: &impl Place) {
     assert!(outcome.nodes.len() == 5 && outcome.nodes.iter().all(|node| node.final_height > 0));
 }
 
-/// Three of four validators have the votes, so blocks go on and a stall is missed. The experiment has the name of
-/// one that was run before.
+/// Three of four validators are a quorum, so the chain continues and `stall` is missed. The experiment reuses
+/// the name of one that ran before.
 pub fn a_stall_that_does_not_happen_fails(place: &impl Place) {
     let lab = place.lab();
     let mut experiment = Experiment { lasts: 6, ..halves("halves") }.expect("stall: {within: 100ms}");
@@ -57,7 +57,7 @@ pub fn a_chain_that_does_not_recover_fails(place: &impl Place) {
     lab.above("hand", before, place.limit());
 }
 
-/// Call it while no block becomes final: a chain that stood before the fault proves nothing.
+/// A run is Invalid if the chain had stalled before the fault. Call this while no block becomes final.
 pub fn a_chain_that_stood_before_the_fault_is_invalid(place: &impl Place) {
     let lab = place.lab();
     let file = lab.write("dead.yaml", &halves("dead").expect("stall: {within: 1s}").yaml());

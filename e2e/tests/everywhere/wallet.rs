@@ -1,4 +1,4 @@
-//! Tokens, the market and contracts, beside a mixed load.
+//! Scenarios with tokens, the market and contracts, under a mixed load.
 
 use netsplit_e2e::{Lab, exit, http_get, until};
 use serde_json::Value;
@@ -47,7 +47,7 @@ pub fn people_trade_and_call_contracts_beside_a_mixed_load(place: &impl Place) {
 fn one_of_two_buyers_keeps_the_money(place: &impl Place) {
     let lab = place.lab();
     let offer = created(lab, "offer 2.5GOLD 500");
-    // Both orders wait, each on its side.
+    // The split keeps both orders pending, each on its own side.
     lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
     let buyers = ["--from alice --node validator-0", "--from bob --node validator-2"];
     let orders = buyers.map(|buyer| lab.start(&words(&format!("buy {offer} 1.5GOLD {buyer}"))));
@@ -70,7 +70,7 @@ fn one_of_two_buyers_keeps_the_money(place: &impl Place) {
 fn commands_at_once_all_arrive_and_price_and_fee_are_enough(place: &impl Place) {
     let lab = place.lab();
     wallet(lab, "new carol");
-    // Each node gives out the same nonce.
+    // Each node reports the same next nonce.
     let sends = [0, 1, 2].map(|node| lab.start(&words(&format!("send carol 10 --node validator-{node}"))));
     for send in sends {
         let ended = send.wait(2 * place.limit());

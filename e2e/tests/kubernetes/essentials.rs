@@ -1,5 +1,5 @@
-//! The core of Kubernetes, which `make test` runs: an install and a split, a shaped link, a takeover, and a declared
-//! chain in pods.
+//! The essential Kubernetes scenarios, which `make test` runs: an installation and a split, a shaped link, a
+//! takeover, and a declared chain in pods.
 
 use std::{path::Path, time::Duration};
 
@@ -27,7 +27,7 @@ fn an_installed_operator_splits_and_shapes_a_testnet_and_is_replaced() {
         here.namespace
             .ok(&[&nodes[..], &["--output=jsonpath={.items[*].spec.containers[*].ports[*].name}"]].concat());
     assert_eq!(ports.split(' ').filter(|port| *port == "http").count(), 6, "{ports}");
-    // The operator's rights end here.
+    // The operator's permissions are limited to its own namespace.
     assert_eq!(
         (here.may("list", "secrets", &here.namespace.name), here.may("list", "secrets", "default")),
         ("yes".to_owned(), "no".to_owned())
@@ -72,7 +72,7 @@ fn errors_become_conditions(here: &Installed<'_>) {
         here.namespace.ok(&["get", "events"]).contains("the last of group `validator` is `validator-3`")
     });
 
-    // Corrected, it runs.
+    // The experiment runs once it is corrected.
     here.namespace.apply(&partition("typo", "1h"));
     here.until_fault_is("typo", "proven");
     here.wait_for("experiment/typo", "condition=Complete=false");
@@ -113,13 +113,13 @@ fn another_operator_adopts_a_fault(here: &Installed<'_>) {
     here.until_event("another operator began it");
 }
 
-/// A bundled chain with an image, as a user would copy and edit it.
+/// Returns a bundled Chain with an added `image`, as a user would copy and edit it.
 pub fn with_image(place: &Namespaced<'_>, chain: &str, program: &Path, user: &str) -> String {
     let image = place.here.cluster.image_of(program, user);
     place.lab().ok(&["chain", "show", chain]).edited("\nspec:\n", &format!("\nspec:\n  image: {image}\n"))
 }
 
-/// Its image holds the program and nothing else, not even a shell.
+/// The image contains the program and nothing else, not even a shell.
 #[test]
 fn a_split_forks_litecoin_and_the_report_draws_it() {
     let Some(place) = Namespaced::new("litecoin") else { return };
@@ -131,7 +131,7 @@ fn a_split_forks_litecoin_and_the_report_draws_it() {
         "{refused:#?}"
     );
 
-    // Debian has a script of that name on the PATH.
+    // The `litecoind` on Debian's PATH is only a script.
     let program = Path::new("/usr/lib/litecoin/litecoind");
     lab.write("chain.yaml", &with_image(&place, "litecoin", program, "1234:1234"));
     lab.passes(&example);

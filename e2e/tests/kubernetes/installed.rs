@@ -1,4 +1,4 @@
-//! The operator, installed as users install it, and helpers for scenarios.
+//! Installs the operator as users do, and provides helpers for the scenarios that use it.
 
 use std::{
     net::SocketAddr,
@@ -20,12 +20,13 @@ use crate::{
 pub const QUICKSTART: &str = include_str!("../../../examples/quickstart.yaml");
 pub const SPLIT_BRAIN: &str = include_str!("../../../examples/split-brain.yaml");
 
-/// The example's testnet without shaped links, and with little load.
+/// Returns the example's testnet without shaped links, and with a light load.
 pub fn quickstart() -> String {
     without_links(QUICKSTART).edited("100/s", "10/s")
 }
 
-/// The example's experiment with generous limits, and with a split that begins sooner and lasts so long.
+/// Returns the example's experiment with generous limits, and with a split that begins sooner and has the
+/// duration `lasts`.
 pub fn split_brain(lasts: Duration) -> String {
     with_generous_limits(SPLIT_BRAIN)
         .edited("at: 5s", "at: 2s")
@@ -33,22 +34,24 @@ pub fn split_brain(lasts: Duration) -> String {
         .edited("stall: {within: 5s}", "stall: {within: 2s}")
 }
 
-/// Long enough to act while the split is proven, and for `stall` to see four block times.
+/// A split that is long enough for a test to act while it is proven, and for `stall` to see four block times.
 pub const SHORT_SPLIT: Duration = Duration::from_secs(6);
 
 /// The limit of a single step, far above what it takes on an idle machine.
 pub const PATIENCE: Duration = Duration::from_mins(3);
-/// A fault that no operator renews expires after this.
+/// The time after which a fault expires if no operator renews it.
 pub const LEASE: Duration = Duration::from_secs(30);
-/// For scenarios that wait for a fault to expire, and in which no other operator has to adopt it first.
+/// The chart value for scenarios that wait for a fault to expire, and in which no other operator has to adopt
+/// it first.
 pub const SHORT_LEASE: &str = "operator.faultLease=10s";
-/// By then a fault with the short lease has expired, and the chain goes on, also on a busy machine.
+/// The time by which a fault with the short lease has expired and the chain has resumed, even on a busy
+/// machine.
 pub const SHORT_LEASE_OVER: Duration = Duration::from_secs(30);
-/// A node's metrics.
+/// The port on which a node serves its metrics.
 pub const HTTP_PORT: u16 = 26602;
 
-/// Another team's objects in the namespace of a testnet: a quota, by which every container needs resource
-/// requests, and objects that no testnet may touch.
+/// Another team's objects in the namespace of a testnet. The quota requires every container to have resource
+/// requests, and no testnet may touch the other objects.
 const NEIGHBOUR: &str = "
 apiVersion: v1
 kind: ResourceQuota
@@ -84,7 +87,7 @@ impl<'a> Neighbour<'a> {
         Self { namespace, objects: Self::objects(namespace) }
     }
 
-    /// The version of an object changes with every write.
+    /// Asserts that nobody has written to the objects. An object's version changes with every write.
     pub fn is_unchanged(&self) {
         assert_eq!(Self::objects(self.namespace), self.objects, "the neighbour's objects were changed");
     }
@@ -106,8 +109,9 @@ pub struct Installed<'a> {
 }
 
 impl<'a> Installed<'a> {
-    /// With the operator that all scenarios share which neither stop nor reconfigure it. That operator serves every
-    /// namespace, so on a cluster that outlives the tests each scenario gets its own instead.
+    /// Uses the operator that is shared by all scenarios that neither stop nor reconfigure it. That operator
+    /// serves every namespace, so on a cluster that outlives the tests each scenario gets its own operator
+    /// instead.
     pub fn shared(purpose: &str) -> Self {
         let cluster = Cluster::shared();
         if !cluster.is_temporary() {
@@ -119,13 +123,14 @@ impl<'a> Installed<'a> {
         Self { cluster, namespace: cluster.namespace(purpose), operator, _turn: turn, _alone: alone }
     }
 
-    /// With an operator in the scenario's namespace, and values of the chart, each `name=value`.
+    /// Installs an operator in the scenario's namespace. Each of the chart's `values` has the form
+    /// `name=value`.
     pub fn own(purpose: &str, values: &[&str]) -> Self {
         let alone = alone();
         Self::on(Cluster::shared(), alone, purpose, values)
     }
 
-    /// The same on any cluster.
+    /// Works like [`Self::own`] on the specified cluster.
     pub fn on(cluster: &'a Cluster, alone: MutexGuard<'static, ()>, purpose: &str, values: &[&str]) -> Self {
         let operator = Operator::Own;
         let turn = Turn::take(cluster, operator);
@@ -135,7 +140,8 @@ impl<'a> Installed<'a> {
         here
     }
 
-    /// Installs or upgrades, and waits until that is done. Values that are not set again have their default.
+    /// Installs or upgrades the chart, and waits for the rollout. Values that are not set again return to
+    /// their defaults.
     pub fn helm(&self, verb: &str, values: &[&str]) {
         self.cluster.ok(self.cluster.helm_chart(verb, &self.namespace.name, values));
     }
@@ -144,7 +150,7 @@ impl<'a> Installed<'a> {
         self.namespace.ok(&["get", object, &format!("--output=jsonpath={{{path}}}")])
     }
 
-    /// The message of an object's condition.
+    /// Returns the message of an object's condition.
     pub fn message(&self, object: &str, condition: &str) -> String {
         self.get(object, &format!(".status.conditions[?(@.type==\"{condition}\")].message"))
     }
@@ -154,7 +160,7 @@ impl<'a> Installed<'a> {
         self.namespace.ok(&["wait", &format!("--for={condition}"), object, &limit]);
     }
 
-    /// Ends the operator's pod, and waits until another one leads.
+    /// Deletes the operator's pod, and waits until another one leads.
     pub fn replace_operator(&self) {
         let leader = || self.get("lease/netsplit-operator", ".spec.holderIdentity");
         let before = leader();
@@ -162,21 +168,21 @@ impl<'a> Installed<'a> {
         until("another operator leads", PATIENCE, || ![before.as_str(), ""].contains(&leader().as_str()));
     }
 
-    /// Ends the operator's pod without a grace period, and does not wait for the next one.
+    /// Deletes the operator's pod without a grace period, and does not wait for the next one.
     pub fn kill_operator(&self) {
         let operator = "--selector=app.kubernetes.io/name=netsplit";
         self.namespace.ok(&["delete", "pods", operator, "--force", "--grace-period=0"]);
     }
 
-    /// How often the first container of a pod was restarted.
+    /// Returns how often the first container of a pod was restarted.
     pub fn restarts(&self, pod: &str) -> String {
         self.get(&format!("pod/{pod}"), ".status.containerStatuses[0].restartCount")
     }
 
-    /// The pod of the leader, by its Lease.
+    /// Returns the name of the leader's pod, according to the Lease.
     pub fn leader(&self) -> String {
         let holder = self.get("lease/netsplit-operator", ".spec.holderIdentity");
-        // The pod's name, and a suffix for the process.
+        // The holder's identity is the pod's name followed by a suffix for the process.
         holder.rsplit_once('-').map(|(pod, _)| pod.to_owned()).unwrap_or_default()
     }
 
@@ -193,7 +199,7 @@ impl<'a> Installed<'a> {
         self.wait_for("testnet/quickstart", "condition=Ready");
     }
 
-    /// Waits for an experiment's end; gives its phase, and its status for a message.
+    /// Waits until an experiment is complete. Returns its phase, and its whole status for use in messages.
     pub fn verdict(&self, experiment: &str) -> (String, String) {
         let object = format!("experiment/{experiment}");
         self.wait_for(&object, "condition=Complete");
@@ -207,24 +213,24 @@ impl<'a> Installed<'a> {
         });
     }
 
-    /// The last final block as a node reports it, by way of the API server, which reaches it on every
-    /// cluster.
+    /// Returns the final height that a node reports. The request goes through the API server, which can reach
+    /// the node on every cluster.
     pub fn height(&self) -> u64 {
         let pod = format!("quickstart-validator-0:{HTTP_PORT}");
         let path = format!("/api/v1/namespaces/{}/pods/{pod}/proxy/metrics", self.namespace.name);
         height_in(&self.namespace.ok(&["get", "--raw", &path])).expect("the node reports its height")
     }
 
-    /// Whether the operator may do something in a namespace: `yes` or `no`.
+    /// Returns whether the operator is allowed to do something in a namespace, as `yes` or `no`.
     pub fn may(&self, verb: &str, resource: &str, namespace: &str) -> String {
         let account = format!("--as=system:serviceaccount:{}:netsplit", self.namespace.name);
         let question = ["auth", "can-i", verb, resource, "--namespace", namespace, &account];
-        // Its exit code is 1 with `no`.
+        // kubectl exits with code 1 if the answer is `no`.
         let answer = self.cluster.kubectl(&question).output().expect("kubectl can be started");
         String::from_utf8_lossy(&answer.stdout).trim().to_owned()
     }
 
-    /// A pod's own address: it also works while the API server does not.
+    /// Returns a pod's own HTTP address, which stays reachable while the API server is down.
     pub fn address(&self, pod: &str) -> SocketAddr {
         let address = self.get(&format!("pod/{pod}"), ".status.podIP");
         SocketAddr::new(
@@ -233,7 +239,7 @@ impl<'a> Installed<'a> {
         )
     }
 
-    /// The last final block of each of these pods that answers.
+    /// Returns the final height of each of these pods that answers.
     pub fn heights(&self, pods: &[&str]) -> Vec<u64> {
         let address = |pod: &&str| {
             let ip = self.namespace.ok(&[
@@ -256,20 +262,21 @@ impl<'a> Installed<'a> {
         });
     }
 
-    /// An experiment that passes if and only if the chain makes progress now.
+    /// Asserts that the chain currently makes progress, by running an experiment.
     pub fn the_chain_lives(&self, name: &str) {
         self.namespace.apply(&experiment(name, "expect: [{progress: {within: 1m}}, {agreement: {}}]"));
         let (phase, status) = self.verdict(name);
         assert_eq!(phase, "Passed", "{status}");
     }
 
-    /// The id of a process of a pod: containers of the test cluster are processes of this machine.
+    /// Returns the id of a process in a pod. The test cluster's containers are processes of this machine.
     pub fn process(&self, pod: &str, program: &str) -> u32 {
         let uid = self.get(&format!("pod/{pod}"), ".metadata.uid");
         until_some(&format!("{program} of {pod} runs"), PATIENCE, || process_of_pod(&uid, program))
     }
 
-    /// The UID of a pod, which a later one of its name does not have; none while there is no pod.
+    /// Returns the UID of a pod, which distinguishes it from a later pod with the same name, or `None` if
+    /// there is no such pod.
     pub fn uid(&self, pod: &str) -> Option<String> {
         let uid = ["get", "pod", pod, "--ignore-not-found", "--output=jsonpath={.metadata.uid}"];
         Some(self.namespace.ok(&uid)).filter(|uid| !uid.is_empty())
@@ -299,7 +306,7 @@ impl Drop for Installed<'_> {
         if self.operator == Operator::Shared {
             return;
         }
-        // Removes the chart's objects outside of the namespace, too.
+        // Uninstalling also removes the chart's objects outside the namespace.
         let uninstall =
             self.cluster.helm(&["uninstall", "netsplit", "--namespace", &self.namespace.name]).output();
         if let Err(error) = uninstall {
@@ -308,7 +315,8 @@ impl Drop for Installed<'_> {
     }
 }
 
-/// The last final block as a node reports it, without the API server; none while the node does not answer.
+/// Returns the final height that a node reports, without using the API server, or `None` if the node does not
+/// answer.
 pub fn height_at(node: SocketAddr) -> Option<u64> {
     height_in(&http_get(node, "/metrics")?)
 }
@@ -317,7 +325,7 @@ fn height_in(metrics: &str) -> Option<u64> {
     metrics.lines().find_map(|line| line.strip_prefix("netsplit_chain_height "))?.trim().parse().ok()
 }
 
-/// A testnet of validators only; `more` is the rest of its spec.
+/// Returns the YAML of a testnet that has only validators. `more` is the rest of its spec.
 pub fn testnet(name: &str, count: u32, more: &str) -> String {
     format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {name}}}\nspec:\n  consensus: {{bft: \
@@ -332,7 +340,7 @@ pub fn experiment(name: &str, spec: &str) -> String {
     )
 }
 
-/// A partition of the example, as a plain fault.
+/// Returns an experiment with the example's partition and no expectations.
 pub fn partition(name: &str, lasts: &str) -> String {
     experiment(
         name,

@@ -13,7 +13,8 @@ mod turns;
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// Scenarios of one process run one after another; .config/nextest.toml sets how many run side by side.
+/// Takes the lock that serializes the scenarios of one process. .config/nextest.toml sets how many processes
+/// run in parallel.
 fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock()

@@ -13,19 +13,20 @@ pub const API_PORT: u16 = 26601;
 /// The nodes' user, and their pods' group.
 const NODE_USER: u32 = 65_532;
 
-/// A namespace of the cluster as a place of the scenarios that are the same everywhere.
+/// A namespace of the cluster, in which the scenarios of the module `everywhere` can run.
 pub struct Namespaced<'a> {
     pub here: Installed<'a>,
     lab: Lab,
 }
 
 impl Namespaced<'_> {
-    /// With the shared operator. Returns `None` on a user's cluster, because every place is on this machine.
+    /// Uses the shared operator. Returns `None` on a user's cluster, because these scenarios need the pods to
+    /// run on this machine.
     pub fn new(purpose: &str) -> Option<Self> {
         Self::of(|| Installed::shared(purpose))
     }
 
-    /// With an operator of its own, and values of the chart, each `name=value`.
+    /// Installs an operator for this scenario. Each of the chart's `values` has the form `name=value`.
     pub fn with_own_operator(purpose: &str, values: &[&str]) -> Option<Self> {
         Self::of(|| Installed::own(purpose, values))
     }
@@ -67,7 +68,8 @@ impl Place for Namespaced<'_> {
     }
 
     fn admin_socket(&self, testnet: &str, node: &str) -> PathBuf {
-        // Through its process: outside the pod there is no path to it.
+        // The path goes through the node's process, because no other path to the socket exists outside the
+        // pod.
         let root = format!("/proc/{}/root", self.process(testnet, node));
         PathBuf::from(root).join("var/run/netsplit-keeper/admin.sock")
     }

@@ -1,5 +1,5 @@
-//! Scenarios about the built-in chain itself, in pods. Their twins on one machine prove the same about the chain, so
-//! only `make soak SOAK_ONLY=kubernetes` runs these.
+//! Scenarios about the built-in chain itself, in pods. The same scenarios on one machine already test the
+//! chain, so only `make soak SOAK_ONLY=kubernetes` runs these.
 
 use netsplit_e2e::Edit as _;
 
@@ -48,7 +48,8 @@ fn people_trade_and_call_contracts_beside_a_mixed_load() {
     wallet::people_trade_and_call_contracts_beside_a_mixed_load(&place);
 }
 
-/// Both examples in one testnet, since pods are slow to start. Its attackers have six addresses.
+/// This combines both examples in one testnet, since pods are slow to start. The attackers have six
+/// addresses.
 #[test]
 fn cheats_and_an_eclipse_delay_neither_the_chain_nor_their_victim() {
     let Some(place) = Namespaced::new("attacks") else { return };

@@ -1,6 +1,7 @@
-//! The shared operator serves every namespace, so it cannot run while a scenario has an operator of its own, or needs
-//! a namespace without one. The two kinds of scenario therefore take turns, by file locks, since each is a process of
-//! its own. Any order works; .config/nextest.toml chooses one in which the turn seldom changes.
+//! The shared operator serves every namespace, so it cannot run while a scenario has an operator of its own,
+//! or needs a namespace without one. The two kinds of scenario therefore take turns, by file locks, since
+//! each is a process of its own. Any order works; .config/nextest.toml chooses one in which the turn seldom
+//! changes.
 
 use std::fs::{self, File};
 
@@ -19,14 +20,14 @@ pub enum Operator {
     Own,
 }
 
-/// Until this is dropped, only scenarios of the same kind begin.
+/// A lock that lets only scenarios of the same kind begin, until it is dropped.
 pub struct Turn {
     _lock: File,
 }
 
 impl Turn {
-    /// Waits for the scenarios of the other kind to end, then installs or uninstalls the shared operator. A cluster
-    /// that outlives the tests never has that operator, so it needs no turns.
+    /// Waits for the scenarios of the other kind to end, then installs or uninstalls the shared operator. A
+    /// cluster that outlives the tests never has that operator, so it needs no turns.
     pub fn take(cluster: &Cluster, operator: Operator) -> Option<Self> {
         if !cluster.is_temporary() {
             return None;
@@ -42,7 +43,8 @@ impl Turn {
         entrance.lock().expect("a file can be locked");
         others.lock().expect("a file can be locked");
 
-        // The record is incomplete while helm works, so the next scenario repairs what an interrupted one has left.
+        // The record is incomplete while helm works, so the next scenario repairs what an interrupted one has
+        // left.
         let record = path("shared-operator");
         let write = |state: &str| fs::write(&record, state).expect("the cluster's folder is writable");
         let state = fs::read_to_string(&record).unwrap_or_else(|_| ABSENT.to_owned());
@@ -69,8 +71,8 @@ fn install(cluster: &Cluster) {
     cluster.ok(helm);
 }
 
-/// Returns when the operator's pod is gone. That is not left to `helm uninstall --wait`: Helm 4.2 can end it with an
-/// error long before its timeout, while the Deployment is still terminating.
+/// Returns when the operator's pod is gone. That is not left to `helm uninstall --wait`: Helm 4.2 can end it
+/// with an error long before its timeout, while the Deployment is still terminating.
 fn uninstall(cluster: &Cluster) {
     cluster.ok(cluster.helm(&[
         "uninstall",

@@ -45,7 +45,8 @@ fn a_load_by_hand_goes_before_the_testnets_own() {
     here.nothing_left();
 }
 
-/// Scripts read them. A failure names what `shapes.txt` lacks (`+`) and what the JSON lost (`-`).
+/// Scripts depend on these keys. A failure lists the keys that are missing from `shapes.txt` (`+`) and those
+/// that are missing from the JSON (`-`).
 #[test]
 fn json_has_the_keys_of_shapes_txt() {
     let lab = Lab::new();
@@ -75,13 +76,13 @@ fn json_has_the_keys_of_shapes_txt() {
     for (command, json) in &printed {
         differences.extend(shape_differences(include_str!("shapes.txt"), command, json));
     }
-    // Present only if the session of the cut above is not back yet.
+    // These keys are present only if the session that was cut above has not reconnected yet.
     differences.retain(|line| !line.contains("$.graph.missing.listed"));
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// As behind `| head -1`: with the exit code that a shell tells of it, and without the signal that a closed
-/// socket sends, too.
+/// A command whose output is closed, as by `| head -1`, exits silently with the code that a shell reports for
+/// SIGPIPE. It does not die from the signal itself, which a closed socket would raise too.
 fn output_that_nobody_reads_ends_a_command_in_silence(lab: &Lab) {
     const CLOSED: i32 = 141;
     for arguments in [&["status"][..], &["logs", "validator-0"]] {
@@ -109,7 +110,8 @@ fn commands_run_in_a_nodes_network(lab: &Lab) {
     assert_eq!(ended.code, Some(7), "{ended:#?}");
 }
 
-/// Two testnets never meet. As root, where this machine reaches both, no address is used twice.
+/// Two testnets do not affect each other. When they run as root, this machine can reach both, so they must
+/// have different addresses.
 #[test]
 fn two_testnets_stand_side_by_side() {
     let lab = Lab::new();
@@ -146,7 +148,7 @@ fn two_testnets_stand_side_by_side() {
     lab.assert_nothing_left();
 }
 
-/// Ctrl-C, and the end of the command by any other way, take down what stands in the foreground.
+/// A testnet in the foreground is taken down on Ctrl-C, and also if its command ends in any other way.
 #[test]
 fn a_testnet_in_the_foreground_ends_with_its_command() {
     let lab = Lab::new();

@@ -1,4 +1,4 @@
-//! Chains from YAML alone: real nodes, and a node with planted defects.
+//! Scenarios with chains that are declared in YAML, using both real nodes and a node with planted defects.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -29,7 +29,8 @@ fn etcd_goes_on_without_its_leader() {
     assert_eq!(outcome.faults.len(), 3);
 }
 
-/// Three nodes of e2e/chains/node.py, each below a start script. The last one is cut off.
+/// Writes a testnet of three nodes that each run e2e/chains/node.py under a start script, and an experiment
+/// that cuts off the last one. Returns the file's name.
 pub fn planted(lab: &Lab, defect: &str) -> String {
     lab.write("node.py", &read("e2e/chains/node.py"));
     lab.write("start.sh", "#!/bin/sh\npython3 node.py \"$@\"\nexit $?\n");
@@ -66,7 +67,8 @@ spec:
     lab.write("planted.yaml", &text.replace("DEFECT", defect))
 }
 
-/// Runs the planted node with a defect. `recovery` is generous, unless the defect keeps the node from ever recovering.
+/// Runs the planted node with a defect. `recovery` is generous, unless the defect keeps the node from ever
+/// recovering.
 fn assert_verdict(defect: &str, recovery: &str, expected: i32, words: &str) {
     let lab = Lab::new();
     let file = planted(&lab, defect);

@@ -1,4 +1,4 @@
-//! Checks of a user's own on this machine.
+//! Custom checks on this machine.
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
@@ -9,7 +9,7 @@ use crate::{
     here::Here,
 };
 
-/// It asks a node, and leaves a process in a session of its own.
+/// A script that queries a node, and leaves behind a process in a separate session.
 const SCRIPT: &str = r#"#!/bin/bash
 setsid sleep 600 &
 exec 3<>"/dev/tcp/${NETSPLIT_METRICS_VALIDATOR_0/://}"
@@ -84,7 +84,7 @@ fn durability_finds_a_transaction_that_is_lost_or_repeated() {
         let (code, outcome) = lab.experiment(&forgetful(
             &lab,
             defect,
-            // `recover` makes the others wait until the node has started again.
+            // `recover` makes the other checks wait until the node has started again.
             "durability, query: {holds: \"get('/height/0') > 5\", within: 1m}, log: {never: a}, recover: {within: 1m}",
         ));
         assert!(

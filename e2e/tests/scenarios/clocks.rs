@@ -1,4 +1,4 @@
-//! An experiment offsets the wall clocks of nodes on this machine.
+//! Scenarios in which an experiment shifts the wall clocks of nodes on this machine.
 
 use netsplit_e2e::{PATIENCE, exit, kill};
 use nix::sys::signal::Signal;
@@ -18,7 +18,8 @@ fn a_clock_that_is_reset_from_outside_makes_the_run_invalid() {
     clocks::a_clock_that_is_reset_from_outside_makes_the_run_invalid(&Here::new());
 }
 
-/// The node may have lost its offset in the silence, and its next process is given the offset again.
+/// The node may have lost its offset while it did not answer. Its next process is sent the offset again, so
+/// that process proves nothing about the gap.
 #[test]
 fn a_silent_node_that_is_killed_leaves_its_clock_unproven() {
     let here = Here::new();

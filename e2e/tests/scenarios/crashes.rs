@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use netsplit_e2e::{Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until};
 use nix::sys::signal::Signal;
 
-/// After SIGKILL of any process of netsplit during a partition no process is left, and the next `up` works as
-/// the first.
+/// After any of netsplit's processes gets SIGKILL during a partition, no process is left, and the next `up`
+/// works like the first.
 #[test]
 fn killing_any_process_leaves_nothing_behind() {
     let orders: [&[Kind]; 4] = [
@@ -81,7 +81,7 @@ fn killed_validators_come_back_and_agree() {
     let testnet = Testnet { load: 100, ..Testnet::new("kills") };
     let file = lab.write("kills.yaml", &testnet.yaml());
     lab.ok(&["up", "-f", &file, "--detach"]);
-    // Chooses the victim and how long it is down: pseudorandom, and the same in every run.
+    // The victim and its downtime are pseudorandom, and the same in every run.
     let mut random = 0x2545_f491_u32;
     for round in 0..KILLS {
         random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
@@ -96,7 +96,7 @@ fn killed_validators_come_back_and_agree() {
             lab.status("kills").top() >= target
         });
         lab.ok(&["restart", &victim]);
-        // Above all that was final when it came back: it has caught up, and votes again.
+        // A node that passes the height that was final at its restart has caught up, and votes again.
         let top = lab.status("kills").top();
         let back = lab.above("kills", top, PATIENCE);
         assert_eq!(back.node(&victim).state, "running");
@@ -111,7 +111,7 @@ fn killed_validators_come_back_and_agree() {
     }
 }
 
-/// The command line's own way to crash a node, and to restart it in order.
+/// `netsplit restart` restarts a node either after a graceful shutdown or, with `--kill`, after a crash.
 #[test]
 fn restart_keeps_a_nodes_identity_and_data() {
     let lab = Lab::new();

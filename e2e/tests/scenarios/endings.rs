@@ -68,8 +68,8 @@ fn a_run_that_is_ended_by_sigterm_in_a_container_has_a_report() {
     lab.assert_nothing_left();
 }
 
-/// The command prints into a pipe that holds one write. So it has said that the testnet is up, and cannot yet
-/// show its state, when the signal comes.
+/// The command prints into a pipe that has room for only one write. When the signal arrives, it has therefore
+/// said that the testnet is up, but is blocked before it can show the testnet's state.
 #[test]
 fn ctrl_c_between_two_phases_of_up_takes_the_testnet_down() {
     let lab = Lab::new();
@@ -102,7 +102,7 @@ fn ctrl_c_between_two_phases_of_up_takes_the_testnet_down() {
     lab.assert_nothing_left();
 }
 
-/// `up` ends in order only for Ctrl-C, though its listener has a handler for SIGTERM, too.
+/// `up` shuts down gracefully only on Ctrl-C, even though its signal listener also has a handler for SIGTERM.
 #[test]
 fn a_signal_that_a_command_does_not_read_kills_it() {
     let lab = Lab::new();
@@ -114,7 +114,7 @@ fn a_signal_that_a_command_does_not_read_kills_it() {
     lab.wait_until_empty(PATIENCE);
 }
 
-/// The test holds the lock that a command holds while it starts a testnet; a run waits a minute for that.
+/// The test takes the lock that a command needs to start a testnet. A run waits a minute for that lock.
 #[test]
 fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
     let lab = Lab::new();
@@ -133,7 +133,7 @@ fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
     lab.assert_nothing_left();
 }
 
-/// As behind `| head -1`.
+/// The run's output is closed, as by `| head -1`.
 #[test]
 fn a_run_outlives_the_reader_of_its_output() {
     let lab = Lab::new();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 /// A search makes about ten runs, one after the other.
 const LIMIT: Duration = Duration::from_mins(8);
 
-/// Its nodes fork when one but the first is killed.
+/// Returns a testnet whose chain forks when any node except the first is killed.
 fn torn(lab: &Lab) -> String {
     lab.write("flawed.py", include_str!("../../chains/flawed.py"));
     include_str!("../../chains/flawed.yaml").edited("--defect=none", "--defect=torn")

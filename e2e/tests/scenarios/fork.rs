@@ -38,10 +38,11 @@ fn a_fork_by_byzantine_validators_fails_and_is_named() {
     lab.assert_nothing_left();
 }
 
-/// Honest programs, but for a `netsplit-node` that is Byzantine on some nodes.
+/// Installs the usual programs, except that `netsplit-node` is Byzantine on some nodes.
 fn with_byzantine_nodes(from: &Path, own: &Path) {
     let byzantine = Path::new(env!("CARGO_BIN_EXE_netsplit-node-byzantine"));
-    // A copy, not a link: the command line looks for the node's program beside its own resolved path.
+    // This must be a copy rather than a link, because `netsplit` looks for the node's program next to its own
+    // resolved path.
     fs::copy(from.join("netsplit"), own.join("netsplit")).expect("the lab's directory is writable");
     symlink(byzantine, own.join("netsplit-node-byzantine")).expect("the lab's directory is writable");
     let (own_text, honest) = (own.display(), from.join("netsplit-node"));

@@ -1,7 +1,8 @@
-//! Slow and lossy links: as configured, as measured, and as a program in a node's network sees them.
+//! Checks that slow and lossy links behave as configured, both in netsplit's measurements and for a program
+//! in a node's network namespace.
 //!
-//! netsplit accepts that a busy machine adds a fifth to a delay, so the delays here are long. `extended::precision` has
-//! short ones.
+//! netsplit accepts that a busy machine adds a fifth to a delay, so the delays here are long.
+//! `extended::precision` has short ones.
 
 use std::fs;
 
@@ -74,7 +75,8 @@ fn a_testnet_without_slow_links_measures_only_what_a_fault_changes() {
     });
 }
 
-/// Latencies from a user's file beside the YAML; faults that select nodes by region, by role and at random.
+/// The latencies come from a user's file next to the YAML, and the faults select nodes by region, by role and
+/// at random.
 #[test]
 fn a_users_own_matrix_and_faults_by_region() {
     let lab = Lab::new();
@@ -147,7 +149,7 @@ fn a_ramp_is_proven_at_its_end() {
     lab.assert_nothing_left();
 }
 
-/// While the agents hang, the rules of their queues expire: the links are fast instead of as configured.
+/// While the agents hang, their queueing rules expire, so the links are fast instead of slow as configured.
 #[test]
 fn slow_links_without_a_running_agent_make_the_run_invalid() {
     let lab = Lab::new();
@@ -159,13 +161,15 @@ fn slow_links_without_a_running_agent_make_the_run_invalid() {
     lab.while_agents_hang(|| run.wait_for("verdict", PATIENCE));
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    // Each new agent is stopped, too. Which cause is found first depends on whether it could report before.
+    // Each new agent is stopped too. Which cause is found first depends on whether the agent could report
+    // before that.
     let causes = ["fault `split` was applied, but not proven", "the link agent was restarted"];
     assert!(causes.iter().any(|cause| outcome.words().contains(cause)), "{}", outcome.words());
     lab.assert_nothing_left();
 }
 
-/// A measured delay may differ by a twentieth, and a busy machine may add a fifth.
+/// Returns whether a measured delay is acceptable. It may be off by a twentieth, and a busy machine may add a
+/// fifth.
 fn is_about(measured_ms: f64, configured_ms: f64) -> bool {
     (0.95 * configured_ms..=1.25 * configured_ms).contains(&measured_ms)
 }
@@ -175,8 +179,8 @@ fn assert_about(link: &Link, ms: f64) {
     assert!(measured.is_some_and(|measured| is_about(measured, ms)), "not {ms} ms: {link:?}");
 }
 
-/// How long a connection to the peer port of another node takes, timed by a shell in the node's network: the
-/// shortest of three, since a busy machine only makes them longer.
+/// Asserts how long it takes to connect to another node's peer port, as timed by a shell in the node's
+/// network namespace. The shortest of three attempts counts, since a busy machine can only make them slower.
 pub fn assert_connects_within(lab: &Lab, testnet: &str, from: &str, to: &str, wanted: std::ops::Range<f64>) {
     let address = lab.status(testnet).node(to).address.clone();
     let script = "s=${EPOCHREALTIME/./}; exec 3<>/dev/tcp/$0/26600; e=${EPOCHREALTIME/./}; echo $((e - s))";

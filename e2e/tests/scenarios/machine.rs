@@ -1,11 +1,11 @@
-//! Machines that are busy or lack something, and users without privileges.
+//! Scenarios with machines that are busy or are missing something, and with unprivileged users.
 
 use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use netsplit_e2e::{Busy, BusyLoops, Experiment, Lab, Testnet, busy_run, exit};
 
-/// The one scenario in which netsplit measures the real host. It must notice the overload, and must not blame the chain
-/// for a limit that the overload makes it miss. `make soak` has fifty runs.
+/// This is the only scenario in which netsplit measures the real host. It must notice the overload, and must
+/// not blame the chain for a limit that is missed because of it. `make soak` has fifty runs.
 #[test]
 fn a_busy_machine_is_noticed_and_is_never_a_failing_chain() {
     let lab = Lab::on_the_real_host();
@@ -17,14 +17,15 @@ fn a_busy_machine_is_noticed_and_is_never_a_failing_chain() {
     let result = busy_run(&lab, &file);
     drop(loops);
     assert!(!matches!(result, Busy::Wrong(_)), "{result:?}");
-    // A kernel without pressure stall information leaves only the scheduling lag, which busy loops hardly raise.
+    // A kernel without pressure stall information leaves only the scheduling lag, which busy loops hardly
+    // raise.
     if fs::read("/proc/pressure/cpu").is_ok() {
         let report = lab.report("report.json");
         assert!(report.contains("host overloaded"), "{report}");
     }
 }
 
-/// A user who may only make user namespaces can run everything.
+/// A user whose only privilege is to create user namespaces can run everything.
 #[test]
 fn an_ordinary_user_gets_the_same_verdict() {
     let lab = Lab::unprivileged();
@@ -39,7 +40,8 @@ fn an_ordinary_user_gets_the_same_verdict() {
     lab.assert_nothing_left();
 }
 
-/// The limits of a user namespace also apply to its root, and so do capabilities that its root has dropped.
+/// The limits of a user namespace also apply to its root user, who also cannot use capabilities that were
+/// dropped.
 #[test]
 fn a_restricted_container_gets_a_message_with_what_it_lacks() {
     let lab = Lab::new();
@@ -94,7 +96,8 @@ fn tests_run_without_programs_that_cannot_be_built() {
     };
     program("go", "exit 1");
     program("micromamba", "exit 1");
-    // Or it would install a browser's driver and Grafana's packages again, and keep the disk busy for its neighbours.
+    // Otherwise make would install a browser's driver and Grafana's packages again, and keep the disk busy
+    // for other tests.
     program("flock", "exit 1");
     let path = std::env::var("PATH").expect("a path to programs");
     let make = Command::new("make")
@@ -106,7 +109,7 @@ fn tests_run_without_programs_that_cannot_be_built() {
         .env("PATH", format!("{}:{path}", folder.path().display()))
         .env("CARGO", program("cargo", r#"echo "cargo $*""#))
         .env("XDG_CACHE_HOME", folder.path())
-        // Keeps it from starting a second cluster.
+        // This keeps make from starting a second cluster.
         .env("NETSPLIT_KUBECONFIG", "none")
         .env_remove("MAKEFLAGS")
         .output()

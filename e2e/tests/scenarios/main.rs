@@ -1,7 +1,7 @@
 //! Scenarios on real testnets, driven through the command line as a user does.
 //!
-//! `make test` runs them side by side, so none may need a quiet machine. `make test-all` adds the module `extended`,
-//! and `make soak` the module `soak`.
+//! `make test` runs them side by side, so none may need a quiet machine. `make test-all` adds the module
+//! `extended`, and `make soak` the module `soak`.
 
 mod by_hand;
 mod chains;

@@ -13,10 +13,10 @@ use crate::{
     here::Here,
 };
 
-/// Three times the lease of a fault on one machine, and less than the faults of a scenario last.
+/// A time that is three times the lease of a fault on one machine, and shorter than the scenario's faults.
 const LEASE_OVER: Duration = Duration::from_secs(45);
 
-/// Whether the kernel has stopped it; `None` if there is no process.
+/// Returns whether the kernel has stopped a node's process, or `None` if the node has no process.
 fn is_stopped(here: &Here, testnet: &str, node: &str) -> Option<bool> {
     node_faults::is_stopped(here.find_process(testnet, node)?)
 }
@@ -103,7 +103,7 @@ fn killing_everything_leaves_no_paused_node() {
     }
 }
 
-/// A restart by hand before that is no exit.
+/// A manual restart earlier in the run does not count as an exit.
 #[test]
 fn a_node_that_exits_without_a_fault_fails_the_run() {
     let lab = Lab::new();

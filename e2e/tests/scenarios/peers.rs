@@ -1,4 +1,4 @@
-//! Nodes that come, go, cheat and listen.
+//! Scenarios in which nodes join, leave, cheat and spy.
 
 use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
 
@@ -54,8 +54,9 @@ spec:
     - download: {size: 4MB, within: 1m}
 ";
 
-/// The spy hears everything from its one neighbour, so it is right only about that node's share of the load. With more
-/// neighbours its score would depend on the stems that Dandelion draws at random; the module `soak` tests that.
+/// The spy hears everything from its one neighbour, so it is right only about that node's share of the load.
+/// With more neighbours its score would depend on the stems that Dandelion draws at random; the module `soak`
+/// tests that.
 #[test]
 fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
     let lab = Lab::new();

@@ -1,5 +1,5 @@
-//! Statistical claims about the built-in chain. They compare counts or speeds that depend on the processor time that
-//! each node gets, so `make soak SOAK_ONLY=statistics` runs them one at a time.
+//! Statistical claims about the built-in chain. They compare counts or speeds that depend on the processor
+//! time that each node gets, so `make soak SOAK_ONLY=statistics` runs them one at a time.
 
 use netsplit_e2e::{Lab, exit};
 

@@ -1,4 +1,4 @@
-//! Several experiments by one command.
+//! Runs several experiments with one command.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ fn a_suite_goes_on_after_a_failure_and_passes_nothing_that_ctrl_c_kept_from_runn
     lab.write("suite/shared.yaml", &Testnet::new("shared").yaml());
     // Without `--set`, none of them would end within the limit.
     let halves = || Experiment { lasts: 600, ..Experiment::halves("shared") };
-    // The others go on without it.
+    // The other validators continue without the paused one, so `stall` is missed.
     let one_paused = Experiment { fault: "pause: [validator-0]".to_owned(), ..halves() };
     lab.write("suite/a.yaml", &one_paused.expect("stall: {within: 1s}").yaml());
     for file in ["b", "c", "d"] {

@@ -1,4 +1,4 @@
-//! Topologies without a link between every two nodes.
+//! Scenarios with topologies that are not a full mesh.
 
 use netsplit_e2e::{Lab, PATIENCE, until, with_generous_limits};
 
@@ -24,7 +24,7 @@ fn the_graph_of_layers_forms_and_is_drawn() {
     let file =
         lab.write("layers.yaml", &with_generous_limits(include_str!("../../../examples/super-peers.yaml")));
     lab.ok(&["up", "-f", &file, "--detach"]);
-    // 3 between super-peers, 2 for each of the 9 others, a ring of 4, and one edge.
+    // There are 3 sessions between super-peers, 2 for each of the 9 other nodes, a ring of 4, and one edge.
     let ends = || lab.status("super-peers").nodes.iter().map(|node| node.peers).sum::<u32>();
     until("every session", PATIENCE, || ends() == 2 * 26);
     lab.passes(&file);

@@ -17,7 +17,7 @@ spec:
     - {name: f, role: full, sidecars: [{name: helper, command: sleep 600}]}
 ";
 
-/// A program that says what it is, and then does this.
+/// Writes a script that prints its name, `$WORD` and the file `note`, and then runs `then`.
 pub fn script(lab: &Lab, name: &str, then: &str) {
     lab.write(name, &format!("#!/bin/sh\necho \"{name} $WORD $(cat note)\"\n{then}\n"));
     fs::set_permissions(lab.work().join(name), fs::Permissions::from_mode(0o755)).unwrap();
@@ -62,7 +62,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     }
     script(&lab, "old", &node);
 
-    // Each logs it in its own turn only.
+    // Each node logs the line only during its own turn.
     let faults = "{name: turns, at: 0, upgrade: [v-3, f], inTurn: 0, to: {program: ./new}}";
     let expect =
         "{log: {seen: ^new, within: 1m, after: turns, of: [v-3, f]}}, {recover: {within: 1m}}, agreement";
@@ -76,7 +76,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     assert!(lab.report("report.html").contains("What the nodes ran"));
     assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
 
-    // To go back starts no new build of what the others keep running.
+    // A rollback must not start a new build of the program that the other nodes keep running.
     script(&lab, "new", &format!("{node} # built anew"));
     let stale = lab.run(&["run", &experiment(&lab, "{at: 0, upgrade: [v-0], to: {}}", "agreement")]);
     assert!(stale.code == Some(exit::USAGE) && stale.stderr.contains("/new has changed"), "{stale:#?}");
@@ -85,7 +85,7 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
     lab.ok(&["start", "mixed"]);
     assert_eq!(["v-0", "v-2", "f-0"].map(runs), ["new", "old", "new"]);
 
-    // The second one finds `v-2` as it asks for.
+    // The second turn finds that `v-2` already runs the requested program.
     let faults = "{at: 0, upgrade: [v-1, v-2], inTurn: 0, to: {}}";
     let (code, outcome) = lab.experiment(&experiment(&lab, faults, "agreement"));
     assert!(
@@ -136,7 +136,7 @@ fn a_sidecar_that_crashes_fails_the_run() {
     let sign = lab.work().join("crash");
     script(&lab, "helper", &format!("until [ -e {} ]; do sleep 0.1; done; kill -SEGV $$", sign.display()));
     lab.ok(&["up", "-f", &lab.write("mixed.yaml", &TESTNET.edited("sleep 600", "./helper")), "--detach"]);
-    // Only an end in order is excused while another of its processes is killed.
+    // While another process of the node is killed, only a clean exit of the sidecar is excused.
     let file = experiment(&lab, "{at: 0, for: 5s, kill: [f], process: node}", "agreement");
     let mut run = lab.start(&["run", &file, "--json"]);
     run.wait_for("fault-proven", PATIENCE);

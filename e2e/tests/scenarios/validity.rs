@@ -1,4 +1,4 @@
-//! A node that computes another state than the others from the same block.
+//! Scenarios in which a node computes a different state from the same block than the others do.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use netsplit_core::{decode, encode, ledger::Account};
 use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit};
 use netsplit_store::{Batch, Column, RocksStore, Store as _};
 
-/// The damage shows only when a block touches one of those accounts.
+/// The damage shows only when a block touches one of the damaged accounts.
 #[test]
 fn a_node_whose_balances_were_damaged_misses_validity() {
     let lab = Lab::new();

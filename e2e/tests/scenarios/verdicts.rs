@@ -13,7 +13,8 @@ use crate::{
     here::Here,
 };
 
-/// A user's first steps. `extended::precision` runs them with their shaped links and their full load.
+/// This follows a user's first steps. `extended::precision` runs them with their shaped links and their full
+/// load.
 #[test]
 fn the_example_passes_and_leaves_nothing() {
     let lab = Lab::new();
@@ -42,7 +43,7 @@ fn only_a_missed_expectation_fails() {
     by_hand::is_taken_down(&here);
 }
 
-/// A split of two and two, with disks too slow for a block right after its heal.
+/// A split into two pairs of validators, whose disks are too slow to finalize a block right after the heal.
 const MISSES: &str = "
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
@@ -87,7 +88,7 @@ fn three_of_four_go_on(lab: &Lab) {
     assert_eq!(code, exit::PASSED, "three of four have the votes: {}", outcome.words());
 }
 
-/// A chain that stood before the fault proves nothing when it stands during the fault.
+/// A stall during the fault proves nothing if the chain had already stalled before the fault.
 #[test]
 fn a_chain_that_stood_before_the_fault_makes_the_run_invalid() {
     let lab = Lab::new();
@@ -178,7 +179,7 @@ fn a_fault_that_is_removed_from_outside_makes_the_run_invalid() {
     lab.assert_nothing_left();
 }
 
-/// The message has the nearest valid name, and nothing starts.
+/// The message suggests the nearest valid name, and nothing starts.
 #[test]
 fn a_typo_is_a_usage_error_with_the_nearest_name() {
     let lab = Lab::new();

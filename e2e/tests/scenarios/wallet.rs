@@ -1,4 +1,4 @@
-//! What people do with the chain.
+//! Scenarios in which users send, trade and swap tokens, and call contracts.
 
 use netsplit_e2e::{Lab, Testnet};
 

@@ -1,27 +1,28 @@
-//! The final blocks that the nodes report, and the first two that contradict each other.
+//! Records the final blocks that the nodes report, and detects the first two that contradict each other.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-/// Blocks that are read again after a reconnection: a node that was killed must report the same ones.
+/// The number of blocks that are read again after a reconnection. A node that was killed must report the same
+/// ones.
 const READ_AGAIN: u64 = 64;
 
 /// What one node has reported.
 #[derive(Clone, Debug, Default)]
 pub struct Reported {
-    /// Its highest final block.
+    /// The height of the node's highest final block.
     pub height: u64,
-    /// How many blocks it reported, repeated ones included.
+    /// The number of blocks that the node reported, including repeated ones.
     pub blocks: u64,
-    /// Heights that it had dropped before they could be read.
+    /// The number of blocks that the node pruned before they could be read.
     pub skipped: u64,
 }
 
-/// Of one testnet, over the whole run.
+/// The final blocks of one testnet over the whole run.
 #[derive(Debug)]
 pub struct Agreement {
     names: Vec<String>,
     reported: Vec<Reported>,
-    /// By height: the block's id, and the node that reported it first.
+    /// For each height, the block's id and the node that reported it first.
     blocks: BTreeMap<u64, (Vec<u8>, usize)>,
     fork: Option<String>,
 }
@@ -32,7 +33,7 @@ impl Agreement {
         Self { names, reported, blocks: BTreeMap::new(), fork: None }
     }
 
-    /// From which height a node is to be read, now that it keeps blocks from `first` on.
+    /// Returns the height from which to resume reading a node whose oldest stored block is `first`.
     pub fn resume(&mut self, node: usize, first: u64) -> u64 {
         let reported = &mut self.reported[node];
         let next = reported.height + 1;
@@ -65,18 +66,18 @@ impl Agreement {
         place.map(|place| self.reported[place].clone()).unwrap_or_default()
     }
 
-    /// The highest final block of any node.
+    /// Returns the highest final height of any node.
     pub fn top(&self) -> u64 {
         self.reported.iter().map(|reported| reported.height).max().unwrap_or(0)
     }
 
-    /// The nodes, of those given, that have no final block at `height` or above.
+    /// Returns the nodes among `names` that have no final block at `height` or above.
     pub fn below<'a>(&self, height: u64, names: &'a [String]) -> Vec<&'a str> {
         let low = names.iter().filter(|name| self.reported(name).height < height);
         low.map(String::as_str).collect()
     }
 
-    /// Reported blocks, in all.
+    /// Returns the total number of blocks that the nodes have reported.
     pub fn compared(&self) -> u64 {
         self.reported.iter().map(|reported| reported.blocks).sum()
     }

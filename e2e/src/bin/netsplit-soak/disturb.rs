@@ -1,4 +1,4 @@
-//! Chooses the disturbances of a testnet by a seed.
+//! Chooses random disturbances for a testnet, reproducibly from a seed.
 
 use std::{fmt, time::Duration};
 
@@ -8,16 +8,17 @@ use rand_chacha::ChaCha8Rng;
 /// One disturbance, from its start to its end.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Disturbance {
-    /// SIGKILL at the same moment; restarted after `away`.
+    /// The victims get SIGKILL at the same moment, and are restarted after `away`.
     Kill { victims: Vec<String>, away: Duration },
-    /// The nodes in two random groups; a victim is killed and restarted during the split.
+    /// The nodes are split into two random groups. The victim, if any, is killed and restarted during the
+    /// split.
     Split { sides: [Vec<String>; 2], victim: Option<String>, lasts: Duration },
-    /// One pair of nodes.
+    /// The link between one pair of nodes is cut.
     Cut { from: String, to: String, one_way: bool, lasts: Duration },
 }
 
 impl Disturbance {
-    /// How long it lasts once it is in force.
+    /// Returns how long the disturbance lasts once it is active.
     pub fn lasts(&self) -> Duration {
         match self {
             Self::Kill { away, .. } => *away,
@@ -43,7 +44,7 @@ impl fmt::Display for Disturbance {
     }
 }
 
-/// The sequence of a seed.
+/// The generator of the sequence of disturbances that a seed determines.
 #[derive(Debug)]
 pub struct Chooser {
     rng: ChaCha8Rng,
@@ -53,8 +54,8 @@ pub struct Chooser {
 }
 
 impl Chooser {
-    /// All nodes, and the validators among them. One validator is never killed, so that there is one whose
-    /// memory can be followed for the whole run.
+    /// Creates a generator for `nodes`, of which `validators` are a subset. One validator is never killed, so
+    /// that its memory can be tracked for the whole run.
     pub fn new(seed: u64, nodes: Vec<String>, validators: Vec<String>) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut killable = validators;
@@ -66,7 +67,8 @@ impl Chooser {
         &self.spared
     }
 
-    /// Two of three disturbances kill. The chain goes on without one validator, and halts without more.
+    /// Returns the next disturbance. About two in three kill validators. The chain continues without one
+    /// validator, and halts if more are missing.
     pub fn next(&mut self) -> Disturbance {
         match self.rng.random_range(0..100) {
             0..65 => {
@@ -94,7 +96,7 @@ impl Chooser {
         }
     }
 
-    /// How long the chain is left in peace before the next one.
+    /// Returns how long the chain is left undisturbed before the next disturbance.
     pub fn peace(&mut self) -> Duration {
         self.between(1_000, 8_000)
     }
@@ -103,7 +105,7 @@ impl Chooser {
         Duration::from_millis(self.rng.random_range(low_ms..=high_ms))
     }
 
-    /// Neither side is empty.
+    /// Divides the nodes randomly into two sides, neither of which is empty.
     fn halves(&mut self) -> [Vec<String>; 2] {
         let all = 1_u32 << self.nodes.len();
         let left = self.rng.random_range(1..all - 1);

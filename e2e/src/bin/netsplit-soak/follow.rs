@@ -12,10 +12,10 @@ use crate::agreement::Agreement;
 
 const CALL_LIMIT: Duration = Duration::from_secs(5);
 const KEEPALIVE: Duration = Duration::from_secs(2);
-/// A node that is away is tried again after this.
+/// The pause before reconnecting to a node that is unreachable.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Follows until it is dropped.
+/// The tasks that follow the nodes. They run until this value is dropped.
 #[derive(Debug)]
 pub struct Followers {
     agreement: Arc<Mutex<Agreement>>,
@@ -24,7 +24,7 @@ pub struct Followers {
 }
 
 impl Followers {
-    /// Nodes by name and API address.
+    /// Starts following the nodes, each of which is specified by its name and API address.
     pub fn start(apis: Vec<(String, String)>) -> Result<Self> {
         let names = apis.iter().map(|(name, _)| name.clone()).collect();
         let agreement = Arc::new(Mutex::new(Agreement::new(names)));
@@ -43,7 +43,7 @@ impl Followers {
         self.agreement.lock()
     }
 
-    /// A node's status now.
+    /// Requests a node's current status.
     pub fn status(&self, name: &str) -> Result<Status> {
         let (_, api) = self.apis.iter().find(|(known, _)| known == name).context("no such node")?;
         self.runtime.block_on(async { status(&mut connect(api).await?).await })

@@ -24,19 +24,19 @@ use crate::{
 };
 
 const TESTNET: &str = "soak";
-/// This full node is stopped and restarted; the other one keeps running.
+/// The full node that is stopped and restarted. The other one keeps running.
 const AWAY: &str = "full-1";
 const ALONE: &str = "full-0";
 const POLL: Duration = Duration::from_millis(20);
-/// For the kernel and the supervisor to see a process end.
+/// The time allowed for a process to exit, and for the supervisor to notice that.
 const SOON: Duration = Duration::from_secs(10);
-/// Measurements in one run.
+/// The number of measurements in one run.
 const SAMPLES: u32 = 720;
 const SAMPLE_LEAST: Duration = Duration::from_secs(1);
-/// On a busy machine one fault in this many may stay unproven.
+/// The tolerance for a busy machine: one in this many faults may remain unproven.
 const UNPROVEN_ONE_IN: u32 = 10;
 
-/// Runs it to its end, or to the first condition that does not hold. Writes all measurements to the file
+/// Runs the soak to its end, or until a condition is violated. Writes all measurements to the file
 /// `readings`.
 pub fn run(lab: &mut Lab, shape: &Shape, readings: Option<&Path>) -> Result<Hour> {
     let file = lab.write("soak.yaml", &shape.yaml(TESTNET));
@@ -76,7 +76,7 @@ struct Soak<'a> {
     meter: Meter,
     chooser: Chooser,
     progress: Progress,
-    /// Nodes that should finalize blocks now, and their processes.
+    /// The nodes that should currently be finalizing blocks.
     present: Vec<String>,
     pids: BTreeMap<String, i32>,
     kills: u32,
@@ -85,7 +85,7 @@ struct Soak<'a> {
     unproven: u32,
     recoveries: Vec<f64>,
     absence: Absence,
-    /// When a node's store was full, in the meter's seconds.
+    /// The time at which each node's store became full, in the meter's seconds.
     full_from: Vec<(String, f64)>,
     doing: String,
 }
@@ -154,7 +154,7 @@ impl<'a> Soak<'a> {
         Ok(())
     }
 
-    /// Makes the disturbance, holds it and ends it.
+    /// Applies the disturbance, waits for its duration, and ends it.
     fn disturb(&mut self, next: &Disturbance) -> Result<()> {
         self.doing = next.to_string();
         match next {
@@ -203,7 +203,8 @@ impl<'a> Soak<'a> {
         Ok(())
     }
 
-    /// Applies a fault. One that cannot be proven, as on a busy machine, is counted.
+    /// Applies a fault. A fault that cannot be proven, as happens on a busy machine, is counted, and is an
+    /// error only if there are too many.
     fn fault(&mut self, arguments: &[&str]) -> Result<()> {
         let arguments = [arguments, &["-t", TESTNET]].concat();
         if let Err(error) = netsplit(self.lab, &arguments) {
@@ -222,8 +223,8 @@ impl<'a> Soak<'a> {
         netsplit(self.lab, &["heal", "-t", TESTNET]).map(drop)
     }
 
-    /// Waits until every present node has a final block above those from the end of the disturbance. Each
-    /// must still be the same process.
+    /// Waits until every present node has finalized a block above the height at which the disturbance ended.
+    /// Also checks that each node is still the same process.
     fn recover(&mut self, after: &Disturbance) -> Result<()> {
         let target = self.followers.agreement().top() + 1;
         let since = Instant::now();
@@ -257,7 +258,7 @@ impl<'a> Soak<'a> {
         let now = self.meter.now();
         let agreement = self.followers.agreement();
         for name in &self.present {
-            // A tenth more: the first blocks to be dropped are those that hold least.
+            // The extra tenth is needed because the first blocks to be pruned are the smallest ones.
             let full = agreement.reported(name).height > self.shape.retention + self.shape.retention / 10;
             if full && !self.full_from.iter().any(|(known, _)| known == name) {
                 self.full_from.push((name.clone(), now));
@@ -265,7 +266,7 @@ impl<'a> Soak<'a> {
         }
     }
 
-    /// Whether every store has been full for long enough to be judged.
+    /// Returns whether every store has been full for long enough to be judged.
     fn stores_are_measured(&self) -> bool {
         let since = self.meter.now() - self.shape.duration.as_secs_f64() / 8.0;
         self.present
@@ -273,7 +274,8 @@ impl<'a> Soak<'a> {
             .all(|node| self.full_from.iter().any(|(full, from)| full == node && *from <= since))
     }
 
-    /// One full node is stopped in order, stays away, comes back and catches up.
+    /// Advances the absence of one full node, which shuts down gracefully, stays down for a while, restarts
+    /// and catches up.
     fn keep_one_away(&mut self) -> Result<()> {
         let now = self.progress.elapsed();
         match self.absence {
@@ -321,7 +323,7 @@ impl<'a> Soak<'a> {
         self.wait(time, |_| false).map(drop)
     }
 
-    /// Waits for a condition; `false` when it does not hold in time. A fork is an error.
+    /// Waits for a condition, and returns `false` if it is not met in time. A fork is an error.
     fn wait(&mut self, limit: Duration, mut condition: impl FnMut(&Agreement) -> bool) -> Result<bool> {
         let deadline = Instant::now() + limit;
         loop {
@@ -430,7 +432,8 @@ impl<'a> Soak<'a> {
         })
     }
 
-    /// Whether every node keeps what it should and no more.
+    /// Checks that every node keeps no more blocks than configured and has pruned some. Returns the result
+    /// and a description.
     fn pruned(&self) -> Result<(bool, String)> {
         let mut dropped = u64::MAX;
         for node in &self.present {
@@ -445,7 +448,7 @@ impl<'a> Soak<'a> {
     }
 }
 
-/// The most that one node uses now: memory, store and write-ahead log in MiB.
+/// Returns the highest current memory, store size and write-ahead log size of any node, in MiB.
 fn now(meter: &Meter) -> (f64, f64, f64) {
     let readings = meter.readings();
     let last = readings.disks.values().filter_map(|disks| disks.last());

@@ -6,39 +6,44 @@ use crate::{
     trend::{Bound, Trend, trend},
 };
 
-/// After this many seconds all caches are warm. In shorter runs only the size of a growth distinguishes a
-/// leak from warming up.
+/// The number of seconds after which all caches are warm. In shorter runs, only the amount of growth
+/// distinguishes a leak from warming up.
 const WARM: f64 = 900.0;
 const WARMING: f64 = 4.0;
 
-/// A process, MiB. Growth is over the time that is judged: in the long form 40 minutes.
+/// The bound for the memory of a process, in MiB. Growth is measured over the judged period, which is 40
+/// minutes in a full-length soak.
 const MEMORY: Bound = Bound { peak: 128.0, growth: 6.0 };
-/// RocksDB keeps up to 128 files open, each peer and follower some sockets.
+/// The bound for open files. RocksDB keeps up to 128 files open, and each peer and follower needs a few
+/// sockets.
 const DESCRIPTORS: Bound = Bound { peak: 512.0, growth: 8.0 };
 const THREADS: Bound = Bound { peak: 64.0, growth: 2.0 };
-/// Of one node, MiB: a segment of 4 MiB or 64 heights, the one before it, and what one height holds.
+/// The bound for one node's write-ahead log, in MiB. It allows for a segment of 4 MiB or 64 heights, the
+/// previous segment, and the data of one height.
 const WAL: Bound = Bound { peak: 16.0, growth: 2.0 };
-/// Of one node, MiB, once it drops a block for each that it adds. Compaction comes in waves.
+/// The bound for one node's store, in MiB, once it prunes a block for each one that it adds. Compaction makes
+/// the size fluctuate.
 const STORE: Bound = Bound { peak: 1024.0, growth: 8.0 };
-/// Of one node, or of the supervisor, MiB: a log and the one before it.
+/// The bound for the logs of one node or of the supervisor, in MiB. It allows for the current file and the
+/// previous one.
 const LOG: Bound = Bound { peak: 20.0, growth: 20.0 };
 
-/// Fewer measurements do not show a trend.
+/// The minimum number of measurements from which a trend is derived.
 const SAMPLES_LEAST: usize = 10;
 
-/// What is judged, and from when to when, in the meter's seconds.
+/// The processes and the period that are judged. Times are in the meter's seconds.
 #[derive(Clone, Debug)]
 pub struct Scope<'a> {
     /// Processes that the soak never kills.
     pub steady: &'a [&'a str],
-    /// Warm-up is over.
+    /// The time at which the warm-up is over.
     pub from: f64,
     pub until: f64,
-    /// By node, when its store was full: blocks leave it as they come.
+    /// The time at which each node's store became full, after which it prunes blocks as fast as it adds them.
     pub full_from: &'a [(String, f64)],
 }
 
-/// The checks, and the figures that they rest on.
+/// Returns the checks, and the figures on which they are based.
 pub fn judge(readings: &Readings, scope: &Scope<'_>) -> (Vec<Check>, Vec<Figure>) {
     let mut judge = Judge { scope, figures: Vec::new(), checks: Vec::new() };
     let quantities: [(&str, &str, &str, Bound, Of); 3] = [
@@ -82,7 +87,7 @@ pub fn judge(readings: &Readings, scope: &Scope<'_>) -> (Vec<Check>, Vec<Figure>
 type Of = fn(&Usage) -> f64;
 type On = fn(&Disk) -> f64;
 
-/// A name, its points, and whether its growth counts.
+/// The name of a series, its points, and whether its growth is judged.
 type Series = (String, Vec<(f64, f64)>, bool);
 
 struct Judge<'a> {
@@ -128,7 +133,7 @@ impl Judge<'_> {
         self.checks.push(Check { name, is_met, detail: detail.replace("  ", " ") });
     }
 
-    /// Each process that the soak never kills must be the same from beginning to end.
+    /// Checks that each process that the soak never kills kept its process id from beginning to end.
     fn no_process_ended(&mut self, readings: &Readings) {
         let mut broken = Vec::new();
         for name in self.scope.steady {

@@ -7,7 +7,7 @@ use netsplit_e2e::{Kind, Lab};
 
 use crate::report::Check;
 
-/// The network namespaces of a lab's processes, this program's own excepted.
+/// Returns the network namespaces of a lab's processes, except this program's own.
 pub fn networks(lab: &Lab) -> BTreeSet<String> {
     let network = |pid: &str| {
         fs::read_link(format!("/proc/{pid}/ns/net")).ok().map(|link| link.to_string_lossy().into_owned())
@@ -20,7 +20,7 @@ pub fn networks(lab: &Lab) -> BTreeSet<String> {
         .collect()
 }
 
-/// No process, namespace or file is left of the testnet.
+/// Checks that no process, namespace or file of the testnet is left.
 pub fn nothing_left(lab: &Lab, down: Result<String>, networks: &BTreeSet<String>) -> Check {
     let name = "`down` leaves no process, namespace or file";
     let mut left = Vec::new();

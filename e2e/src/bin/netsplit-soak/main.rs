@@ -1,9 +1,12 @@
-//! `netsplit-soak` runs the long trials: an hour of load with random cuts and kills, after which memory, logs
-//! and disk must be flat and all nodes must agree; many runs beside busy loops, none of which may blame the
-//! chain; many runs on shaped links with nothing wrong, none of which may raise an alarm; and faults during
-//! which all of netsplit hangs or dies.
+//! `netsplit-soak` runs the long trials.
 //!
-//! Exit codes: 0 everything held, 1 something did not, 2 usage, 3 the soak itself broke off.
+//! The first trial is an hour of load with random cuts and kills, after which memory, logs and disk usage
+//! must be flat and all nodes must agree. The second repeats experiments next to busy loops, and no run may
+//! blame the chain. The third repeats an experiment on shaped links that work as configured, and no run may
+//! raise an alarm. In the fourth, all of netsplit's processes hang or die during faults.
+//!
+//! The exit code is 0 if every check passed, 1 if one failed, 2 for a usage error, and 3 if the soak itself
+//! could not finish.
 
 mod agreement;
 mod disturb;
@@ -29,9 +32,10 @@ use crate::{
     shape::Shape,
 };
 
-/// Shorter runs end before there is anything to judge.
+/// The minimum duration. A shorter run ends before there is anything to judge.
 const SHORTEST: Duration = Duration::from_mins(2);
-/// The final audit of a declared chain reads all of its blocks again, so its testnet is replaced after so many runs.
+/// The number of runs after which the testnet of a declared chain is replaced, because the final audit reads
+/// all of its blocks again.
 const RUNS_A_DECLARED_TESTNET: u32 = 5;
 /// The default lease of a fault on one machine.
 const LEASE: Duration = Duration::from_secs(15);
@@ -81,7 +85,7 @@ fn main() -> ExitCode {
         eprintln!("netsplit-soak: --duration must be at least {} s", SHORTEST.as_secs());
         return ExitCode::from(2);
     }
-    // A lab panics with the reason when it cannot do its work; its testnets still end.
+    // A lab panics with the reason when it cannot do its work. Its testnets are still taken down.
     match std::panic::catch_unwind(AssertUnwindSafe(|| soak(&cli))) {
         Ok(Ok(true)) => ExitCode::SUCCESS,
         Ok(Ok(false)) => ExitCode::FAILURE,
@@ -120,7 +124,8 @@ fn soak(cli: &Cli) -> Result<bool> {
     Ok(report.all_met())
 }
 
-/// Passed, or Invalid because the host was overloaded: never Failed.
+/// Runs experiments next to busy loops. Each must be Passed, or Invalid because the host was overloaded, but
+/// never Failed.
 fn busy(runs: u32) -> Result<Runs> {
     let testnet = Testnet::new("busy");
     let etcd = Testnet { chain: "{name: etcd}", validators: 3, ..Testnet::new("busy") };
@@ -154,7 +159,8 @@ fn busy(runs: u32) -> Result<Runs> {
     })
 }
 
-/// Links that do what is configured must be measured so each time, whatever their jitter and losses.
+/// Checks that links that work as configured are measured as such in every run, despite their jitter and
+/// loss.
 fn clean(runs: u32) -> Result<Runs> {
     let links = "latency: 20ms, jitter: 4ms, loss: 0.5%, duplicate: 1%, reorder: 1%";
     let testnet = Testnet { links, load: 20, ..Testnet::new("clean") };

@@ -1,4 +1,4 @@
-//! Measures at intervals what every process and every node's directory uses.
+//! Periodically measures the resource usage of every process, and the size of every node's directory.
 
 use std::{
     collections::BTreeMap,
@@ -18,16 +18,16 @@ use netsplit_e2e::{Kind, processes_of};
 use parking_lot::{Mutex, MutexGuard};
 
 const MIB: f64 = (1 << 20) as f64;
-/// Of `stat`, whatever the file system's own blocks are.
+/// The size of the blocks that `stat` counts, regardless of the file system's own block size.
 const BLOCK: f64 = 512.0;
 
-/// One process at one moment.
+/// The resource usage of one process at one moment.
 #[derive(Clone, Copy, Debug)]
 pub struct Usage {
     /// Seconds since the meter started.
     pub at: f64,
     pub pid: i32,
-    /// MiB, shared pages in proportion.
+    /// The proportional set size (PSS), in MiB.
     pub memory: f64,
     pub descriptors: f64,
     pub threads: f64,
@@ -44,15 +44,17 @@ pub struct Disk {
 
 #[derive(Debug, Default)]
 pub struct Readings {
-    /// By node, or `outer`, `inner`, `agent`.
+    /// The measurements of each process, by node name, or by `outer` (the supervisor), `inner` (the sandbox)
+    /// and `agent`.
     pub processes: BTreeMap<String, Vec<Usage>>,
     pub disks: BTreeMap<String, Vec<Disk>>,
-    /// The supervisor's own logs.
+    /// The size of the supervisor's own logs over time.
     pub supervisor_log: Vec<(f64, f64)>,
 }
 
 impl Readings {
-    /// All of them: `seconds,subject,quantity,value`, memory and disk in MiB.
+    /// Formats all readings as CSV with the columns `seconds,subject,quantity,value`. Memory and disk usage
+    /// are in MiB.
     pub fn csv(&self) -> String {
         let mut out = "seconds,subject,quantity,value\n".to_owned();
         let mut line = |at: f64, subject: &str, quantity: &str, value: f64| {
@@ -77,7 +79,7 @@ impl Readings {
     }
 }
 
-/// Reads until it is dropped.
+/// A background thread that takes readings until this value is dropped.
 #[derive(Debug)]
 pub struct Meter {
     started: Instant,
@@ -87,7 +89,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Of the one testnet in that state directory.
+    /// Starts measuring `testnet`, which must be the only one in the state directory.
     pub fn start(state: PathBuf, testnet: &str, every: Duration) -> Self {
         let readings = Arc::new(Mutex::new(Readings::default()));
         let (stop, stopped) = mpsc::channel();
@@ -101,7 +103,7 @@ impl Meter {
         Self { started, readings, stop: Some(stop), thread: Some(thread) }
     }
 
-    /// Seconds, as the readings count them.
+    /// Returns the seconds since the meter started, which is the time scale of the readings.
     pub fn now(&self) -> f64 {
         self.started.elapsed().as_secs_f64()
     }
@@ -129,7 +131,7 @@ fn read(state: &Path, root: &Path, at: f64, readings: &Mutex<Readings>) {
             (Kind::Agent, _) => "agent".to_owned(),
             _ => continue,
         };
-        // It may have ended meanwhile, or not have begun.
+        // The process may have exited in the meantime, or not have started yet.
         if let Some(usage) = usage(process.pid, at) {
             readings.lock().processes.entry(name).or_default().push(usage);
         }
@@ -149,7 +151,7 @@ fn read(state: &Path, root: &Path, at: f64, readings: &Mutex<Readings>) {
     readings.lock().supervisor_log.push((at, own));
 }
 
-/// `None` if it is gone.
+/// Measures a process. Returns `None` if it has exited.
 fn usage(pid: i32, at: f64) -> Option<Usage> {
     let field = |file: &str, name: &str| -> Option<f64> {
         let text = fs::read_to_string(format!("/proc/{pid}/{file}")).ok()?;
@@ -165,7 +167,7 @@ fn usage(pid: i32, at: f64) -> Option<Usage> {
     })
 }
 
-/// The log of that name and what it was rotated to.
+/// Returns the size of the log with this name and of its rotated files, in MiB.
 fn logs_of(dir: &Path, name: &str) -> f64 {
     let own = format!("{name}.log");
     let is_log = |file: &PathBuf| {
@@ -174,7 +176,8 @@ fn logs_of(dir: &Path, name: &str) -> f64 {
     entries(dir).iter().filter(|file| is_log(file)).map(|file| mib(file)).sum()
 }
 
-/// What a file or directory uses on disk. A file that vanishes meanwhile counts as nothing.
+/// Returns the disk usage of a file or directory, in MiB. A file that disappears during the scan counts as
+/// empty.
 fn mib(path: &Path) -> f64 {
     let Ok(metadata) = path.symlink_metadata() else { return 0.0 };
     let below: f64 = if metadata.is_dir() { entries(path).iter().map(|entry| mib(entry)).sum() } else { 0.0 };

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Lines on standard error, and on a terminal a last one that is renewed.
+/// A writer of progress lines to standard error. On a terminal, it also keeps a last line updated in place.
 #[derive(Debug)]
 pub struct Progress {
     started: Instant,
@@ -13,7 +13,7 @@ pub struct Progress {
     shown: Instant,
 }
 
-/// How often the state is shown, on a terminal and in a file.
+/// How often the state is shown on a terminal. `REPEAT` is the interval if the output goes to a file.
 const RENEW: Duration = Duration::from_secs(1);
 const REPEAT: Duration = Duration::from_secs(10);
 
@@ -33,7 +33,7 @@ impl Progress {
         eprintln!("{clear}{}  {text}", clock(self.elapsed()));
     }
 
-    /// The state, if it is time to show it.
+    /// Shows the current state, unless it was shown recently.
     pub fn state(&mut self, text: impl FnOnce() -> String) {
         if self.shown.elapsed() < if self.live { RENEW } else { REPEAT } {
             return;
@@ -41,7 +41,7 @@ impl Progress {
         self.shown = Instant::now();
         if self.live {
             eprint!("\r\x1b[K{}  {}", clock(self.elapsed()), text());
-            // The run goes on without its terminal.
+            // The run continues even if its terminal is gone.
             std::io::stderr().flush().ok();
         } else {
             eprintln!("{}  {}", clock(self.elapsed()), text());
@@ -49,7 +49,7 @@ impl Progress {
     }
 }
 
-/// `1:02:03`.
+/// Formats a duration like `1:02:03`.
 pub fn clock(time: Duration) -> String {
     let seconds = time.as_secs();
     format!("{}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)

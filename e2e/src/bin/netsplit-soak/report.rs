@@ -1,4 +1,4 @@
-//! The result of a soak: checks, figures, a table.
+//! The result of a soak, and its formatting as text.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::{shape::Shape, trend::Trend};
 
-/// Something that must hold.
+/// A condition that the soak requires, and its result.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
     pub name: &'static str,
@@ -15,7 +15,7 @@ pub struct Check {
     pub detail: String,
 }
 
-/// Of one process, or of one node's directory.
+/// The trend of one quantity, measured on one process or on one node's directory.
 #[derive(Clone, Debug, Serialize)]
 pub struct Figure {
     pub subject: String,
@@ -23,11 +23,11 @@ pub struct Figure {
     pub unit: &'static str,
     #[serde(flatten)]
     pub trend: Trend,
-    /// Whether its growth was judged, and not its peak alone.
+    /// Whether the growth was judged as well as the peak.
     pub judged: bool,
 }
 
-/// The hour, or a shorter form of it.
+/// The result of the hour of load and disturbances, or of a shorter run of it.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Hour {
@@ -37,7 +37,7 @@ pub struct Hour {
     pub kills: u32,
     pub splits: u32,
     pub cuts: u32,
-    /// Splits and cuts that could not be proven on a busy machine.
+    /// The number of splits and cuts that could not be proven, as happens on a busy machine.
     pub unproven: u32,
     /// Seconds from the end of each disturbance to a new final block on every node.
     pub recoveries: Recoveries,
@@ -66,7 +66,7 @@ impl Recoveries {
     }
 }
 
-/// The same experiment again and again.
+/// The result of running the same experiment repeatedly.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Runs {
@@ -78,11 +78,11 @@ pub struct Runs {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
     pub hour: Option<Hour>,
-    /// Beside busy loops.
+    /// The runs next to busy loops.
     pub busy: Option<Runs>,
-    /// On links with jitter and loss, with nothing wrong.
+    /// The runs on links whose jitter and loss work as configured.
     pub clean: Option<Runs>,
-    /// All of netsplit hangs or dies in the middle of faults.
+    /// The trial in which all of netsplit hangs or dies in the middle of faults.
     pub leases: Option<Check>,
 }
 

@@ -1,19 +1,19 @@
-//! What a run of a given length is made of.
+//! Derives the parameters of a soak from its duration.
 
 use std::time::Duration;
 
 use serde::Serialize;
 
-/// Pause between blocks; no chain is faster than this, so that retention can be counted in time.
+/// The block time. The chain is never faster than this, so the retention can be derived from a duration.
 pub const BLOCK_TIME: Duration = Duration::from_millis(500);
 
-/// The long form lasts an hour; all else follows from the length.
+/// The duration of a full-length soak. The counts below are scaled for other durations.
 const HOUR: Duration = Duration::from_hours(1);
 const KILLS_AN_HOUR: u32 = 100;
 const BUSY_RUNS_AN_HOUR: u32 = 50;
 const OTHER_RUNS_AN_HOUR: u32 = 100;
 const RUNS_LEAST: u32 = 5;
-/// The least that a spec may keep.
+/// The smallest retention that a spec may set.
 const RETENTION_LEAST: u64 = 100;
 
 #[derive(Clone, Debug, Serialize)]
@@ -22,22 +22,23 @@ pub struct Shape {
     #[serde(serialize_with = "seconds")]
     pub duration: Duration,
     pub seed: u64,
-    /// Transfers a second.
+    /// The load, in transfers per second.
     pub rate: u32,
-    /// SIGKILLs of validators, at least.
+    /// The minimum number of times that validators get SIGKILL.
     pub kills: u32,
-    /// When one full node goes away, and for how long.
+    /// The time at which one full node is stopped. It stays down for `away_for`.
     #[serde(serialize_with = "seconds")]
     pub away_at: Duration,
     #[serde(serialize_with = "seconds")]
     pub away_for: Duration,
-    /// Blocks that a node keeps: a tenth more than can be made while one is away, which then fetches what it
-    /// missed. So the store is full, and each further block drops an old one, before half of the run is over.
+    /// The number of blocks that a node keeps. It is a tenth more than the chain can make while the full node
+    /// is down, so that the node can fetch what it missed. The store is therefore full, and prunes an old
+    /// block for each new one, before half of the run is over.
     pub retention: u64,
-    /// After a disturbance every node must have a new final block by then.
+    /// The time within which every node must have a new final block after a disturbance.
     #[serde(serialize_with = "seconds")]
     pub recover_within: Duration,
-    /// The node that was away must have caught up by then.
+    /// The time within which the node that was down must catch up.
     #[serde(serialize_with = "seconds")]
     pub catch_up_within: Duration,
 }
@@ -59,12 +60,12 @@ impl Shape {
         }
     }
 
-    /// Runs beside busy loops in a soak of that length.
+    /// Returns the number of runs next to busy loops in a soak of this duration.
     pub fn busy_runs(duration: Duration) -> u32 {
         scaled(BUSY_RUNS_AN_HOUR, duration).max(RUNS_LEAST)
     }
 
-    /// Runs of each other trial in a soak of that length.
+    /// Returns the number of runs of each other trial in a soak of this duration.
     pub fn other_runs(duration: Duration) -> u32 {
         scaled(OTHER_RUNS_AN_HOUR, duration).max(RUNS_LEAST)
     }
@@ -81,7 +82,7 @@ impl Shape {
     }
 }
 
-/// Scales a count per hour to another time.
+/// Scales a count per hour to another duration.
 fn scaled(count: u32, time: Duration) -> u32 {
     (f64::from(count) * time.as_secs_f64() / HOUR.as_secs_f64()).ceil() as u32
 }

@@ -1,4 +1,4 @@
-//! Whether a quantity stays the same over hours: a line through noise that jumps.
+//! Determines whether a quantity stays flat over hours, by fitting a line that is robust against outliers.
 
 use serde::Serialize;
 
@@ -9,13 +9,14 @@ pub struct Trend {
     pub samples: usize,
     pub median: f64,
     pub peak: f64,
-    /// By how much it grew, from the first to the last measurement, along the line. Negative if it shrank.
+    /// The growth of the fitted line from the first to the last measurement. It is negative if the quantity
+    /// shrank.
     pub growth: f64,
 }
 
-/// The line by Theil and Sen: its slope is the median of the slopes between all pairs of points. Outliers,
-/// such as bursts after a split, do not move it while they are less than a third of the points. `None`
-/// without points.
+/// Fits a line with the Theil-Sen estimator, whose slope is the median of the slopes between all pairs of
+/// points. Outliers, such as bursts after a split, do not affect it while they are less than a third of the
+/// points. Returns `None` if there are no points.
 pub fn trend(points: &[(f64, f64)]) -> Option<Trend> {
     let (first, last) = (points.first()?, points.last()?);
     let values: Vec<f64> = points.iter().map(|(_, value)| *value).collect();
@@ -29,22 +30,22 @@ pub fn trend(points: &[(f64, f64)]) -> Option<Trend> {
     Some(Trend { samples: points.len(), median: median(values), peak, growth: slope * (last.0 - first.0) })
 }
 
-/// Of at least one value.
+/// Returns the median. `values` must not be empty.
 fn median(mut values: Vec<f64>) -> f64 {
     let middle = values.len() / 2;
     *values.select_nth_unstable_by(middle, f64::total_cmp).1
 }
 
-/// How much of something is allowed.
+/// The limits for a quantity's peak and growth.
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub peak: f64,
-    /// Over the time that is judged; a tenth of the median is always allowed.
+    /// The allowed growth over the judged period. A tenth of the median is always allowed.
     pub growth: f64,
 }
 
 impl Bound {
-    /// What breaks it, in words; `None` if nothing does.
+    /// Describes how the trend exceeds this bound, or returns `None` if it does not.
     pub fn broken_by(&self, trend: &Trend) -> Option<String> {
         let growth = self.growth.max(trend.median / 10.0);
         if trend.growth > growth {
@@ -58,7 +59,7 @@ impl Bound {
 mod tests {
     use super::*;
 
-    /// An hour, a point every 5 s.
+    /// Returns the trend of an hour of measurements, with a point every 5 s.
     fn series(value: impl Fn(usize) -> f64) -> Trend {
         let points: Vec<(f64, f64)> = (0..720).map(|n| (n as f64 * 5.0, value(n))).collect();
         trend(&points).unwrap()
@@ -68,7 +69,7 @@ mod tests {
 
     #[test]
     fn a_leak_is_seen_through_bursts() {
-        // Bursts of 30, one point in four, up and down.
+        // Every fourth point has a burst of up to 30 in either direction.
         let burst = |n: usize| if n.is_multiple_of(4) { 30.0 * ((n % 7) as f64 - 3.0) / 3.0 } else { 0.0 };
         let flat = series(|n| 40.0 + burst(n));
         assert!(flat.growth.abs() < 0.5 && BOUND.broken_by(&flat).is_none(), "{flat:?}");

@@ -5,8 +5,8 @@ use netsplit_e2e::{Claim, Cluster};
 
 use crate::installed::{Installed, testnet};
 
-/// Waits until the condition has this reason. Its message must have the pod's name and each text, and an
-/// event must have the same message.
+/// Waits until the `Ready` condition has this reason. Its message must contain the pod's name and each of
+/// `texts`, and an event must have the same message.
 pub fn is_reported(here: &Installed<'_>, testnet: &str, reason: &str, texts: &[&str]) {
     let object = format!("testnet/{testnet}");
     let of_ready = "{.status.conditions[?(@.type==\"Ready\")].reason}";
@@ -24,7 +24,8 @@ pub fn is_reported(here: &Installed<'_>, testnet: &str, reason: &str, texts: &[&
 #[test]
 fn an_exceeded_quota_is_reported_until_it_is_raised() {
     let here = Installed::shared("quota");
-    // It leaves room for the first of two nodes. On a user's cluster the operator's pod is in this namespace, too.
+    // The quota leaves room for only one of the two nodes. On a user's cluster, the operator's pod is in this
+    // namespace too.
     let pods = here.namespace.ok(&["get", "pods", "--output=name"]).lines().count() + 1;
     here.namespace.ok(&["create", "quota", "small", &format!("--hard=pods={pods}")]);
     here.namespace.apply(&testnet("net", 2, ""));
@@ -38,7 +39,7 @@ fn an_exceeded_quota_is_reported_until_it_is_raised() {
     here.wait_for("testnet/net", "condition=Ready");
 }
 
-/// The cluster has no default storage class until this is dropped.
+/// A guard that leaves the cluster without a default storage class until it is dropped.
 struct NoDefaultClass<'a>(&'a Installed<'a>);
 
 impl<'a> NoDefaultClass<'a> {

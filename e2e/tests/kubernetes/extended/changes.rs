@@ -1,10 +1,11 @@
-//! A testnet that changes while it runs: more nodes and fewer nodes.
+//! Scales a running testnet up and down.
 
 use netsplit_e2e::{Lab, until};
 
 use crate::installed::{Installed, PATIENCE};
 
-/// Waits until no pod of an old template is left, and every group has that many ready pods.
+/// Waits until no pod with an old template is left, and each group has its number of ready pods from
+/// `counts`.
 fn until_rolled(here: &Installed<'_>, testnet: &str, counts: &[u32]) {
     let set = "{.spec.updateStrategy.rollingUpdate.partition}/{.status.currentRevision}/{.status.updateRevision}/\
                {.status.observedGeneration}/{.metadata.generation}/{.status.readyReplicas} ";
@@ -21,8 +22,8 @@ fn until_rolled(here: &Installed<'_>, testnet: &str, counts: &[u32]) {
     });
 }
 
-/// Of several edits at once none is lost, and the last one counts. Each changes the nodes' list of peers, so
-/// their pods are replaced one after another.
+/// When several edits are made at once, none is lost and the last one wins. Each edit changes the nodes' list
+/// of peers, so their pods are replaced one after another.
 #[test]
 fn a_running_testnet_can_be_scaled_up_and_down() {
     let here = Installed::shared("scaled");
@@ -50,13 +51,13 @@ fn a_running_testnet_can_be_scaled_up_and_down() {
     let mut followed = lab.start(&["logs", "validator-0", "-n", "1", "-f"]);
     followed.wait_for("\n", PATIENCE);
     here.cluster.ok(scale(1));
-    // It waits for the new pods.
+    // The experiment waits for the new pods.
     here.the_chain_lives("fewer");
     until_rolled(&here, "quickstart", &[1, 4]);
     here.wait_for("testnet/quickstart", "jsonpath={.status.ready}=5");
     followed.wait_for("node starts", PATIENCE);
 
-    // The genesis names the validators.
+    // The number of validators cannot change, because the genesis names them.
     let path = "--patch=[{\"op\":\"replace\",\"path\":\"/spec/nodes/0/count\",\"value\":5}]";
     let refused = here.namespace.kubectl(&["patch", "testnet/quickstart", "--type=json", path]).output();
     let said = String::from_utf8_lossy(&refused.expect("kubectl can be started").stderr).into_owned();

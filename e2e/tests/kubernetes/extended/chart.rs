@@ -1,4 +1,4 @@
-//! The chart, without installing it.
+//! Tests the Helm chart without installing it.
 
 use std::{
     collections::BTreeSet,
@@ -12,7 +12,8 @@ use serde_json::Value;
 
 use crate::{alone, installed::demand};
 
-/// Sets every value but those of PodMonitors: the test cluster does not know their kind.
+/// A values file that sets every value except those for PodMonitors, whose kind the test cluster does not
+/// know.
 const EVERYTHING: &str = "
 scope: cluster
 replicas: 2
@@ -38,7 +39,7 @@ metrics: {allLinks: true}
 dashboards: {scrapeInterval: 10s, labels: {team: chains}, annotations: {grafana_folder: netsplit}}
 ";
 
-/// Values that the chart's first release lacked or had otherwise.
+/// The values that the chart's first release did not have, or had in another form.
 const LATER: [&str; 22] = [
     "enabled",
     "image.repository",
@@ -68,7 +69,7 @@ pub fn path() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../charts/netsplit")
 }
 
-/// `helm VERB` of the chart with values, each `name=value`; not started yet.
+/// Builds a `helm VERB` command for the chart. Each value has the form `name=value`.
 fn helm(cluster: &Cluster, verb: &[&str], values: &[&str]) -> Command {
     let mut helm = cluster.helm(verb);
     helm.arg(path()).args(values.iter().flat_map(|value| ["--set", value]));
@@ -140,7 +141,8 @@ fn prometheus_finds_the_pods_by_monitors_or_else_by_annotations() {
     }
 }
 
-/// The least intervals of the panels and queries in the chart's ConfigMap, each as `rate 5s` or `other 5s`.
+/// Returns the minimum intervals of the panels and queries in the chart's ConfigMap, each as `rate 5s` or
+/// `other 5s`.
 fn intervals(config_map: &str) -> BTreeSet<String> {
     let mut intervals = BTreeSet::new();
     for (_, quoted) in config_map.lines().filter_map(|line| line.split_once(".json: ")) {
@@ -181,7 +183,7 @@ fn the_chart_works_with_the_values_of_its_first_release() {
     let template = |values: &[&str]| cluster.ok(helm(cluster, &["template", "net"], values));
     assert_eq!(template(&missing), template(&[]));
 
-    // They were below `operator` once.
+    // Earlier charts had these values under `operator`.
     let moved = template(&["operator.nodeSelector.pool=tests", "operator.podAnnotations.team=chains"]);
     assert_eq!(moved, template(&["nodeSelector.pool=tests", "podAnnotations.team=chains"]));
 }

@@ -1,4 +1,4 @@
-//! Checks of a user's own on a cluster: logs come through the API server, and scripts run in pods.
+//! Custom checks on a cluster, where logs come through the API server and scripts run in pods.
 
 use std::path::Path;
 
@@ -7,9 +7,9 @@ use crate::{
     namespaced::Namespaced,
 };
 
-/// With nothing but a shell, it asks a node.
+/// A script that queries a node with nothing but a shell.
 const ASK: &str = r#"exec 3<>/dev/tcp/${NETSPLIT_METRICS_VALIDATOR_0/://}; printf \"GET /ready HTTP/1.0\\r\\n\\r\\n\" >&3; read -r line <&3; echo $(echo $line)"#;
-/// It waits for the end of a pipe that it holds open itself.
+/// A script that blocks forever, by reading from a pipe that it keeps open itself.
 const WAIT: &str = "read -r <> <(:)";
 
 #[test]

@@ -1,4 +1,4 @@
-//! Experiments offset the wall clocks of nodes in pods.
+//! Scenarios in which experiments shift the wall clocks of nodes in pods.
 
 use crate::{everywhere::clocks, namespaced::Namespaced};
 

@@ -1,4 +1,4 @@
-//! The command line's verbs on a cluster: they print and return the same as on one machine.
+//! Checks that the commands have the same output and exit codes on a cluster as on one machine.
 
 use netsplit_e2e::{Claim, Edit as _, Experiment, Testnet, exit};
 use nix::sys::signal::Signal;
@@ -27,7 +27,7 @@ fn a_testnet_by_hand() {
     by_hand::mistakes_are_told(&place);
     by_hand::transfers_become_final(&place);
     by_hand::a_command_runs_at_a_node(&place);
-    // kubernetes/kubernetes#89899
+    // Older versions are affected by kubernetes/kubernetes#89899.
     if place.here.cluster.minor_version() > 29 {
         by_hand::a_command_reads_its_input_to_the_end(&place);
     }
@@ -60,7 +60,7 @@ fn a_run_brings_its_testnet_and_takes_it_away() {
     let mut up = lab.start(&["up", "-f", &testnet]);
     up.wait_for("Ctrl-C takes it down", PATIENCE);
     by_hand::a_load_by_hand_goes_first(&place, "brought");
-    // Without `storage` its data would be deleted with its pod.
+    // Without `storage`, the node's data would be deleted with its pod.
     let ended = lab.run(&["restart", "validator-0"]);
     assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("`storage: 1Gi`"), "{ended:#?}");
     up.signal(Signal::SIGINT);

@@ -1,4 +1,4 @@
-//! A user changes the objects of a testnet by hand.
+//! Scenarios in which a user edits a testnet's objects directly.
 
 use std::time::{Duration, Instant};
 
@@ -6,11 +6,11 @@ use netsplit_e2e::until;
 
 use crate::installed::{Installed, PATIENCE, testnet};
 
-/// Far above the time after which the operator reverts a change.
+/// A time that is far longer than the operator needs to revert a change.
 const LEFT_ALONE: Duration = Duration::from_secs(10);
 
-/// The operator reverts each change, and an event says what was changed and by which user; unless the testnet
-/// is paused.
+/// Unless the testnet is paused, the operator reverts each change, and an event says what was changed and by
+/// whom.
 #[test]
 fn manual_changes_to_a_testnets_objects_are_reverted() {
     let here = Installed::shared("edited");
@@ -45,7 +45,7 @@ fn manual_changes_to_a_testnets_objects_are_reverted() {
             && data() == genesis
             && !here.namespace.ok(&["get", "secret/net-validator", "--ignore-not-found"]).is_empty()
     });
-    // An event may lack the user's name when others are being reverted.
+    // An event may omit the user's name if other changes are being reverted at the same time.
     for object in ["Service net was changed", "ConfigMap net was changed", "Secret net-validator was deleted"]
     {
         here.until_event(object);
@@ -54,7 +54,7 @@ fn manual_changes_to_a_testnets_objects_are_reverted() {
     here.until_event("Service net was changed by somebody");
     here.wait_for("testnet/net", "condition=Ready");
 
-    // A change that cannot be applied: all nodes run as before, and the testnet is not ready.
+    // If a change cannot be applied, all nodes keep running as before, and the testnet is not ready.
     patch("secret/net-validator", "{\"immutable\":true}");
     patch("testnet/net", "{\"spec\":{\"retention\":{\"blocks\":500}}}");
     here.wait_for("testnet/net", "condition=Ready=false");

@@ -30,7 +30,8 @@ fn evict(here: &Installed<'_>, pod: &str) {
     here.namespace.ok(&["create", "--raw", &path, "--filename", &file]);
 }
 
-/// Counts the packets that pass a pod's agent and reach its node, except from these addresses.
+/// A counter of the packets that pass a pod's agent and reach its node, except those from the specified
+/// addresses.
 struct Counter(u32);
 
 impl Counter {
@@ -48,7 +49,7 @@ impl Counter {
         this
     }
 
-    /// `nft` in the pod's network namespace.
+    /// Builds an `nft` command that runs in the pod's network namespace.
     fn nft(&self, arguments: &[&str]) -> Command {
         let mut nft = Command::new("nsenter");
         nft.arg(format!("--net=/proc/{}/ns/net", self.0)).arg("nft").args(arguments);
@@ -95,7 +96,7 @@ fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
     let counter = |node: &&str| Counter::new(&here, &format!("quickstart-{node}"), "netsplit-node", &others);
     let counters: Vec<Counter> = OTHERS.iter().map(counter).collect();
 
-    // Prints the condition's message once it holds.
+    // This command prints the condition's message once the testnet is not ready.
     let mut away = here.namespace.kubectl(&["wait", "testnet/quickstart", "--for=condition=Ready=false"]);
     let message = "--output=jsonpath={.status.conditions[?(@.type==\"Ready\")].message}";
     let away = away.args([message, "--timeout=60s"]).stdout(Stdio::piped()).spawn();
@@ -111,7 +112,7 @@ fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
         !now.is_empty() && now != uid
     });
     let inside = Counter::new(&here, &pod, "netsplit", &[]);
-    // Its node starts only once its agent holds the cut. Earlier packets reached no node.
+    // The node starts only after its agent has applied the cut, so earlier packets reached no node.
     let address: IpAddr = until_some("the pod has an address", PATIENCE, || {
         here.get(&format!("pod/{pod}"), ".status.podIP").parse().ok()
     });
@@ -122,7 +123,7 @@ fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
     let before_start = inside.packets();
     here.wait_for(&format!("pod/{pod}"), "jsonpath={.status.containerStatuses[0].state.running}");
     let node = here.address(&pod);
-    // It can only have its height from its own data: no peer reaches it.
+    // The height can only come from the node's own data, because no peer can reach it.
     let after =
         until_some("the node knows its height", PATIENCE, || height_at(node).filter(|height| *height > 0));
     assert!(after >= before && after <= before + 1, "height {before} became {after}");

@@ -31,14 +31,15 @@ fn a_cut_that_is_removed_from_outside_makes_the_run_invalid(here: &Installed<'_>
 fn a_deleted_fault_is_healed(here: &Installed<'_>) {
     here.namespace.apply(&partition("cut", "1h"));
     here.until_fault_is("cut", "proven");
-    // The fault leaves the testnet ready, whose status claims no progress.
+    // The testnet stays ready during the fault, but its status does not claim any progress.
     until("the status says that the chain stands still", PATIENCE, || {
         here.message("testnet/quickstart", "Ready").contains("no block has become final")
     });
     here.wait_for("testnet/quickstart", "condition=Ready");
     let highest = here.heights(&["quickstart-validator-0", "quickstart-validator-2"]).into_iter().max();
     assert!(here.get("testnet/quickstart", ".status.finalHeight").parse().ok() >= highest);
-    // Deleted and applied at once: the end of the old object must not affect the new one.
+    // The experiment is deleted and immediately applied again. The end of the old object must not affect the
+    // new one.
     for _ in 0..3 {
         here.namespace.ok(&["delete", "experiment/cut"]);
         here.namespace.apply(&partition("cut", "1h"));

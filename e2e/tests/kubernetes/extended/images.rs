@@ -1,4 +1,4 @@
-//! The images, on a strict cluster.
+//! Checks that the images are small, and that they run under the strictest Pod Security level.
 
 use std::fs;
 
@@ -6,10 +6,12 @@ use netsplit_e2e::{Cluster, programs};
 
 use crate::alone;
 
-/// The limit of each uncompressed archive in MiB, with programs that are stripped: growth has to be deliberate.
+/// The size limit of each uncompressed archive in MiB, with stripped programs. It ensures that growth is
+/// deliberate.
 const LARGEST: [(&str, u64); 2] = [("netsplit.tar", 100), ("netsplit-node.tar", 52)];
 
-/// The strictest level of a namespace: not root, no capability, a read-only root.
+/// The `restricted` level is the strictest. The pods run as a user other than root, without capabilities, and
+/// with a read-only root file system.
 #[test]
 fn both_images_run_at_the_restricted_level() {
     let _alone = alone();

@@ -1,5 +1,6 @@
-//! One machine and a cluster accept each list and number up to its limit in docs/reference. That the
-//! schema has no lower limit than the reader is tested without a cluster, in operator/spec.
+//! Checks that both one machine and a cluster accept each list and number up to its limit in docs/reference.
+//! The tests of operator/spec check, without a cluster, that no limit of the schema is lower than the
+//! parser's.
 
 use netsplit_e2e::{Cluster, Lab};
 use netsplit_spec::crd;
@@ -19,7 +20,8 @@ fn times(count: usize, item: impl Fn(usize) -> Value) -> Value {
     (0..count).map(item).collect()
 }
 
-/// 100 groups, 1,000 nodes, 128 validators, a group of 200; the longest names; 100 faults and expectations.
+/// Returns documents with 100 groups, 1,000 nodes, 128 validators, a group of 200, the longest names, 100
+/// faults and 100 expectations.
 fn many_nodes() -> [Value; 2] {
     let name = "n".repeat(40);
     let group = |n| match n {
@@ -55,7 +57,8 @@ fn many_nodes() -> [Value; 2] {
     [document("Testnet", &name, &testnet), document("Experiment", &name, &experiment)]
 }
 
-/// 64 regions with a row for each pair; a mined chain; the last repeat of a fault with the longest name.
+/// Returns documents with 64 regions and a matrix row for each pair, a mined chain, and a reference to the
+/// last repeat of a fault with the longest name.
 fn many_regions() -> [Value; 2] {
     let row = |n| json!({ "from": format!("r{}", n / 64), "to": format!("r{}", n % 64), "latency": "2s" });
     let testnet = json!({
@@ -95,7 +98,7 @@ pub fn accepts_documents_at_their_limits(cluster: &Cluster) {
         let answer = demand(create.arg(file));
         let mut objects = serde_json::Deserializer::from_str(&answer).into_iter::<Value>();
         let mut next = || objects.next().expect("an object for each document").expect("it is JSON");
-        // As the operator reads them.
+        // The stored objects are read in the same way as the operator reads them.
         let stored: crd::Testnet = serde_json::from_value(next()).expect("it is a Testnet");
         assert_eq!(stored.read().map(netsplit_spec::Document::Testnet).ok(), Some(testnet));
         let stored: crd::Experiment = serde_json::from_value(next()).expect("it is an Experiment");
@@ -103,7 +106,8 @@ pub fn accepts_documents_at_their_limits(cluster: &Cluster) {
     }
 }
 
-/// The genesis is shared by two nodes, and is one of the own files of a single node.
+/// The genesis is a shared file in the testnet of two nodes, and one of the node's own files in the testnet
+/// of one.
 #[test]
 fn nodes_start_from_files_that_outgrow_one_object() {
     let here = Installed::shared("large-files");

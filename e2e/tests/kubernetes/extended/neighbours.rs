@@ -29,7 +29,7 @@ fn objects_of_others_are_named_and_left_alone() {
     assert!(why.contains("other objects have") && why.contains("Service db, Secret db-validator"), "{why}");
     assert_eq!(theirs(), before);
 
-    // Once its owner deletes it, the testnet starts by itself.
+    // Once the other team deletes its objects, the testnet starts by itself.
     here.namespace.ok(&["delete", "service/db", "secret/db-validator"]);
     here.wait_for("testnet/db", "condition=Ready");
     let owner = "--output=jsonpath={.items[*].metadata.ownerReferences[0].uid}";

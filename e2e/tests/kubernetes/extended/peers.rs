@@ -1,4 +1,4 @@
-//! Nodes that come and go in pods.
+//! Scenarios in which nodes in pods join and leave.
 
 use crate::{everywhere::peers, namespaced::Namespaced};
 

@@ -1,6 +1,8 @@
-//! Slow and lossy links between pods: as configured, as measured, and as a program in a pod sees them.
+//! Checks that slow and lossy links between pods behave as configured, both in netsplit's measurements and
+//! for a program in a pod.
 //!
-//! Short delays are right to the millisecond only while processors are free, so no other test runs beside these.
+//! Short delays are accurate to the millisecond only while processors are free, so no other test runs at the
+//! same time.
 
 use std::{ops::Range, process::Command, time::Duration};
 
@@ -23,7 +25,7 @@ fn links_between_pods_are_as_configured() {
     lab.ok(&["up", "-f", &file, "--detach"]);
     let supported = here.message("testnet/far-apart", "LinksSupported");
     assert_eq!(supported, "links can be cut, slow and lossy");
-    // The status holds counts and the ten worst.
+    // The status contains the counts and the ten worst links.
     let counts = |field: &str| here.get("testnet/far-apart", &format!(".status.links.{field}"));
     until("all links are measured as configured", PATIENCE, || counts("asAsked") == "12");
     assert_eq!((counts("total"), counts("measured")), ("12".to_owned(), "12".to_owned()));
@@ -63,12 +65,12 @@ fn links_between_pods_are_as_configured() {
     let [fault] = outcome.faults.as_slice() else { panic!("one fault: {:?}", outcome.faults) };
     assert!(fault.proven && fault.links == 6, "{fault:?}");
     assert!(fault.evidence.starts_with("6 links measured: 1"), "{fault:?}");
-    // The report's matrix is made of these.
+    // The report's matrix of links is built from these snapshots.
     let status = here.get("experiment/far-apart", ".status.outcome");
     assert!(status.contains("before the first fault") && status.contains("while drift lasted"), "{status}");
 }
 
-/// The same files as for `netsplit run`, with their links and their limits.
+/// This applies the same files that `netsplit run` uses, with their original links and limits.
 #[test]
 fn the_quickstart_passes_as_it_is_written() {
     let here = Installed::shared("quickstart");
@@ -79,7 +81,7 @@ fn the_quickstart_passes_as_it_is_written() {
     assert_eq!(phase, "Passed", "{status}");
 }
 
-/// A link is as configured within 1 ms or 5 %.
+/// Asserts that a link's latency is within 1 ms or 5 % of `ms`.
 fn assert_near(link: &Link, ms: f64) {
     assert!(is_near(link, ms), "not {ms} ms: {link:?}");
 }
@@ -89,8 +91,8 @@ fn is_near(link: &Link, ms: f64) -> bool {
     measured.is_some_and(|measured| (measured - ms).abs() <= (ms / 20.0).max(1.0))
 }
 
-/// How long a connection to the peer port of another pod takes, timed by a shell in the pod's network: the
-/// shortest of five, since a busy machine only makes them longer.
+/// Asserts how long it takes to connect to another pod's peer port, as timed by a shell in the pod's network
+/// namespace. The shortest of five attempts counts, since a busy machine can only make them slower.
 fn connects_within(here: &Installed<'_>, (from, to): (&str, &str), wanted: Range<f64>) {
     let pid = here.process(&format!("far-apart-{from}"), "netsplit-node");
     let address = here.get(&format!("pod/far-apart-{to}"), ".status.podIP");

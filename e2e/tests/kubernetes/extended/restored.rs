@@ -1,4 +1,5 @@
-//! Objects that a backup tool creates again: without their owners, and with their status a moment later.
+//! Scenarios in which a backup tool restores objects. It creates them without their owners, and writes their
+//! status a moment later.
 
 use std::time::Duration;
 
@@ -10,10 +11,10 @@ use crate::installed::{Installed, PATIENCE, demand, experiment, height_at, testn
 const TESTNET: &str = "testnet/quickstart";
 const CLAIM: &str = "data-quickstart-validator-0";
 const POD: &str = "quickstart-validator-0";
-/// Half the time after which a new height is written.
+/// Half of the interval at which the operator writes a new height into the status.
 const AT_ONCE: Duration = Duration::from_secs(10);
 
-/// The objects as backup tools keep them.
+/// Returns the objects in the form in which backup tools store them.
 fn backup(here: &Installed<'_>, objects: &[&str]) -> Value {
     let list = here.namespace.ok(&[&["get", "--output=json"], objects].concat());
     let mut list: Value = serde_json::from_str(&list).expect("kubectl prints JSON");
@@ -65,7 +66,8 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
         TESTNET,
     ];
     let mut saved = backup(&here, &objects);
-    // As the objects of a testnet that is older than this field. With other rules its node would refuse its data.
+    // This simulates a testnet that was created before `rules` existed. Under other rules, its node would
+    // refuse its data.
     saved["items"][objects.len() - 1]["spec"].as_object_mut().unwrap().remove("rules").unwrap();
     here.namespace.ok(&["delete", TESTNET]);
     here.nothing_is_left();
@@ -79,7 +81,7 @@ fn a_restored_testnet_goes_on_with_its_volumes() {
     create(&here, &saved);
     let restored = here.get(&claim_object, ".metadata.uid");
     here.wait_for(TESTNET, "condition=Accepted=false");
-    // From then on the claim is deleted with its set.
+    // From then on, the claim is deleted together with its StatefulSet.
     until("the restored set owns the claim", PATIENCE, || {
         here.get(&claim_object, ".metadata.ownerReferences[*].kind") == "StatefulSet"
     });
@@ -110,7 +112,7 @@ fn what_had_finished_stays_finished() {
     here.wait_for(TESTNET, "condition=Ready");
     here.the_chain_lives("earlier");
     let mut finished = status(&here, "experiment/earlier");
-    // Its time to live had been changed.
+    // This simulates an experiment whose time to live had been changed.
     finished["observedGeneration"] = 3.into();
 
     let cut = "faults: [{at: 0s, for: 1h, cut: {from: [validator-0], to: [validator-1]}}]";
@@ -132,7 +134,7 @@ fn what_had_finished_stays_finished() {
     ]);
     assert_eq!(here.verdict("cut").0, "Passed");
 
-    // A testnet's old status is replaced at once, not with its next height.
+    // A testnet's outdated status is replaced immediately, without waiting for the next write of its height.
     write_status(&here, TESTNET, &json!({ "phase": "Degraded", "nodes": 2, "ready": 1 }));
     until("the status is true again", AT_ONCE, || status(&here, TESTNET)["phase"] == "Running");
 }

@@ -13,7 +13,7 @@ use crate::{
 fn the_page_breaks_and_heals_a_testnet() {
     let place = Here::new();
     let file = place.lab().write("clicked.yaml", &Testnet::new("clicked").yaml());
-    // Below the ports that testnets and the kernel choose.
+    // This range is below the ports that testnets and the kernel choose.
     let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let port = (19_000..19_900).find(|first| (*first..first + 5).all(is_free)).unwrap();
     place.lab().ok(&["up", "-f", &file, "--detach", "--metrics-port", &port.to_string()]);

@@ -1,4 +1,5 @@
-//! CometBFT, a chain that knows nothing of netsplit, with the same spec, links, load, observer and verdict.
+//! Runs CometBFT, a chain that knows nothing about netsplit, with the same spec, links, load, observer and
+//! verdict.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit, until};
 
 use crate::chains::{passes, read};
 
-/// The example file of the docs.
+/// This runs the example file from the docs.
 #[test]
 fn the_example_passes_on_another_chain() {
     let outcome = passes(&Lab::with_cometbft(), &read("examples/cometbft.yaml"));
@@ -14,8 +15,8 @@ fn the_example_passes_on_another_chain() {
     assert!(fault.proven && fault.dropped > 0 && fault.links == 12, "{fault:?}");
 }
 
-/// Half of its links are slow. The kernel's round trip times show that of connections over them, and of no
-/// others.
+/// Half of the links are slow. The kernel's round-trip times show the delay on the connections over those
+/// links, and on no others.
 #[test]
 fn cometbft_sees_a_slow_link_and_fails_when_it_does_not_stall() {
     const SLOW_MS: f64 = 200.0;
@@ -49,7 +50,7 @@ fn cometbft_sees_a_slow_link_and_fails_when_it_does_not_stall() {
     });
     lab.ok(&["heal"]);
 
-    // All validators are on one side, so a stall is missed.
+    // All validators are on one side, so `stall` is missed.
     let mut experiment = Experiment::halves("outside").expect("stall: {within: 100ms}");
     experiment.fault = "partition: [[validator], [full-0]]".to_owned();
     let file = lab.write("stall.yaml", &experiment.yaml());
@@ -61,7 +62,8 @@ fn cometbft_sees_a_slow_link_and_fails_when_it_does_not_stall() {
     lab.assert_nothing_left();
 }
 
-/// The longest round trip that the kernel measured on a node's connections, by the other node.
+/// Returns, for each other node, the longest round trip that the kernel measured on a connection between it
+/// and `from`.
 fn round_trips_ms(lab: &Lab, from: &str) -> BTreeMap<String, f64> {
     let printed = lab.ok(&["exec", from, "--", "ss", "-H", "-t", "-i", "-n", "-O", "state", "established"]);
     let status = lab.status("outside");

@@ -18,7 +18,7 @@ fn text(value: &Value) -> &str {
     value.as_str().expect("it is a text")
 }
 
-/// The number of series that a query returns now.
+/// Counts the series that a query currently returns.
 fn series(prometheus: &str, query: &str) -> usize {
     let answer = http_get(address_in(prometheus), &format!("/api/v1/query?query={query}"));
     let answer: Value = answer.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! The scenarios that `make test-all` adds: those that need a browser, Python packages, Go or IPv6, those that measure
-//! links to the millisecond, and long examples of features that a shorter scenario covers too.
+//! The scenarios that `make test-all` adds: those that need a browser, Python packages, Go or IPv6, those
+//! that measure links to the millisecond, and long examples of features that a shorter scenario covers too.
 
 mod browser;
 mod cometbft;

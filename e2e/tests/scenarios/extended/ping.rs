@@ -1,11 +1,12 @@
-//! Round trips as `ping` shows them.
+//! Measures round trips as `ping` does.
 
 use netsplit_e2e::Lab;
 
 /// The path of the program that pings an address.
 pub const ECHO: &str = env!("CARGO_BIN_EXE_netsplit-echo");
 
-/// The shortest round trip of five in milliseconds, as a program in the node's network measures it.
+/// Returns the shortest of five round trips in milliseconds, as a program in the node's network namespace
+/// measures it.
 pub fn ping(lab: &Lab, testnet: &str, from: &str, to: &str) -> f64 {
     let address = lab.status(testnet).node(to).address.clone();
     let printed = lab.ok(&["exec", from, "--", ECHO, &address]);

@@ -1,5 +1,5 @@
-//! Short delays are right to the millisecond. A machine whose processors are all taken releases packets later than
-//! that, and netsplit rightly reports it, so no other test runs beside these.
+//! Checks that short delays are accurate to the millisecond. A machine whose processors are all busy releases
+//! packets later than that, and netsplit rightly reports it, so no other test runs at the same time.
 
 use netsplit_e2e::{Edit as _, Lab, Link, PATIENCE, Testnet, until, with_generous_limits};
 use serde_json::Value;
@@ -27,7 +27,7 @@ fn short_delays_are_as_configured_by_their_measurements_and_for_programs() {
     assert_connects_within(&lab, "slow", "validator-0", "validator-2", 15.0..35.0);
 }
 
-/// The first steps of the README, with the links and the limits that `init` writes.
+/// This follows the first steps of the README, with the links and the limits that `init` writes.
 #[test]
 fn the_quickstart_passes_as_it_is_written() {
     let lab = Lab::new();
@@ -36,7 +36,7 @@ fn the_quickstart_passes_as_it_is_written() {
     assert!(outcome.faults[0].proven, "{:?}", outcome.faults);
 }
 
-/// The example file of the docs, run by a user who is not root; and the links of its report.
+/// An unprivileged user runs the example file from the docs, and the report contains the measured links.
 #[test]
 fn the_example_with_slow_links_passes() {
     let lab = Lab::unprivileged();
@@ -63,7 +63,7 @@ fn the_example_with_slow_links_passes() {
     lab.assert_nothing_left();
 }
 
-/// The example file of the docs with wide-area links and a region that is cut off.
+/// This runs the example file from the docs that has wide-area links and a region that is cut off.
 #[test]
 fn the_example_of_the_whole_world_passes() {
     let lab = Lab::new();
@@ -80,7 +80,7 @@ fn the_example_of_the_whole_world_passes() {
     lab.assert_nothing_left();
 }
 
-/// Each direction has half of the pack's round trip time for it.
+/// The latency in each direction is half of the round-trip time that the pack lists for that direction.
 #[test]
 fn links_between_regions_are_what_the_pack_says() {
     const PACK: &str = include_str!("../../../../operator/spec/wan/seattle-peers.csv");
@@ -118,7 +118,7 @@ fn links_between_regions_are_what_the_pack_says() {
     lab.assert_nothing_left();
 }
 
-/// Within 1 ms or 5 % a link is as configured.
+/// Asserts that a link's latency is within 1 ms or 5 % of `ms`.
 fn assert_near(link: &Link, ms: f64) {
     let measured = link.measured.as_ref().and_then(|measured| measured.latency_ms);
     let off = measured.map(|measured| (measured - ms).abs());

@@ -9,7 +9,7 @@ use crate::{
     here::Here,
 };
 
-/// By a validator that is not ours, as an editor would ask it.
+/// The check uses a third-party JSON Schema validator, as an editor would.
 #[test]
 fn the_schema_takes_every_example_and_refuses_typos() {
     let lab = Lab::new();

@@ -9,7 +9,8 @@ use nix::sys::signal::Signal;
 
 use crate::{chains::planted, endings::GRACE};
 
-/// A run that restarts one node of a chain whose grace period is a minute. The start script runs `on_term` at SIGTERM.
+/// Writes an experiment that restarts one node of a chain whose grace period is a minute. The start script
+/// runs `on_term` when it gets SIGTERM.
 fn slow_restart(lab: &Lab, on_term: &str) -> String {
     let file = planted(lab, "none");
     lab.write("start.sh", &format!("#!/bin/sh\ntrap '{on_term}' TERM\npython3 node.py \"$@\" &\nwait\n"));

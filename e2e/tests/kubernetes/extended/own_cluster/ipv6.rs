@@ -9,7 +9,7 @@ use crate::{
     installed::{Installed, PATIENCE},
 };
 
-/// A cluster that no other test uses.
+/// The slot of a cluster that no other test uses.
 const SLOT: u8 = 14;
 
 #[test]

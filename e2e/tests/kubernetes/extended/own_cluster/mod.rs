@@ -1,4 +1,4 @@
-//! Scenarios that break their cluster, look after all of it, or need another kind of cluster.
+//! Scenarios that break their cluster, manage all of it, or need another kind of cluster.
 
 mod ipv6;
 mod monitors;

@@ -1,5 +1,5 @@
-//! The chart beside the Prometheus operator. Only its kinds are there, and objects with the selectors that
-//! its users have; the operator itself does not run.
+//! Tests the chart together with the Prometheus operator's objects. Only its custom resource definitions are
+//! installed, along with objects that have typical selectors. The Prometheus operator itself does not run.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use netsplit_e2e::{Cluster, Namespace, until};
 
 use crate::extended::chart;
 
-/// What kube-prometheus-stack makes, as the release `watch`.
+/// The spec of the Prometheus that kube-prometheus-stack creates for a release named `watch`.
 const STACK: &str = "{podMonitorSelector: {matchLabels: {release: watch}}, podMonitorNamespaceSelector: {},
   ruleSelector: {matchLabels: {release: watch}}, ruleNamespaceSelector: {}}";
-/// It reads the monitors of all namespaces that have a label, and no rules.
+/// The spec of a Prometheus that reads the monitors of all namespaces with a certain label, and no rules.
 const TEAM: &str = "{podMonitorNamespaceSelector: {matchExpressions: [{key: watched, operator: Exists}]},
   podMonitorSelector: {matchExpressions: [{key: team, operator: In, values: [a, b]}, {key: old, operator: DoesNotExist}]}}";
-/// It reads its own namespace only.
+/// The spec of a Prometheus that reads only its own namespace.
 const PRIVATE: &str = "{podMonitorSelector: {matchLabels: {release: private}}}";
 
 fn add_kinds(cluster: &Cluster) {
@@ -49,12 +49,13 @@ fn add_prometheus(namespace: &Namespace<'_>, name: &str, spec: &str) {
     namespace.apply(&format!("{head}\nmetadata: {{name: {name}}}\nspec: {spec}\n"));
 }
 
-/// Leaves the Prometheus operator's kinds in the cluster.
+/// Checks the labels of the chart's monitors. This leaves the Prometheus operator's kinds in the cluster.
 pub fn get_the_labels_that_prometheus_selects(cluster: &Cluster) {
     add_kinds(cluster);
     let monitoring = cluster.namespace("monitoring");
     let here = cluster.namespace("scraped");
-    // The notes must have each text, and so many of the two monitors and the rule the label.
+    // The notes must contain each of `texts`. Among the two monitors and the rule, `labelled` objects must
+    // match `label`.
     let install = |values: &str, texts: &[&str], label: &str, labelled: usize| {
         let mut helm = cluster.helm(&["upgrade", "--install", "--skip-crds", "--namespace", &here.name]);
         helm.args(["--set", &format!("replicas=0,{values}"), "netsplit"]).arg(chart::path());

@@ -1,5 +1,5 @@
-//! The oldest Kubernetes and Helm that the docs name. Its API server estimates the cost of a definition's
-//! rules far higher than later ones do.
+//! Tests the oldest Kubernetes and Helm that the docs name. That API server estimates the cost of a
+//! definition's validation rules far higher than later ones do.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::{
     installed::{Installed, PATIENCE, split_brain},
 };
 
-/// A cluster that no other test uses.
+/// The slot of a cluster that no other test uses.
 const SLOT: u8 = 11;
 
 #[test]
@@ -38,8 +38,8 @@ fn the_chart_installs_and_an_experiment_passes_on_1_29_with_helm_3() {
     limits::accepts_documents_at_their_limits(&cluster);
 }
 
-/// As after Helm 4 has installed an older chart in another namespace. No other scenario may see these
-/// definitions, so this needs a cluster of its own.
+/// Simulates the definitions that remain after Helm 4 has installed an older chart in another namespace. No
+/// other scenario may see these definitions, so this needs a cluster of its own.
 fn doctor_finds_older_definitions(cluster: &Cluster, lab: &Lab) {
     const FIELD: &str = "ttlSecondsAfterFinished";
     let path = format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{FIELD}");

@@ -9,13 +9,13 @@ use crate::{
     installed::{Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, height_at, partition, split_brain},
 };
 
-/// A cluster of its own, since its API server is stopped.
+/// The slot of this scenario's own cluster, which it needs because it stops the API server.
 const SLOT: u8 = 13;
 
-/// How long it is stopped: longer than the leader's lease and a fault's together.
+/// How long the API server is stopped. This is longer than the leader's Lease and a fault's lease together.
 const AWAY: Duration = Duration::from_secs(20);
 
-/// The API server of the cluster is stopped until this is dropped.
+/// A guard that keeps the cluster's API server stopped until it is dropped.
 struct Outage<'a>(&'a Cluster);
 
 impl<'a> Outage<'a> {
@@ -46,7 +46,7 @@ fn faults_expire_and_runs_are_invalid_when_the_api_server_is_down() {
     let here = Installed::on(&cluster, alone, "away", &[SHORT_LEASE]);
     here.quickstart();
     let node = here.address("quickstart-validator-0");
-    // The example's fault, but longer than the outage; and a fault without expectations.
+    // The first fault is the example's, extended beyond the outage. The second has no expectations.
     here.namespace.apply(&split_brain(Duration::from_hours(1)));
     here.until_fault_is("split-brain", "proven");
     here.namespace.apply(&partition("cut", "1h"));

@@ -11,7 +11,7 @@ use crate::{
     installed::{Installed, Neighbour, testnet},
 };
 
-/// A cluster that no other test uses: it may have no other operator.
+/// The slot of a cluster that no other test uses, because there must be no other operator on it.
 const SLOT: u8 = 12;
 
 /// OpenShift runs the pods of each namespace as a user of its own, which no image has in /etc/passwd.
@@ -54,6 +54,6 @@ fn a_cluster_wide_operator_serves_every_namespace_and_is_the_only_one() {
     second.arg(chart::path());
     is_refused(second);
 
-    // Here, since no other scenario may see the kinds that this adds.
+    // This runs here because no other scenario may see the kinds that it adds.
     monitors::get_the_labels_that_prometheus_selects(&cluster);
 }

@@ -6,10 +6,10 @@ use netsplit_e2e::Cluster;
 
 use crate::alone;
 
-/// One that no other test uses.
+/// The slot of a cluster that no other test uses.
 const SLOT: u8 = 15;
 
-/// Everything of the machine that a cluster could leave behind.
+/// Lists everything on the machine that a cluster could leave behind.
 fn machine() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let name = format!("netsplit-cluster-{SLOT}");
@@ -32,7 +32,7 @@ fn machine() -> BTreeSet<String> {
         found.insert(format!("{setting}={value}"));
     }
     for entry in fs::read_dir("/proc").expect("Linux").filter_map(Result::ok) {
-        // One that ended meanwhile is not there.
+        // A process that has exited in the meantime has no command line.
         let command = fs::read(entry.path().join("cmdline")).unwrap_or_default();
         let command = String::from_utf8_lossy(&command).replace('\0', " ");
         if command.contains(&format!("/run/{name}")) {
@@ -42,14 +42,14 @@ fn machine() -> BTreeSet<String> {
     found
 }
 
-/// Folders of this name in a folder or one below it.
+/// Finds the folders with this name in `place`, or one level below it.
 fn below(place: &str, name: &str) -> Vec<String> {
     let folders = fs::read_dir(place).into_iter().flatten().filter_map(Result::ok).map(|entry| entry.path());
     let all = folders.flat_map(|folder| [folder.join(name), folder]);
     all.filter(|path| path.ends_with(name) && path.exists()).map(|path| path.display().to_string()).collect()
 }
 
-/// A pod that stays, with a volume, so that there is something to leave behind.
+/// Creates a long-running pod with a volume, so that there is something to leave behind.
 fn with_a_pod(cluster: &Cluster) {
     cluster.apply(
         "apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {name: data}\nspec:\n  accessModes: [ReadWriteOnce]\n  \

@@ -1,4 +1,4 @@
-//! What the API server refuses without an operator.
+//! Tests which objects the API server refuses by itself, without an operator.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +46,8 @@ fn yaml(kind: &str, name: &str, spec: &str) -> String {
     )
 }
 
-/// Changes of existing objects: kind, old spec, new spec, and why the change is refused.
+/// Returns changes to existing objects, each as the kind, the old spec, the new spec, and the reason for its
+/// refusal.
 fn changes() -> Vec<(&'static str, String, String, &'static str)> {
     vec![
         ("Testnet", testnet("seed: 1"), testnet("seed: 2"), "`consensus` and `seed` cannot be changed"),
@@ -192,7 +193,7 @@ fn refused() -> Vec<Refused> {
         .collect()
 }
 
-/// The command that the docs give for an upgrade.
+/// Installs the definitions with the command that the docs give for an upgrade.
 pub fn install_definitions(cluster: &Cluster) {
     let mut kubectl = cluster.kubectl(&["apply", "--server-side", "--force-conflicts", "--filename"]);
     kubectl.arg(chart::path().join("crds"));
@@ -218,7 +219,7 @@ fn changed(namespace: &Namespace<'_>) -> Vec<Refused> {
     changes.into_iter().enumerate().map(change).collect()
 }
 
-/// Collects the messages of all rules in a schema.
+/// Collects the messages of all validation rules in a schema.
 fn messages(schema: &Value, found: &mut BTreeSet<String>) {
     let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
     found.extend(rules.filter_map(|rule| Some(rule["message"].as_str()?.to_owned())));
@@ -239,7 +240,8 @@ fn invalid_objects_are_refused_with_a_hint() {
     refuses_invalid_objects(cluster);
 }
 
-/// Every rule of the definitions refuses what it is for, and takes what is right.
+/// Checks that every validation rule of the definitions refuses an invalid object, and that valid objects are
+/// accepted.
 pub fn refuses_invalid_objects(cluster: &Cluster) {
     let namespace = cluster.namespace("admission");
     let refused: Vec<Refused> = refused().into_iter().chain(changed(&namespace)).collect();

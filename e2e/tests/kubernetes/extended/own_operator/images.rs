@@ -1,4 +1,4 @@
-//! The operator is given other images for its nodes.
+//! Scenarios in which the operator is configured with other images for its nodes.
 
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,8 @@ fn a_missing_image_is_reported_until_it_is_loaded() {
     here.wait_for("testnet/net", "condition=Ready");
 }
 
-/// Pods are replaced one at a time, also across two groups of validators: the network needs three of four.
+/// Pods are replaced one at a time, even across two groups of validators, because the chain needs three of
+/// the four.
 #[test]
 fn finality_goes_on_while_the_image_is_upgraded() {
     if !Cluster::is_ours_or("it loads an image into its node") {

@@ -10,9 +10,10 @@ use crate::{
     namespaced::{API_PORT, Namespaced},
 };
 
-/// Long enough for another operator to lead before it expires, and short enough to wait for.
+/// A fault lease that is long enough for another operator to take over before it expires, and short enough to
+/// wait for.
 const LEASE: Duration = Duration::from_secs(20);
-/// Without a fault the shim starts its node sooner.
+/// A time within which the shim would start its node if no fault kept it down.
 const NODE_START: Duration = Duration::from_secs(4);
 
 #[test]
@@ -20,7 +21,7 @@ fn a_fault_expires_after_its_operator_is_uninstalled() {
     let here = Installed::own("uninstalled", &[SHORT_LEASE]);
     let certificate = || here.get("secret/netsplit-tables-tls", ".metadata.uid");
     let before = certificate();
-    // An operator with another account keeps its certificate, by which agents know it.
+    // An operator with another service account keeps the certificate by which agents recognize it.
     here.helm("upgrade", &[SHORT_LEASE, "serviceAccount.name=renamed"]);
     here.quickstart();
     here.namespace.apply(&partition("cut", "1h"));
@@ -30,7 +31,7 @@ fn a_fault_expires_after_its_operator_is_uninstalled() {
     let stalled = here.height();
     here.cluster.ok(here.cluster.helm(&["uninstall", "netsplit", "--namespace", &here.namespace.name]));
     until("blocks become final again", SHORT_LEASE_OVER, || here.height() > stalled + 2);
-    // Its own objects are deleted with it.
+    // The operator's own objects are deleted with it.
     until("nothing of the operator is left", PATIENCE, || {
         let own = [
             "get",
@@ -91,7 +92,7 @@ fn a_clock_offset_survives_a_new_pod_and_a_new_leader_and_expires_with_its_lease
     here.nothing_is_left();
 }
 
-/// A fault stays with its node in a new pod. When its lease is not renewed, the node shim ends it.
+/// A fault still applies to its node in a new pod. When its lease is not renewed, the node shim ends it.
 #[test]
 fn node_faults_survive_a_new_pod_and_expire_with_their_lease() {
     let Some(place) = Namespaced::with_own_operator("held", &[SHORT_LEASE]) else { return };

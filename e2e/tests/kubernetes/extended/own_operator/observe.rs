@@ -13,7 +13,7 @@ use crate::{
     namespaced::Namespaced,
 };
 
-/// `kubectl port-forward`, until it is dropped.
+/// A `kubectl port-forward` process, which is killed when this value is dropped.
 struct Forward(Child);
 
 impl Drop for Forward {

@@ -16,7 +16,7 @@ fn until_refused(here: &Installed<'_>, why: &str) {
         here.message(OBJECT, "Accepted").contains(why)
     });
     here.wait_for(OBJECT, "condition=Accepted=false");
-    // Ready, for the generation that runs.
+    // The testnet stays ready for the generation that is running.
     let ready = |field: &str| here.get(OBJECT, &format!(".status.conditions[?(@.type==\"Ready\")].{field}"));
     until("the first generation is ready", PATIENCE, || {
         ready("status") == "True" && ready("observedGeneration") == "1"
@@ -50,14 +50,14 @@ fn a_testnet_goes_on_as_it_was_also_under_another_operator() {
     let (phase, status) = here.verdict("cut");
     assert_eq!(phase, "Passed", "{status}");
     until_refused(&here, "at most 1000 nodes");
-    // The command line, too, is about the testnet that runs.
+    // The command line also acts on the spec that is running.
     let lab = Lab::on(here.cluster, &here.namespace.name);
     assert_eq!(lab.status("quickstart").nodes.len(), 2);
     lab.ok(&["heal", "-t", "quickstart"]);
     here.namespace.ok(&["delete", "service/quickstart"]);
     here.until_event("Service quickstart was deleted");
 
-    // This spec is valid, but not for nodes that hold another chain.
+    // This spec is valid, but not for nodes that store the data of another chain.
     change(&here, &json!({ "nodes": [validators], "chain": { "cometbft": {} } }));
     until_refused(&here, "spec.chain: cannot be changed");
     change(&here, &json!({ "chain": null }));

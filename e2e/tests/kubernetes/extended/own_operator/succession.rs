@@ -13,11 +13,12 @@ use crate::installed::{Installed, LEASE, PATIENCE, SHORT_SPLIT, demand, partitio
 /// Chaos Mesh 2.8.3 it was 19 to 30 s.
 const LATE: Duration = Duration::from_secs(3);
 
-/// How long it may take until another operator leads after an orderly end: below the 6 s of the Lease.
+/// How long it may take until another operator leads after a graceful shutdown. This is less than the Lease's
+/// 6 s.
 const HANDOVER: Duration = Duration::from_secs(4);
 
-/// How long a cut may be incomplete when an operator is killed while it applies it: with Chaos Mesh 2.8.3
-/// that was 24 s.
+/// How long a cut may stay incomplete if an operator is killed while applying it. With Chaos Mesh 2.8.3 this
+/// was 24 s.
 const HALF_CUT: Duration = Duration::from_secs(15);
 
 /// The leader hangs during a fault; the other operator adopts the fault before its lease expires. When the
@@ -55,7 +56,7 @@ fn of_two_operators_one_leads() {
     assert_eq!(reasons.split(' ').filter(|reason| *reason == "Resumed").count(), 1, "{reasons}");
     assert_eq!(here.restarts(&first), "0", "the operator did not need a restart");
 
-    // An operator that is asked to end releases the Lease at once.
+    // An operator that shuts down gracefully releases the Lease immediately.
     let began = Instant::now();
     here.namespace.ok(&["delete", "pod", &second, "--wait=false"]);
     until("another one leads", PATIENCE, || ![&second, ""].contains(&here.leader().as_str()));
@@ -76,7 +77,7 @@ fn of_two_operators_one_leads() {
     assert!(killed.elapsed() < HALF_CUT, "the cut was incomplete for {:?}", killed.elapsed());
 }
 
-/// The agent of this pod gets no packet from any operator until this is dropped.
+/// A guard that drops all packets from operators to this pod's agent until it is dropped.
 struct UnreachableAgent<'a>(&'a Installed<'a>, &'a str);
 
 impl<'a> UnreachableAgent<'a> {
@@ -94,7 +95,7 @@ impl Drop for UnreachableAgent<'_> {
     }
 }
 
-/// `nft` in the network of a pod.
+/// Builds an `nft` command that runs in a pod's network namespace.
 fn within(here: &Installed<'_>, pod: &str, arguments: &[&str]) -> Command {
     let mut nft = Command::new("nsenter");
     nft.arg(format!("--net=/proc/{}/ns/net", here.process(pod, "netsplit-node"))).arg("nft").args(arguments);

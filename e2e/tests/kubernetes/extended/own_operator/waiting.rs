@@ -1,4 +1,4 @@
-//! A testnet that cannot start says at once what it needs, and starts once it has that.
+//! A testnet that cannot start immediately reports what it needs, and starts once that is available.
 
 use netsplit_e2e::{Claim, Cluster, Lab, exit, until};
 use nix::sys::signal::Signal;
@@ -35,7 +35,7 @@ fn a_testnet_that_cannot_start_says_what_it_needs() {
     up.signal(Signal::SIGINT);
     assert_eq!((up.wait(PATIENCE).code, testnets()), (Some(exit::INVALID), String::new()));
 
-    // A quota that is too small for the node's volume.
+    // This quota is too small for the node's volume.
     here.namespace.ok(&["create", "quota", "few", "--hard=requests.storage=10Mi"]);
     here.namespace.apply(&testnet("net", 1, "  storage: 64Mi\n"));
     here.wait_for(
