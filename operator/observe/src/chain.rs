@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use netsplit_chain_api::{BlockSeen, Id};
 
-/// A node that is further behind is no longer compared with the others.
+/// The number of heights that are kept. A node that is further behind than this is not compared with the
+/// others.
 const HEIGHTS_KEPT: usize = 4_096;
 
 /// The block that was reported first at its height.
@@ -13,25 +14,25 @@ pub struct ChainBlock {
     pub height: u64,
     pub id: Id,
     pub transactions: u32,
-    /// When the first node finalized it, Unix milliseconds.
+    /// The time at which the first node finalized the block, in Unix milliseconds.
     pub final_at_ms: u64,
-    /// A node has finalized another block at this height.
+    /// Whether a node has finalized a different block at this height.
     pub is_forked: bool,
 }
 
-/// The chain as of now.
+/// The current state of the chain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChainView {
-    /// Newest first.
+    /// The newest final blocks, newest first.
     pub blocks: Vec<ChainBlock>,
-    /// Heights at which nodes have finalized different blocks.
+    /// The number of heights at which nodes have finalized different blocks.
     pub forks: u64,
 }
 
 #[derive(Default)]
 pub(crate) struct ChainLog {
     blocks: BTreeMap<u64, ChainBlock>,
-    /// The second block of each forked height among those.
+    /// The id of the second block at each height in `blocks` that has forked.
     rivals: BTreeMap<u64, Id>,
     forks: u64,
 }
@@ -42,7 +43,7 @@ impl ChainLog {
         let new = ChainBlock { height, id, transactions, final_at_ms, is_forked: false };
         let first = self.blocks.entry(height).or_insert(new);
         first.final_at_ms = first.final_at_ms.min(final_at_ms);
-        // A light node does not know them.
+        // A light node does not know the number of transactions, so keep the highest one reported.
         first.transactions = first.transactions.max(transactions);
         if first.id != id && !first.is_forked {
             first.is_forked = true;
@@ -56,7 +57,7 @@ impl ChainLog {
         }
     }
 
-    /// Another block than this one that was reported at its height.
+    /// Returns the id of a block other than `id` that was reported at `height`, if there is one.
     pub fn rival_of(&self, height: u64, id: Id) -> Option<Id> {
         let first = self.blocks.get(&height)?.id;
         if first == id { self.rivals.get(&height).copied() } else { Some(first) }

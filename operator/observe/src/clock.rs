@@ -1,4 +1,4 @@
-//! The clock of all times of a testnet.
+//! The clock that provides all timestamps of a testnet.
 
 use std::cell::Cell;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -6,19 +6,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 thread_local! {
-    /// When this thread's virtual time was zero.
+    /// The instant at which this thread's virtual time was zero.
     static ZERO: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Unix milliseconds by the system's wall clock, which the nodes' own times follow, too; 0 if that is before
-/// 1970.
+/// Returns the system's wall clock time in Unix milliseconds, or 0 if it is before 1970. The nodes' own
+/// timestamps come from the wall clock, too.
 pub fn now_ms() -> u64 {
     let wall = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     ZERO.get().map_or_else(wall, |zero| zero.elapsed()).as_millis() as u64
 }
 
-/// For a simulation on a paused runtime of one thread: from now on [`now_ms`] counts that runtime's time from
-/// zero, and observers do not measure the host.
+/// Switches this thread to virtual time, for a simulation on a paused single-threaded runtime. After this
+/// call, [`now_ms`] counts that runtime's time from zero, and observers do not measure the host.
 pub fn use_virtual_time() {
     ZERO.set(Some(Instant::now()));
 }

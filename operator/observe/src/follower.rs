@@ -12,10 +12,11 @@ use crate::node::Node;
 use crate::observer::Shared;
 use crate::timeline::{NodeEvent, NodeEventKind};
 
-/// The longest wait for a block that the node has.
+/// The timeout for reading a block again that the node has already reported.
 const READ_AGAIN_WITHIN: Duration = Duration::from_secs(1);
 
-/// Follows one node's blocks for ever: resumes after every break at the height after the last one seen.
+/// Follows one node's blocks forever. After each interruption, it resumes at the height after the last block
+/// it received.
 pub(crate) async fn follow(shared: Arc<Shared>, node: Arc<Node>, name: String, client: Arc<dyn ChainClient>) {
     let mut new_chains = shared.new_chains.subscribe();
     let mut follower = Follower {
@@ -45,7 +46,7 @@ struct Follower {
     name: String,
     next_height: u64,
     backoff: Duration,
-    /// Whether the last event was `Connected`; true at first, so that a first failure is reported.
+    /// Whether the last event was `Connected`. It starts as true, so that the first failure is reported.
     connected: bool,
     last: Option<Reported>,
 }
@@ -64,7 +65,7 @@ impl Follower {
     }
 
     async fn follow_once(&mut self, client: &dyn ChainClient) -> Result<(), ClientError> {
-        // The offset of its clock is needed for the first block.
+        // The offset of the node's clock must be known before its first block can be timestamped.
         if self.node.view().answered_at_ms.is_none() {
             ask(&self.shared, &self.node, client).await;
         }
@@ -77,7 +78,7 @@ impl Follower {
         self.event(NodeEventKind::Connected { from: self.next_height });
         while let Some(block) = blocks.next().await {
             let block = block?;
-            // A client that polls passes a height on again when its block is another one.
+            // A polling client sends a height again if the block at that height has changed.
             if block.height < self.next_height {
                 self.see_replaced(&block);
                 continue;
@@ -87,7 +88,8 @@ impl Follower {
             self.next_height = block.height + 1;
             self.backoff = self.shared.config.backoff;
             self.shared.changed();
-            // Only now is it sure that the node has that height again.
+            // Only this new block shows that the node has reached the height from before the interruption
+            // again.
             if let Some(before) = before_break.take() {
                 self.read_again(client, before).await;
             }
@@ -96,8 +98,9 @@ impl Follower {
         Ok(())
     }
 
-    /// A node that has come back lower may have finalized other blocks since, which a stream that resumes
-    /// above them never shows.
+    /// Reads the last block from before an interruption again, to detect whether it was replaced. A node that
+    /// restarted at a lower height may have finalized different blocks since, and a stream that resumes above
+    /// them would never show them.
     async fn read_again(&self, client: &dyn ChainClient, before: Reported) {
         let query =
             BlocksQuery { from: StartAt::Height(before.height), transaction_ids: false, state_roots: false };
@@ -108,7 +111,7 @@ impl Follower {
             {
                 self.see_replaced(&block);
             }
-            // The node may have pruned it, or have skipped it by a snapshot.
+            // The node may have pruned the block, or skipped it by restoring a snapshot.
             Ok(Err(error)) => tracing::debug!(node = %self.name, %error, "cannot read a block again"),
             Ok(Ok(_)) | Err(_) => {}
         }
@@ -120,7 +123,8 @@ impl Follower {
         self.shared.changed();
     }
 
-    /// After a stream has ended or did not open: reports it once, skips pruned blocks, waits.
+    /// Handles a stream that has ended or failed to open: reports that once, skips pruned blocks, and waits
+    /// before the next attempt.
     async fn pause(&mut self, client: &dyn ChainClient, ended: Result<(), ClientError>) {
         let reason = match &ended {
             Ok(()) => "the node ended the stream of blocks".to_owned(),
@@ -142,11 +146,12 @@ impl Follower {
         self.backoff = (self.backoff * 2).min(self.shared.config.backoff_limit);
     }
 
-    /// The next block is pruned: goes on at the node's newest one, and counts those in between as lost. The
-    /// oldest kept block might be pruned, too, before the stream opens.
+    /// Continues at the node's newest block after the next block was pruned, and counts the blocks in between
+    /// as lost. Continuing at the node's oldest block would be unreliable, because that one might also be
+    /// pruned before the stream opens.
     async fn skip(&mut self, client: &dyn ChainClient) {
         match client.status().await {
-            // It has never had those blocks.
+            // The node joined at a later height, so it never had these blocks.
             Ok(state) if state.joined_height > self.next_height => {
                 self.node.joined(state.joined_height);
                 self.next_height = state.joined_height;
@@ -167,7 +172,8 @@ impl Follower {
     }
 }
 
-/// Polls one node's status for ever. A failed call changes nothing: the stream shows whether the node is up.
+/// Polls one node's status forever. A failed call does not mark the node as down, because the block stream
+/// shows whether it is up.
 pub(crate) async fn poll(shared: Arc<Shared>, node: Arc<Node>, client: Arc<dyn ChainClient>) {
     let mut ticks = interval(shared.config.status_every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,7 +1,7 @@
-//! Measures how busy the host of observer, nodes and links is.
+//! Measures the load on the host that runs the observer, the nodes and the links.
 //!
-//! For the scheduling lag a thread sleeps for 10 ms again and again, and records how much later it wakes. It
-//! shares no runtime with other work, so only the host can delay it.
+//! To measure the scheduling lag, a thread repeatedly sleeps for 10 ms and records how late it wakes up. The
+//! thread shares no runtime with other work, so only the host can delay it.
 
 mod proc;
 
@@ -20,11 +20,12 @@ use crate::ring::{Cursor, Ring};
 
 /// How long the thread sleeps at a time.
 const SLEEP: Duration = Duration::from_millis(10);
-/// Samples kept: a minute.
+/// The number of samples that are kept, which covers one minute.
 const KEPT: usize = 6_000;
 
-/// Whether a test has replaced the host with one that is never under pressure. A scenario that expects a missed
-/// limit then gets Failed on a busy machine too. Without the feature, which no release has, this is always false.
+/// Returns whether a test has replaced the host with one that is never under pressure. A scenario that
+/// expects a missed limit then gets Failed even on a busy machine. This is always false without the
+/// `replaceable-host` feature, which no release enables.
 pub(crate) fn is_assumed_quiet() -> bool {
     cfg!(feature = "replaceable-host")
         && std::env::var_os("NETSPLIT_TEST_HOST").is_some_and(|host| host == "quiet")
@@ -41,7 +42,7 @@ struct Shared {
     stop: AtomicBool,
 }
 
-/// Samples from its start until it is dropped. Costs a hundred wake-ups a second.
+/// Samples the host's scheduling lag until it is dropped. This costs a hundred wake-ups per second.
 pub struct HostSampler {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
@@ -62,12 +63,13 @@ pub struct HostCursor {
 }
 
 impl HostSampler {
-    /// Starts the thread. If the host cannot even start a thread, every reading shows it as overloaded.
+    /// Starts the sampling thread. If the host cannot even start a thread, every reading reports it as
+    /// overloaded.
     pub fn start() -> Self {
         Self::start_with(thread::sleep)
     }
 
-    /// As [`start`](Self::start), with another way to sleep.
+    /// Works like [`start`](Self::start), but uses a custom sleep function.
     pub fn start_with(sleep: impl Fn(Duration) + Send + 'static) -> Self {
         let shared = Arc::new(Shared {
             lags: Mutex::new(Lags { samples: Ring::new(KEPT), asleep_since: Instant::now() }),
@@ -84,7 +86,7 @@ impl HostSampler {
         Self { shared, thread }
     }
 
-    /// For a reader that starts now.
+    /// Returns a cursor for a reader that starts now.
     pub fn cursor(&self) -> HostCursor {
         let times = CpuTimes::read();
         HostCursor {
@@ -94,7 +96,8 @@ impl HostSampler {
         }
     }
 
-    /// The pressure since that cursor's last use; the steal of the last half second, if that is longer.
+    /// Returns the pressure on the host since `cursor` was last used. CPU steal is measured over at least the
+    /// last half second.
     pub fn pressure(&self, cursor: &mut HostCursor) -> HostPressure {
         let times = CpuTimes::read();
         let since = std::mem::replace(&mut cursor.times, times.clone());
@@ -118,7 +121,7 @@ impl HostSampler {
 
 impl Drop for HostSampler {
     fn drop(&mut self) {
-        // The thread ends after its current sleep; nothing waits for that.
+        // The thread exits after its current sleep, and is not joined.
         self.shared.stop.store(true, Ordering::Relaxed);
     }
 }
@@ -135,7 +138,8 @@ fn sample(shared: &Shared, sleep: &impl Fn(Duration)) {
     }
 }
 
-/// The smallest value that `numerator / denominator` of the sorted values do not exceed.
+/// Returns the smallest value that the fraction `numerator / denominator` of the sorted values does not
+/// exceed.
 fn quantile(sorted: &[Duration], numerator: usize, denominator: usize) -> Duration {
     let rank = (sorted.len() * numerator).div_ceil(denominator).max(1);
     sorted.get(rank - 1).copied().unwrap_or_default()

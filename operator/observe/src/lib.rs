@@ -1,11 +1,11 @@
 //! Observes every node of a testnet and the host, and gives the observations to `netsplit_plan`, which judges
 //! them.
 //!
-//! * [`Observer`]: for each node a block stream, resumed where it broke off, and a slow status poll.
-//! * [`host`]: how busy the host is, so that a late observation does not count as a failing chain.
-//! * [`timeline`]: a bounded list of events at the nodes.
+//! * [`Observer`] streams each node's blocks, resumes interrupted streams, and polls each node's status.
+//! * [`host`] measures how busy the host is, so that a late observation does not count against the chain.
+//! * [`timeline`] defines the events that are recorded for nodes.
 //!
-//! Buffers are bounded, and the observation counts what did not fit.
+//! All buffers are bounded, and each observation includes the number of entries that did not fit.
 
 mod chain;
 mod clock;

@@ -11,51 +11,53 @@ use serde::Serialize;
 use crate::offset::Offset;
 use crate::ring::{Cursor, Ring};
 
-/// How long after the node has told a height its block may arrive without a time of its own.
+/// How long a block without its own timestamp may take to arrive after the node's status has reported its
+/// height. After this time, the stream counts as lagging.
 const MAX_LAG_MS: u64 = 1_000;
-/// A stream that lags reads its blocks in batches, each within this time.
+/// A lagging stream reads its blocks in batches. This is the longest time that one batch may take.
 const BATCH_MS: u64 = 5_000;
 const MAX_UNREAD: usize = 256;
 
-/// A node as of now, for people and scripts.
+/// The current state of a node, as shown to users and scripts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeView {
     pub name: String,
-    /// Its block stream is open.
+    /// Whether the node's block stream is open.
     pub following: bool,
-    /// Why it is not.
+    /// The reason why the block stream is not open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Its last answer that was of no use.
+    /// The node's last unusable answer.
     #[serde(skip)]
     pub unusable: Option<Complaint>,
-    /// The identity that its peers know; empty until it has answered.
+    /// The identity by which the node's peers know it. It is empty until the node has answered.
     #[serde(skip)]
     pub identity: String,
-    /// Version of its software; empty until it has answered.
+    /// The version of the node's software. It is empty until the node has answered.
     pub version: String,
-    /// The height that its consensus works on, by its last status.
+    /// The height that the node's consensus is working on, according to its last status.
     pub height: u64,
-    /// Its newest final block by that status. The stream reaches it later, after the older blocks.
+    /// The final height in the node's last status. The stream reaches this height later, because it delivers
+    /// the older blocks first.
     #[serde(skip)]
     pub told_final_height: u64,
-    /// By that status it has lost blocks that its stream has shown.
+    /// Whether the last status shows that the node has lost blocks that its stream had delivered.
     #[serde(skip)]
     pub has_lost_blocks: bool,
-    /// The newest final block that its stream has shown; see [`Self::held_height`].
+    /// The height of the newest final block that the stream has delivered. See also [`Self::held_height`].
     pub final_height: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub final_id: Option<String>,
-    /// When that became final, Unix milliseconds.
+    /// The time at which that block became final, in Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_final_at_ms: Option<u64>,
-    /// Neighbours that it is connected to, by its last status. It is never its own neighbour.
+    /// The number of connected peers, according to the last status. The node itself is never counted.
     pub peers: u32,
-    /// Their names.
+    /// The names of the connected peers.
     #[serde(skip)]
     pub neighbours: Arc<[String]>,
-    /// As in [`NodeState`].
+    /// The identities of the connected peers that the node has dialled, as in [`NodeState`].
     #[serde(skip)]
     pub dialled: Arc<[String]>,
     #[serde(skip)]
@@ -65,17 +67,18 @@ pub struct NodeView {
     #[serde(skip)]
     pub consensus: Arc<ConsensusState>,
     pub catching_up: bool,
-    /// Transactions that wait at it.
+    /// The number of transactions that are waiting in the node's mempool.
     pub mempool: u64,
-    /// When its status was last requested, and when the last answered request was sent; Unix milliseconds.
+    /// The time of the last status request, in Unix milliseconds. `answered_at_ms` is the time at which the
+    /// last answered request was sent.
     #[serde(skip)]
     pub asked_at_ms: Option<u64>,
     #[serde(skip)]
     pub answered_at_ms: Option<u64>,
-    /// The time of its clock in that answer.
+    /// The time that the node reported in its last status.
     #[serde(skip)]
     pub clock: Option<ToldTime>,
-    /// The time of its clock when it finalized its newest block.
+    /// The time, by the node's own clock, at which it finalized its newest block.
     #[serde(skip)]
     pub block_clock: Option<ToldTime>,
 }
@@ -83,10 +86,11 @@ pub struct NodeView {
 /// A time that a node reported, compared with the observer's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ToldTime {
-    /// When it was requested, or arrived without a request; Unix milliseconds by the observer's clock.
+    /// When the time was requested, or when it arrived if there was no request. This is in Unix milliseconds
+    /// on the observer's clock.
     pub at_ms: u64,
-    /// By how much it was ahead when it arrived. A correct clock is a little behind, by the time of the
-    /// answer's way.
+    /// How far the reported time was ahead of the observer's clock when it arrived. A correct clock appears
+    /// slightly behind, because the answer takes time to travel.
     pub lead_ms: i64,
 }
 
@@ -127,25 +131,27 @@ impl Final {
 struct Inner {
     view: NodeView,
     blocks: Ring<Final>,
-    /// Blocks that the node had pruned before they could be read; a running total.
+    /// The total number of blocks that the node pruned before they could be read.
     skipped: u64,
-    /// Its clock is not used.
+    /// Whether the timestamps in the node's blocks are ignored.
     doubted: bool,
-    /// Of its clock; `None` until it has told its time.
+    /// The offset of the node's clock, or `None` until the node has reported its time.
     offset: Option<Offset>,
-    /// Its final height at its first answer. Until the stream has reached it, silence says nothing.
+    /// The lowest final height that the node has reported in a status, normally that of its first answer.
+    /// Until the stream has reached this height, the absence of new blocks means nothing.
     backlog_height: Option<u64>,
-    /// The final heights that it has told and its stream has not reached, the oldest first.
+    /// The final heights that the node has reported but the stream has not reached yet, oldest first.
     unread: VecDeque<Awaited>,
-    /// The height that its stream waits for, and since when.
+    /// The height that the stream is waiting for, and when it began to wait.
     awaited: Awaited,
-    /// What it holds, as far as it has answered since its stream was opened.
+    /// Which chain the node has, according to its answers since the stream was opened.
     held_chain: HeldChain,
-    /// The stream that is open has shown a block.
+    /// Whether the current stream has delivered a block.
     has_streamed: bool,
-    /// By its last answer. One answer is not enough: a node's status may be a moment behind its stream.
+    /// A drop in the final height that only the last answer shows. One answer is not enough, because a node's
+    /// status may briefly lag behind its stream.
     suspected_fall: Option<Fall>,
-    /// By two answers in a row; the last such fall.
+    /// The last drop in the final height that two consecutive answers have confirmed.
     fall: Option<Fall>,
 }
 
@@ -155,18 +161,20 @@ struct Awaited {
     since_ms: u64,
 }
 
-/// Which chain a node holds.
+/// The chain that a node has, compared with the one that the observer follows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HeldChain {
-    /// The one that is followed, or that is not known.
+    /// The node has the followed chain, or nothing is known to the contrary.
     Followed,
-    /// No block.
+    /// The node has no blocks.
     Nothing,
-    /// Less than it had: it fetches the chain again, or has begun another one.
+    /// The node has fewer blocks than before. It is either fetching the chain again, or has started a new
+    /// one.
     Less,
 }
 
-/// Shared by the tasks that follow the node and by readers. It is locked briefly, never across an await.
+/// The state of one node, shared between the tasks that follow it and the readers. The lock is only taken
+/// briefly, and never across an await.
 pub(crate) struct Node {
     inner: Mutex<Inner>,
 }
@@ -179,7 +187,8 @@ pub(crate) struct NodeCursor {
 }
 
 impl Inner {
-    /// To be called with a final height that was requested after the newest block of the open stream.
+    /// Checks whether the node's final height has dropped. `reported` must come from a status that was
+    /// requested after the newest block of the open stream arrived.
     fn see_fall(&mut self, told: u64, now_ms: u64) {
         let from = self.view.final_height;
         let fall = Fall { from, to: told, shown_at_ms: self.awaited.since_ms, at_ms: now_ms };
@@ -193,38 +202,41 @@ impl Inner {
         }
     }
 
-    /// Blocks that are timed on arrival and read late would show progress where there is none.
+    /// Returns whether the stream lags behind the node's status. This only matters for blocks that are
+    /// timestamped on arrival: if they are read late, they suggest progress where there is none.
     fn lags(&self) -> bool {
         let is_late = |told: &Awaited| self.view.answered_at_ms > Some(told.since_ms + MAX_LAG_MS);
         self.view.block_clock.is_none() && self.unread.front().is_some_and(is_late)
     }
 
-    /// When a stream that lags has last delivered a block.
+    /// Returns when the stream last delivered a block, if it is lagging.
     fn lagging_block_ms(&self) -> Option<u64> {
         (self.view.following && self.has_streamed && self.lags()).then_some(self.awaited.since_ms)
     }
 }
 
-/// The news about a node for one reader.
+/// What has changed at a node since one reader last read it.
 pub(crate) struct News {
     pub view: NodeView,
     pub blocks: Vec<Final>,
     pub lost: u64,
-    /// The stream still delivers blocks from before the observer's start, or lags.
+    /// Whether the stream is still delivering blocks from before the observer started, or is lagging.
     pub has_backlog: bool,
     lagging_block_ms: Option<u64>,
     pub fall: Option<Fall>,
 }
 
 impl News {
-    /// The stream lags though it delivers blocks, which that of a node that hangs does not.
+    /// Returns whether the stream is lagging but still delivers blocks. The stream of a hung node delivers
+    /// none.
     pub fn outruns_stream(&self, now_ms: u64) -> bool {
         self.lagging_block_ms.is_some_and(|at_ms| now_ms < at_ms + BATCH_MS)
     }
 }
 
 impl NodeView {
-    /// The final height to show: a node that has lost its data is where it says, not where it was.
+    /// Returns the final height to display. For a node that has lost its data, this is the height that it
+    /// currently reports, not the one that it had reached.
     pub fn held_height(&self) -> u64 {
         if self.has_lost_blocks { self.told_final_height.min(self.final_height) } else { self.final_height }
     }
@@ -235,7 +247,7 @@ impl NodeView {
         Some(if self.told_final_height <= self.final_height { asked_at_ms } else { 0 })
     }
 
-    /// How far its head is above its final height. `height` is the one after the head.
+    /// Returns how far the node's head is above its final height. Note that `height` is one above the head.
     pub(crate) fn unfinal_blocks(&self) -> u64 {
         self.height.saturating_sub(1).saturating_sub(self.told_final_height.max(self.final_height))
     }
@@ -271,13 +283,13 @@ impl Node {
         self.inner.lock().view.clone()
     }
 
-    /// For a reader that starts now.
+    /// Returns a cursor for a reader that starts now.
     pub fn cursor(&self) -> NodeCursor {
         let inner = self.inner.lock();
         NodeCursor { blocks: inner.blocks.end(), skipped: inner.skipped }
     }
 
-    /// For a reader that knows the node's blocks up to a height.
+    /// Returns a cursor for a reader that already knows the node's blocks up to `height`.
     pub fn cursor_after(&self, height: u64) -> NodeCursor {
         let inner = self.inner.lock();
         NodeCursor { blocks: inner.blocks.first(|block| block.height > height), skipped: inner.skipped }
@@ -298,7 +310,7 @@ impl Node {
         news
     }
 
-    /// Its stream begins at that height.
+    /// Records that the node's stream has opened, starting at `height`.
     pub fn connected(&self, height: u64, now_ms: u64) {
         let inner = &mut *self.inner.lock();
         inner.awaited = Awaited { height, since_ms: now_ms };
@@ -311,7 +323,7 @@ impl Node {
         self.inner.lock().held_chain
     }
 
-    /// Its blocks so far were of a chain that no node holds any more.
+    /// Forgets the node's blocks, because they belong to a chain that no node has any more.
     pub fn forget_blocks(&self) {
         let inner = &mut *self.inner.lock();
         inner.unread.clear();
@@ -346,7 +358,7 @@ impl Node {
         self.inner.lock().doubted = true;
     }
 
-    /// Records the answer to the request of that time.
+    /// Records the answer to the status request that was sent at `requested_at_ms`.
     pub fn status(&self, state: NodeState, requested_at_ms: u64, now_ms: u64) {
         let inner = &mut *self.inner.lock();
         if let Some(reported_ms) = state.time_ms {
@@ -358,7 +370,7 @@ impl Node {
         if state.final_height > inner.view.final_height && inner.unread.len() < MAX_UNREAD {
             inner.unread.push_back(Awaited { height: state.final_height, since_ms: now_ms });
         }
-        // An older answer may be from before its newest block.
+        // The answer to an older request may predate the node's newest block.
         if inner.view.following && requested_at_ms > inner.awaited.since_ms {
             inner.held_chain = match state.final_height {
                 height if height + 1 < inner.awaited.height => HeldChain::Less,
@@ -387,15 +399,16 @@ impl Node {
         view.mempool = state.mempool;
     }
 
-    /// Returns when the block became final, on the observer's clock: the node's time less the offset of its
-    /// clock, and `now_ms` at the latest. That also stands in if the node tells no time or its clock is not
-    /// used.
+    /// Records a final block, and returns when it became final on the observer's clock.
+    ///
+    /// That is the node's timestamp corrected by the offset of its clock, but no later than `now_ms`. It is
+    /// `now_ms` if the node reports no timestamp, or if its timestamps are ignored.
     pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
         let inner = &mut *self.inner.lock();
         let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
-        // If the node reports no time of its own, that of the block is from its adapter's poll.
+        // If the node does not report its own time, the block's timestamp comes from its adapter's poll.
         let is_polled = inner.view.clock.is_none();
         inner.blocks.push(Final { is_polled, ..Final::of(block, at_ms, claimed_ms.is_none()) });
         inner.unread.retain(|told| told.height > block.height);
@@ -413,7 +426,7 @@ impl Node {
         at_ms
     }
 
-    /// Another block at a height that the node has reported before.
+    /// Records a different block at a height that the node has already reported.
     pub fn replaced(&self, block: &BlockSeen, now_ms: u64) {
         self.inner.lock().blocks.push(Final::of(block, now_ms, true));
     }

@@ -24,13 +24,16 @@ use crate::timeline::NodeEvent;
 pub struct ObserverConfig {
     /// The first height to follow, at least 1.
     pub from_height: u64,
-    /// Blocks kept for each node, for watches that have not read them yet; some 150 bytes each.
+    /// The number of blocks that are kept per node for watches that have not read them yet. Each takes about
+    /// 150 bytes.
     pub blocks_kept: usize,
-    /// Events kept for all nodes together.
+    /// The number of events that are kept, for all nodes together.
     pub events_kept: usize,
-    /// Pause between two status calls to one node: height, peers and mempool are this old at most.
+    /// The interval between two status calls to a node, and thus the maximum age of its height, peers and
+    /// mempool size.
     pub status_every: Duration,
-    /// Pause after a stream broke off, doubled up to the limit while it cannot be opened.
+    /// The delay before a broken stream is reopened. It doubles after each failed attempt, up to
+    /// `backoff_limit`.
     pub backoff: Duration,
     pub backoff_limit: Duration,
 }
@@ -53,19 +56,19 @@ impl Default for ObserverConfig {
 pub struct ProcessState {
     pub node: String,
     pub up: bool,
-    /// How often it was started again.
+    /// The number of times that the process was restarted.
     pub restarts: u32,
 }
 
-/// What the tasks that follow nodes share with readers.
+/// The state that the follower tasks share with the readers.
 pub(crate) struct Shared {
     pub config: ObserverConfig,
     pub nodes: Vec<Arc<Node>>,
     events: Mutex<Ring<NodeEvent>>,
     chain: Mutex<ChainLog>,
-    /// Tells the followers to begin at the first block again.
+    /// Signals the followers to start again at the first block.
     pub new_chains: watch::Sender<()>,
-    /// Counts changes.
+    /// A counter that is incremented on every change.
     changed: watch::Sender<u64>,
 }
 
@@ -87,9 +90,9 @@ impl Shared {
 /// Follows all nodes of a testnet until it is dropped.
 pub struct Observer {
     shared: Arc<Shared>,
-    /// `None` under virtual time.
+    /// The sampler of the host. It is `None` under virtual time, and if a test has replaced the host.
     host: Option<Arc<HostSampler>>,
-    /// Ends its tasks when dropped.
+    /// The follower tasks, which are aborted when this is dropped.
     _tasks: JoinSet<()>,
 }
 
@@ -100,12 +103,13 @@ impl fmt::Debug for Observer {
 }
 
 impl Observer {
-    /// Starts to follow all nodes, by name, in the background of the current tokio runtime.
+    /// Starts following all nodes in background tasks of the current tokio runtime. `clients` has the name
+    /// and the client of each node.
     pub fn start(clients: Vec<(String, Arc<dyn ChainClient>)>) -> Self {
         Self::start_with(ObserverConfig::default(), clients)
     }
 
-    /// As [`start`](Self::start), configured.
+    /// Works like [`start`](Self::start), but with a custom configuration.
     pub fn start_with(config: ObserverConfig, clients: Vec<(String, Arc<dyn ChainClient>)>) -> Self {
         let (changed, _) = watch::channel(0);
         let shared = Arc::new(Shared {
@@ -125,34 +129,35 @@ impl Observer {
         Self { shared, host: measures_host.then(|| Arc::new(HostSampler::start())), _tasks: tasks }
     }
 
-    /// All nodes as of now, in the order given.
+    /// Returns the current state of all nodes, in the order of their clients.
     pub fn nodes(&self) -> Vec<NodeView> {
         self.shared.nodes.iter().map(|node| node.view()).collect()
     }
 
-    /// The node at this place of that order.
+    /// Returns the node at `index` in the order of [`nodes`](Self::nodes).
     pub fn node(&self, index: usize) -> Option<NodeView> {
         self.shared.nodes.get(index).map(|node| node.view())
     }
 
-    /// The chain over all nodes, with at most so many of its newest blocks.
+    /// Returns the chain as seen across all nodes, with at most `blocks` of its newest blocks.
     pub fn chain(&self, blocks: usize) -> ChainView {
         self.shared.chain().view(blocks)
     }
 
-    /// Another block than this one that the nodes' streams have shown at its height, if that is still kept.
+    /// Returns the id of a block other than `id` that a node's stream has delivered at `height`, if that
+    /// height is still kept.
     pub fn rival_of(&self, height: u64, id: Id) -> Option<Id> {
         self.shared.chain().rival_of(height, id)
     }
 
-    /// Whether every node has answered that it no longer holds the chain that is followed, as when all have lost
-    /// their data.
+    /// Returns whether every node has reported that it does not have the followed chain any more, for example
+    /// because all of them have lost their data.
     pub fn has_lost_its_chain(&self) -> bool {
         let chains = || self.shared.nodes.iter().map(|node| node.held_chain());
         chains().all(|chain| chain != HeldChain::Followed) && chains().any(|chain| chain == HeldChain::Less)
     }
 
-    /// Forgets all blocks, and follows each node from its first one.
+    /// Forgets all blocks, and follows each node again from its first block.
     pub fn follow_new_chain(&self) {
         self.shared.nodes.iter().for_each(|node| node.forget_blocks());
         *self.shared.chain() = ChainLog::default();
@@ -160,20 +165,21 @@ impl Observer {
         self.shared.changed();
     }
 
-    /// From now on the observer's time of receipt counts as the finality of that node's blocks, since a fault
-    /// is about to offset the node's clock. This is permanent: later reports may still have times of that
-    /// clock.
+    /// Ignores the timestamps in this node's blocks from here on, and uses the time of their arrival instead.
+    /// Call this before a fault shifts the node's clock. The effect is permanent, because later reports may
+    /// still contain times from the shifted clock.
     pub fn doubt(&self, node: &str) {
         let named = self.shared.nodes.iter().filter(|known| known.view().name == node);
         named.for_each(|known| known.doubt());
     }
 
-    /// Changes with every block, status and connection. To wait for a condition, check it after each change.
+    /// Returns a receiver that is notified of every block, status and change of a connection. To wait for a
+    /// condition, check it after each notification.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.shared.changed.subscribe()
     }
 
-    /// Waits until that holds for the nodes. The caller sets the deadline.
+    /// Waits until `condition` is true for the nodes. The caller is responsible for a timeout.
     pub async fn wait_until(&self, mut condition: impl FnMut(&[NodeView]) -> bool) {
         let mut changes = self.changes();
         while !condition(&self.nodes()) {
@@ -192,20 +198,21 @@ impl Observer {
         }
     }
 
-    /// Continues the watch of another process: reports each block above the node's known height, also those
-    /// that became final before this call.
+    /// Continues the watch of another process. The watch reports each block above the height that `known`
+    /// returns for its node, including blocks that became final before this call.
     pub fn watch_after(&self, known: impl Fn(&str) -> u64) -> Watch {
         let cursor = |node: &Arc<Node>| node.cursor_after(known(&node.view().name));
         Watch { cursors: self.shared.nodes.iter().map(cursor).collect(), ..self.watch() }
     }
 
-    /// The events at the nodes since the observer started, oldest first, and how many older ones were
-    /// dropped.
+    /// Returns the node events since the observer started, oldest first, and the number of older ones that
+    /// were dropped.
     pub fn events(&self) -> (Vec<NodeEvent>, u64) {
         self.events_since(&mut EventCursor::default())
     }
 
-    /// The events since that cursor's last use, and how many were dropped before it could read them.
+    /// Returns the events since `cursor` was last used, and the number that were dropped before it could read
+    /// them.
     pub fn events_since(&self, cursor: &mut EventCursor) -> (Vec<NodeEvent>, u64) {
         let events = self.shared.events.lock();
         let (new, lost) = events.read(&mut cursor.0);
@@ -213,7 +220,7 @@ impl Observer {
     }
 }
 
-/// The position of a reader of events; a new one has read none.
+/// The position of a reader of events. The default cursor has not read any.
 #[derive(Debug, Clone, Copy)]
 pub struct EventCursor(Cursor);
 
@@ -223,7 +230,7 @@ impl Default for EventCursor {
     }
 }
 
-/// One reader of an observer: each snapshot has the news since the last one.
+/// One reader of an observer. Each of its snapshots contains what has changed since the previous one.
 pub struct Watch {
     shared: Arc<Shared>,
     cursors: Vec<NodeCursor>,
@@ -242,10 +249,10 @@ impl fmt::Debug for Watch {
 }
 
 impl Watch {
-    /// The news since the last snapshot, or since the watch began. The backend's observations are arguments:
-    /// a node that is not in `processes` counts as not running.
+    /// Returns what has changed since the last snapshot, or since the watch began. The arguments are the
+    /// backend's observations, and a node that is not in `processes` counts as not running.
     ///
-    /// Blocks that did not fit the observer's buffer between two snapshots are counted in `lost_blocks`.
+    /// Blocks that did not fit into the observer's buffer between two snapshots are counted in `lost_blocks`.
     pub fn snapshot(&mut self, processes: &[ProcessState], faults: Vec<FaultObserved>) -> Observed {
         let processes: BTreeMap<_, _> = processes.iter().map(|process| (&process.node, process)).collect();
         let nodes = self.shared.nodes.iter().zip(&mut self.cursors).map(|(node, cursor)| {

@@ -1,10 +1,10 @@
-//! How far a node's clock is from the observer's.
+//! Estimates the offset between a node's clock and the observer's.
 
-/// Times are whole milliseconds on both sides.
+/// The allowance for rounding, because both sides use whole milliseconds.
 const ROUNDING_MS: i64 = 1;
 
-/// The bounds of a clock's lead. Each answer narrows them: the node read its clock between the request and
-/// the answer.
+/// The lower and upper bound on how far a node's clock is ahead. Each answer narrows the bounds, because the
+/// node read its clock between the request and the answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Offset {
     least_ms: i64,
@@ -12,7 +12,7 @@ pub(crate) struct Offset {
 }
 
 impl Offset {
-    /// By one answer.
+    /// Returns the bounds that follow from one answer.
     pub fn of(requested_at_ms: u64, reported_ms: u64, answered_at_ms: u64) -> Self {
         let lead = |at_ms: u64| reported_ms.cast_signed().saturating_sub(at_ms.cast_signed());
         Self {
@@ -21,15 +21,16 @@ impl Offset {
         }
     }
 
-    /// A newer answer that does not fit shows that the clock was set, or has drifted.
+    /// Intersects these bounds with those of a newer answer. If they do not overlap, the clock was set or has
+    /// drifted, and the newer bounds replace the old ones.
     pub fn and(self, newer: Self) -> Self {
         let both =
             Self { least_ms: self.least_ms.max(newer.least_ms), most_ms: self.most_ms.min(newer.most_ms) };
         if both.least_ms <= both.most_ms { both } else { newer }
     }
 
-    /// A time of the node on the observer's clock. It is moved by no more than is sure, so a right clock stays
-    /// as it is.
+    /// Converts a time of the node to the observer's clock. It applies the smallest correction within the
+    /// bounds, so the times of a correct clock stay unchanged.
     pub fn correct(self, reported_ms: u64) -> u64 {
         reported_ms.saturating_add_signed(-self.most_ms.min(0).max(self.least_ms).max(-i64::MAX))
     }

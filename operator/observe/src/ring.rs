@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 /// The newest entries, numbered from 0 in their order.
 pub(crate) struct Ring<T> {
     entries: VecDeque<T>,
-    /// Number of the oldest kept entry.
+    /// The number of the oldest entry that is kept.
     first: u64,
     capacity: usize,
 }
@@ -28,27 +28,28 @@ impl<T> Ring<T> {
         self.entries.push_back(entry);
     }
 
-    /// Behind the newest entry: a reader that starts now.
+    /// Returns a cursor after the newest entry, for a reader that starts now.
     pub fn end(&self) -> Cursor {
         Cursor(self.first + self.entries.len() as u64)
     }
 
-    /// Before the first kept entry for which `predicate` is true; behind the newest one if there is none.
+    /// Returns a cursor at the first kept entry for which `predicate` is true, or after the newest entry if
+    /// there is none.
     pub fn first(&self, predicate: impl FnMut(&T) -> bool) -> Cursor {
         let place = self.entries.iter().position(predicate);
         place.map_or_else(|| self.end(), |place| Cursor(self.first + place as u64))
     }
 
-    /// Before the first entry of all: for a reader of everything.
+    /// Returns a cursor at the very first entry, for a reader that wants everything.
     pub fn beginning() -> Cursor {
         Cursor(0)
     }
 
-    /// The entries that this reader has not read, oldest first, and how many were dropped before. Moves the
-    /// cursor to the end.
+    /// Returns the entries that this reader has not read yet, oldest first, and the number that were dropped
+    /// before it could read them. Moves the cursor to the end.
     pub fn read(&self, cursor: &mut Cursor) -> (impl Iterator<Item = &T>, u64) {
         let lost = self.first.saturating_sub(cursor.0);
-        // Within the entries: a cursor is never beyond the end.
+        // This is within the entries, because a cursor is never beyond the end.
         let skip = cursor.0.saturating_sub(self.first) as usize;
         *cursor = self.end();
         (self.entries.iter().skip(skip), lost)

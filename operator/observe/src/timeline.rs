@@ -1,4 +1,4 @@
-//! Events at the nodes, as observed.
+//! The events that the observer records for nodes.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeEvent {
-    /// Unix milliseconds.
+    /// The time of the event, in Unix milliseconds.
     pub at_ms: u64,
     pub node: String,
     #[serde(flatten)]
@@ -20,11 +20,12 @@ pub struct NodeEvent {
 #[serde(tag = "kind", rename_all = "kebab-case", rename_all_fields = "camelCase")]
 #[non_exhaustive]
 pub enum NodeEventKind {
-    /// Its block stream is open, from that height on.
+    /// The node's block stream has opened, starting at height `from`.
     Connected { from: u64 },
-    /// The stream broke off, or could not be opened for the first time since it broke off.
+    /// The stream was interrupted, or could not be opened. This is reported once, until the stream opens
+    /// again.
     Disconnected { reason: String },
-    /// It no longer holds blocks that were not seen yet.
+    /// The node pruned these blocks before the observer could read them.
     Skipped { from: u64, to: u64 },
 }
 

@@ -1,4 +1,4 @@
-//! The observer against fake nodes.
+//! Tests of the observer against fake nodes.
 
 #[path = "../../chains/builtin/tests/integration/fake/mod.rs"]
 mod fake;
@@ -145,7 +145,7 @@ async fn a_node_that_disconnects_and_comes_back_is_reported_once_each() {
     let (events, lost) = observer.events();
     assert_eq!(lost, 0);
     let of_a: Vec<_> = events.iter().filter(|event| event.node == "a").map(|event| &event.kind).collect();
-    // One `Disconnected` event, whatever the number of failed attempts.
+    // There is one `Disconnected` event, regardless of the number of failed attempts.
     assert!(
         matches!(
             &of_a[..],
@@ -212,7 +212,7 @@ async fn the_nodes_own_time_of_finality_counts() {
     let before = now_ms();
     make_blocks(&chain, 0, 1);
     until_height(&observer, 1).await;
-    // The node reports no time, so the observer's counts.
+    // The node reports no time, so the observer's time is used.
     let unknown = snapshot(&mut watch)[0].new_blocks[0].at_ms;
     assert!((before..=now_ms()).contains(&unknown), "{unknown}");
 
@@ -221,7 +221,7 @@ async fn the_nodes_own_time_of_finality_counts() {
     until_height(&observer, 2).await;
     assert_eq!(snapshot(&mut watch)[0].new_blocks[0].at_ms, before - 5_000);
 
-    // A time after the report is replaced by that of the report.
+    // A timestamp that is later than the block's arrival is replaced by the time of arrival.
     chain.set_final_at_ms(before + 3_600_000);
     make_blocks(&chain, 0, 1);
     until_height(&observer, 3).await;
@@ -229,8 +229,8 @@ async fn the_nodes_own_time_of_finality_counts() {
     assert!((before..=now_ms()).contains(&claimed), "{claimed}");
 }
 
-/// A clock that is not used does not date blocks, but its offset is still measured. The other node's time is
-/// moved by that offset.
+/// An ignored clock does not timestamp blocks, but its offset is still measured. The other node's timestamp
+/// is corrected by its offset.
 #[tokio::test(start_paused = true)]
 async fn the_times_of_a_doubted_node_do_not_count() {
     let chain = Chain::new();

@@ -1,18 +1,19 @@
-//! The kernel's figures about its CPUs; none where it has no such file.
+//! Reads the kernel's CPU statistics. A figure is `None` if the kernel does not provide its file.
 
 use std::collections::VecDeque;
 use std::fs;
 use std::time::{Duration, Instant};
 
-/// The kernel counts steal in ticks of 10 ms. A step of 50 ms has ten of them on two CPUs, so that a host which
-/// loses a twentieth of its time would often seem to lose a quarter.
+/// The time over which CPU steal is measured. The kernel counts steal in ticks of 10 ms, so one step of 50 ms
+/// has only ten ticks on two CPUs. With so few, a host that loses 5 % of its time would often appear to lose
+/// 25 %.
 const STEAL_WINDOW: Duration = Duration::from_millis(500);
 
-/// Running totals at one moment.
+/// The kernel's cumulative CPU counters at one moment.
 #[derive(Debug, Clone)]
 pub(super) struct CpuTimes {
     at: Instant,
-    /// How long some task had waited for a CPU, since boot.
+    /// The total time since boot in which some task was waiting for a CPU.
     stalled: Option<Duration>,
     ticks: Option<Ticks>,
 }
@@ -24,9 +25,9 @@ struct Ticks {
 }
 
 impl CpuTimes {
-    /// Two small reads of /proc, some ten microseconds.
+    /// Reads the counters. The two small reads of `/proc` take about ten microseconds.
     pub fn read() -> Self {
-        // A kernel may lack one of these files, or a container may hide it.
+        // The kernel may not have one of these files, or a container may hide it.
         let read = |path| fs::read_to_string(path).ok();
         Self {
             at: Instant::now(),
@@ -35,13 +36,14 @@ impl CpuTimes {
         }
     }
 
-    /// Share of the time since then, 0 to 1, in which some task waited for a CPU.
+    /// Returns the share of the time since `earlier`, from 0 to 1, in which some task waited for a CPU.
     pub fn pressure_since(&self, earlier: &Self) -> Option<f64> {
         let stalled = self.stalled?.saturating_sub(earlier.stalled?);
         share(stalled.as_secs_f64(), (self.at - earlier.at).as_secs_f64())
     }
 
-    /// Share of the CPUs' time since then, 0 to 1, that the hypervisor gave to other machines.
+    /// Returns the share of CPU time since `earlier`, from 0 to 1, that the hypervisor gave to other
+    /// machines.
     fn steal_since(&self, earlier: &Self) -> Option<f64> {
         let (now, then) = (self.ticks?, earlier.ticks?);
         share(now.steal.saturating_sub(then.steal) as f64, now.total.saturating_sub(then.total) as f64)
@@ -68,20 +70,21 @@ impl StealWindow {
     }
 }
 
-/// None when no time has passed: ticks are 10 ms long.
+/// Returns `part / whole`, or `None` if no time has passed. That can happen, because a tick is 10 ms long.
 fn share(part: f64, whole: f64) -> Option<f64> {
     (whole > 0.0).then(|| (part / whole).clamp(0.0, 1.0))
 }
 
-/// The `total=` of the line `some avg10=0.00 avg60=0.00 avg300=0.00 total=12345`, microseconds.
+/// Parses `total=`, which is in microseconds, from the line
+/// `some avg10=0.00 avg60=0.00 avg300=0.00 total=12345`.
 fn stalled(text: &str) -> Option<Duration> {
     let line = text.lines().find(|line| line.starts_with("some "))?;
     let total = line.split(' ').find_map(|field| field.strip_prefix("total="))?;
     total.parse().ok().map(Duration::from_micros)
 }
 
-/// The line `cpu user nice system idle iowait irq softirq steal guest guest_nice`. Guest time is part of user
-/// time already.
+/// Parses the line `cpu user nice system idle iowait irq softirq steal guest guest_nice`. Guest time is
+/// skipped, because user time already includes it.
 fn ticks(text: &str) -> Option<Ticks> {
     let line = text.lines().find_map(|line| line.strip_prefix("cpu "))?;
     let fields: Vec<u64> =
