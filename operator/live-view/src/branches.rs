@@ -1,4 +1,4 @@
-//! The branches of a mined chain, from the blocks that its nodes build on. Pure.
+//! Derives the branches of a mined chain from the blocks that its nodes build on. This module does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,21 @@ use netsplit_plan::NodeIndex;
 
 use crate::snapshot::Branch;
 
-/// Final blocks that are looked at: a side of a split may be that far behind the other one.
+/// The number of final blocks that are searched, because one side of a split may be that far behind the
+/// other.
 pub(crate) const FINALS: usize = 256;
 
 /// The nodes that build on one block.
 struct Tip {
     height: u64,
     id: Id,
-    /// By height: this block and those below it, as far as they are known.
+    /// The ids of this block and of its known ancestors, by height.
     line: BTreeMap<u64, Id>,
     nodes: Vec<NodeIndex>,
 }
 
 impl Tip {
-    /// `None` for a node that tells no mined block.
+    /// Returns the tip of a node, or `None` if it reports no mined block.
     fn of(view: &NodeView, nodes: Vec<NodeIndex>, finals: &BTreeMap<u64, Id>) -> Option<Self> {
         let mut line = BTreeMap::new();
         for block in forks::branch(view) {
@@ -37,7 +38,7 @@ impl Tip {
         Some(Self { height, id, line, nodes })
     }
 
-    /// Whether the other one is merely behind this one, as far as is known.
+    /// Returns whether `other` is an ancestor of this tip, as far as is known.
     fn builds_on(&self, other: &Self) -> bool {
         self.line.get(&other.height).is_none_or(|id| *id == other.id)
     }
@@ -51,8 +52,8 @@ impl Tip {
     }
 }
 
-/// The highest first, or none if all nodes build on the same block. A node that is behind counts for the
-/// branch that it is on, and for none if it has not reached the fork.
+/// Returns the branches, highest first, or none if all nodes build on the same block. A node that is behind
+/// counts for the branch that it is on, and for no branch if it has not reached the fork yet.
 pub(crate) fn of<'a>(
     views: impl Iterator<Item = (NodeIndex, &'a NodeView)>,
     finals: impl FnOnce() -> Vec<ChainBlock>,
@@ -95,7 +96,7 @@ mod tests {
 
     use super::*;
 
-    /// A node whose chain has these ids from height 0 on, and is final up to this height.
+    /// Returns a node whose chain has these ids, starting at height 0, and is final up to `final_height`.
     fn node(ids: &[u8], final_height: usize) -> NodeView {
         let block = |height: usize| MinedBlock {
             height: height as u64,

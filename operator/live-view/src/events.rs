@@ -1,4 +1,5 @@
-//! Events: the differences between one look at a testnet and the next. Pure.
+//! Derives events from the differences between two successive observations of a testnet. This module does no
+//! I/O.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -57,7 +58,7 @@ fn of_faults(last: &[Fault], now: &[Fault]) -> News {
     ended.map(|fault| (Tone::Good, format!("healed: {}", fault.title))).chain(changed).collect()
 }
 
-/// Nodes that change together share one event.
+/// Returns the events for the nodes whose state has changed. Nodes that change together share one event.
 fn of_nodes(layout: &[Place], last: &[Node], now: &[Node]) -> News {
     let mut changed: BTreeMap<&str, (Tone, Vec<String>)> = BTreeMap::new();
     for ((place, old), node) in layout.iter().zip(last).zip(now) {
@@ -91,7 +92,7 @@ fn of_chain(last: &Chain, now: &Chain) -> Option<(Tone, String)> {
     }
 }
 
-/// Only what the testnet itself does not show.
+/// Returns the new events of a run, except those that the testnet's own events already cover.
 fn of_run(last: Option<&RunView>, run: &RunView) -> News {
     let known = last.filter(|last| last.started_ms == run.started_ms).map_or(0, |last| last.timeline.len());
     let tone = |kind| match kind {

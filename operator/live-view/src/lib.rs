@@ -1,7 +1,8 @@
-//! What a running testnet looks like, on any backend. It only reads a session, and no verdict depends on it.
+//! Provides a live view of a running testnet, on any backend. This crate only reads from a session, and no
+//! verdict depends on it.
 //!
-//! * [`snapshot`]: the data that the live page and `netsplit top` draw.
-//! * [`metrics`]: links, faults, experiment and load for Prometheus.
+//! * [`snapshot`] defines the data that the live page and `netsplit top` display.
+//! * [`metrics`] exports the links, the faults, the experiment and the load to Prometheus.
 //!
 //! To change what the live page and `netsplit top` know, edit `snapshot.rs`. Run `make gen` after you change
 //! a metric in `metrics/`.

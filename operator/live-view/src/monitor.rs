@@ -16,14 +16,15 @@ use crate::{
     usage::{self, Sample},
 };
 
-/// Events are this late at most.
+/// The interval at which the testnet is checked for events, and thus the longest delay of an event.
 const LOOK_EVERY: Duration = Duration::from_millis(400);
-/// The pause between two samples of all nodes: at least the first, and the second for each node.
+/// The pause between two samples of all nodes, as a minimum and a time per node. The longer result applies.
 const SAMPLE_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(40));
-/// Sampling ends this long after the last snapshot.
+/// How long sampling continues after the last snapshot.
 const VIEWER_GONE: Duration = Duration::from_secs(3);
 
-/// Records events until it is dropped. It asks nodes for their usage and files only while snapshots are taken.
+/// Records a testnet's events until it is dropped. It asks the nodes for their resource usage and files only
+/// while someone is taking snapshots.
 #[derive(Debug)]
 pub struct Monitor {
     pub session: Arc<Session>,
@@ -48,7 +49,7 @@ impl Monitor {
         Arc::new(Self { session, layout, log, usage, files, viewed, _tasks: tasks })
     }
 
-    /// The part of a snapshot that changes with every block.
+    /// Returns the part of a snapshot that changes with every block.
     pub fn chain(&self) -> Chain {
         read::chain(&self.session)
     }
@@ -123,7 +124,8 @@ async fn sample_usage(
     }
 }
 
-/// Nothing for a node that does not answer: its state says why.
+/// Returns the shared files of a node. The list is empty if the node does not answer, and the node's state
+/// then shows why.
 async fn held_by(session: &Session, node: usize) -> Vec<HeldFile> {
     let Some(sharing) = &session.extras.sharing else { return Vec::new() };
     let listed = timeout(SAMPLE_PAUSE.0, sharing.files_of(node)).await;

@@ -1,4 +1,5 @@
-//! From a session to the parts of a snapshot. None of them waits for a backend, or looks at every link.
+//! Builds the parts of a snapshot from a session. None of these functions waits for a backend or iterates
+//! over all links.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -13,10 +14,10 @@ use crate::snapshot::{
 };
 
 const BLOCKS_SHOWN: usize = 12;
-/// A chain has stalled after two block times and this margin, in which a round may be lost to a proposer
-/// that is down.
+/// A chain counts as stalled after two block times plus this margin, which allows for a round that is lost
+/// because its proposer is down.
 const STALL_MARGIN: Duration = Duration::from_secs(3);
-/// Nodes that a sentence names; the others are counted.
+/// The maximum number of nodes that a sentence names. The rest are only counted.
 const NAMED: usize = 3;
 
 pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
@@ -35,7 +36,7 @@ pub(crate) fn layout(plan: &TestnetPlan) -> Vec<Place> {
     plan.nodes.iter().map(place).collect()
 }
 
-/// With discovery, neighbours are the nodes that have a session now.
+/// Adds the currently connected peers to the layout as neighbours, if the testnet uses discovery.
 pub(crate) fn with_sessions(session: &Session, mut layout: Vec<Place>) -> Vec<Place> {
     if session.plan.discovery.is_none() {
         return layout;
@@ -62,7 +63,7 @@ fn quality(links: netsplit_spec::Links) -> Quality {
     }
 }
 
-/// One for each node, also before they are followed.
+/// Returns one view for each node, even before the nodes are followed.
 pub(crate) fn views(session: &Session) -> Vec<NodeView> {
     let mut views = session.views();
     views.resize_with(session.plan.nodes.len(), NodeView::default);
@@ -95,7 +96,8 @@ pub(crate) fn chain(session: &Session) -> Chain {
     Chain { now_ms, health, heights, blocks: blocks.into_iter().map(block).collect(), branches }
 }
 
-/// None for two blocks that were found at once, which happens without any fault.
+/// Returns the branches of the chain. Two blocks that were merely mined at the same time do not count,
+/// because that happens without any fault.
 fn lasting_branches(session: &Session, views: &[NodeView]) -> Vec<Branch> {
     let counts = |(node, view): &(usize, &NodeView)| view.following && session.plan.nodes[*node].is_honest();
     let finals =
@@ -111,7 +113,7 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
     let statuses = session.state().await.nodes;
     let by_name: HashMap<&str, &NodeStatus> =
         statuses.iter().map(|status| (status.name.as_str(), status)).collect();
-    // Else each node would seem to have lost its peers.
+    // Without this check, every node of a chain that reports no peers would appear to have lost them.
     let peers_are_told = session.spec.capabilities().has(netsplit_spec::Feature::Peers);
     let node = |(index, view): (usize, NodeView)| {
         let peers_wanted = if peers_are_told { session.plan.wanted_peers(index) as u32 } else { 0 };
@@ -125,7 +127,7 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
             Process::Starting | Process::Running => NodeState::Starting,
             Process::Exited { .. } | Process::Failed { .. } => NodeState::Down,
         };
-        // The last answer of a node that no longer answers is outdated.
+        // If a node has stopped answering, its last answer is outdated.
         let peers = if state == NodeState::Running { view.peers } else { 0 };
         Node { state, peers, peers_wanted, restarts: status.restarts }
     };
@@ -163,7 +165,7 @@ pub(crate) fn title(effect: &Effect<String>) -> String {
     effect.link().map_or_else(|| format!("cut {ends}"), |link| format!("{}: {ends}", link.links))
 }
 
-/// `a, b and 48 more`.
+/// Formats a list of names briefly, such as `a, b and 48 more`.
 pub(crate) fn some_of(names: &[String]) -> String {
     match names.len() {
         ..=NAMED => names.join(", "),

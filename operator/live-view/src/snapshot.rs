@@ -1,7 +1,9 @@
-//! A testnet at one moment. Times are Unix milliseconds, and nodes are indices into [`Snapshot::layout`].
+//! The state of a testnet at one moment. Times are Unix milliseconds, and nodes are indices into
+//! [`Snapshot::layout`].
 //!
-//! The parts change at different rates, so that a stream sends few of them again. Their keys are public as
-//! the output of `netsplit top --json`: add, never rename.
+//! The data is divided into parts that change at different rates, so that a stream has to resend only a few
+//! of them. The keys are public, because `netsplit top --json` prints them. You may add keys, but never
+//! rename one.
 
 use netsplit_engine::links::OffLink;
 use netsplit_plan::{
@@ -16,20 +18,20 @@ pub struct Snapshot {
     pub layout: Vec<Place>,
     pub chain: Chain,
     pub nodes: Vec<Node>,
-    /// `None` for a node that has not answered twice in a row yet.
+    /// The resource usage of each node, or `None` until the node has answered twice in a row.
     pub usage: Vec<Option<Usage>>,
     /// The shared files of the nodes that answer.
     #[serde(default)]
     pub files: Vec<HeldFile>,
-    /// The links without faults, from each [zone](Place::zone) to each.
+    /// The quality of the links without faults, from each [zone](Place::zone) to each zone.
     pub base: Vec<Vec<Quality>>,
     pub links: Links,
-    /// Those in force.
+    /// The active faults.
     pub faults: Vec<Fault>,
-    /// The evidence of each of them, as one sentence.
+    /// The evidence for each active fault, as one sentence.
     pub evidence: Vec<String>,
     pub experiment: Option<Experiment>,
-    /// Oldest first.
+    /// The recent events, oldest first.
     pub events: Vec<Event>,
 }
 
@@ -47,23 +49,23 @@ pub struct Place {
     pub group: String,
     pub role: String,
     pub region: Option<String>,
-    /// Numbers the regions. Nodes without one share a zone.
+    /// The index of the node's region. All nodes without a region share one zone.
     pub zone: usize,
-    /// `None`: all other nodes.
+    /// The node's peers, or `None` if it is connected to all other nodes.
     pub neighbours: Option<Vec<NodeIndex>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Chain {
-    /// When this was read. A viewer's own clock may differ.
+    /// The time at which this was read. A viewer's own clock may differ.
     pub now_ms: u64,
     pub health: Health,
     /// The final height of each node.
     pub heights: Vec<u64>,
-    /// Newest first.
+    /// The newest final blocks, newest first.
     pub blocks: Vec<Block>,
-    /// While a mined chain is [`Health::Branched`] or forked; the highest first.
+    /// The branches of a mined chain that is [`Health::Branched`] or forked, highest first.
     #[serde(default)]
     pub branches: Vec<Branch>,
 }
@@ -71,11 +73,12 @@ pub struct Chain {
 /// Mined blocks that only some of the honest nodes build on.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Branch {
-    /// Of its newest block.
+    /// The height of the branch's newest block.
     pub height: u64,
     /// The first digits of that block's id.
     pub id: String,
-    /// The height of the last block that it shares with another branch; `None` if that is no longer known.
+    /// The height of the last block that this branch shares with another one, or `None` if that is not known
+    /// any more.
     pub after: Option<u64>,
     pub nodes: Vec<NodeIndex>,
 }
@@ -99,10 +102,10 @@ pub enum Health {
 #[serde(rename_all = "camelCase")]
 pub struct Block {
     pub height: u64,
-    /// The first digits of its id.
+    /// The first digits of the block's id.
     pub id: String,
     pub transactions: u32,
-    /// When the first node finalized it.
+    /// The time at which the first node finalized the block.
     pub final_at_ms: u64,
 }
 
@@ -121,7 +124,7 @@ pub enum NodeState {
     #[default]
     Starting,
     Running,
-    /// Its process runs, but its blocks cannot be followed.
+    /// The node's process is running, but its blocks cannot be followed.
     Silent,
     Paused,
     Down,
@@ -142,7 +145,7 @@ impl NodeState {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Usage {
-    /// Of one core.
+    /// The CPU usage, as a percentage of one core.
     pub cpu_percent: f64,
     pub memory_bytes: u64,
 }
@@ -161,7 +164,7 @@ pub struct Quality {
 pub struct Links {
     pub measured: usize,
     pub as_configured: usize,
-    /// The first of the others.
+    /// The first few links that are not as configured.
     pub off: Vec<OffLink>,
 }
 
@@ -170,9 +173,9 @@ pub struct Links {
 pub struct Fault {
     pub id: String,
     pub kind: String,
-    /// A line that stays short with any number of nodes.
+    /// A one-line description that stays short with any number of nodes.
     pub title: String,
-    /// `applying`, `proven` or `violated`.
+    /// The fault's state: `applying`, `proven` or `violated`.
     pub state: String,
     pub link_sets: Vec<LinkSet>,
     pub quality: Option<Quality>,

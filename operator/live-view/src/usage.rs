@@ -1,5 +1,5 @@
-//! Processor time and memory of nodes, from the standard `process_*` metrics, which nodes of any chain on
-//! any backend serve.
+//! Reads the CPU time and the memory of nodes from the standard `process_*` metrics, which works for any
+//! chain on any backend.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// `None` if the process was restarted in between.
+    /// Returns the usage between two samples, or `None` if the process was restarted in between.
     pub fn since(self, earlier: Self) -> Option<Usage> {
         let cores = (self.cpu_seconds - earlier.cpu_seconds) / (self.at - earlier.at).as_secs_f64();
         let cpu_percent = (cores * 1e3).round() / 10.0;
@@ -29,7 +29,7 @@ impl Sample {
     }
 }
 
-/// One for each node; `None` for one that does not answer.
+/// Returns one sample for each node, or `None` for a node that does not answer.
 pub(crate) async fn sample(session: &Session) -> Vec<Option<Sample>> {
     let in_time = |node| async move { timeout(ANSWER_TIMEOUT, sample_node(session, node)).await.ok()? };
     stream::iter(0..session.plan.nodes.len()).map(in_time).buffered(ASKED_AT_ONCE).collect().await

@@ -1,4 +1,4 @@
-//! Directed links: what is configured, beside what the link agents have measured and counted.
+//! The metrics of directed links: their configuration, and what the link agents have measured and counted.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,7 +8,7 @@ use netsplit_metrics::Registry;
 use netsplit_plan::PlannedNode;
 use prometheus::Result;
 
-/// Up to this many nodes each link has its own series: 4,032 links.
+/// The largest testnet in which each link has its own series. It has 4,032 links.
 const MAX_SINGLE_NODES: usize = 64;
 const ENDS: &[&str] = &["from", "to"];
 
@@ -135,7 +135,7 @@ pub(super) fn register(
     Ok(())
 }
 
-/// What `from` and `to` say for each node.
+/// Returns the value of the `from` and `to` labels for each node.
 fn labels(nodes: &[PlannedNode], detail: LinkDetail) -> HashMap<&str, &str> {
     let is_summed = detail == LinkDetail::Bounded && nodes.len() > MAX_SINGLE_NODES;
     let labels = nodes.iter().map(|node| {
@@ -154,7 +154,8 @@ mod tests {
 
     use super::*;
 
-    /// The series of cuts in a testnet of four validators, of which one cannot reach the other three.
+    /// Returns the series of `netsplit_link_cut_ratio` for a testnet of four validators, one of which cannot
+    /// reach the other three.
     fn cuts(full: u32, detail: LinkDetail) -> Vec<String> {
         let text = include_str!("../../../../examples/quickstart.yaml");
         let Document::Testnet(mut testnet) = netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0)

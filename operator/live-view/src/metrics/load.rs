@@ -1,10 +1,11 @@
-//! The load that was started last. Its counters begin at 0 with each load.
+//! The metrics of the most recently started load. The counters restart at 0 with each load.
 
 use netsplit_chain_api::LoadReport;
 use netsplit_metrics::{CountedHistogram, Registry};
 use prometheus::Result;
 
-/// Each is also a bound of the report's bars, so the counts are exact.
+/// The upper bounds of the latency buckets. Each is also a bound of the load report's histogram, so the
+/// counts are exact.
 const BOUNDS_MS: [u32; 16] =
     [20, 40, 60, 100, 150, 200, 300, 400, 600, 800, 1_000, 2_000, 4_000, 10_000, 30_000, 100_000];
 

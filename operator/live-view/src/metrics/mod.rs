@@ -1,4 +1,4 @@
-//! The metrics of a testnet as a whole. They are made anew for each scrape, so no series outlives its fault,
+//! The metrics of a testnet as a whole. They are rebuilt for each scrape, so no series outlives its fault,
 //! link or experiment.
 
 mod links;
@@ -15,13 +15,14 @@ use tokio::{sync::Semaphore, time::timeout};
 pub use self::links::LinkDetail;
 use crate::read;
 
-/// While a fault is applied the links are locked. A scrape that would wait longer goes without them.
+/// How long a scrape waits for the links, which are locked while a fault is being applied. After this time,
+/// the scrape omits them.
 const LINKS_WITHIN: Duration = Duration::from_millis(500);
 
-/// One scrape is computed at a time: it takes memory and time for N * N links.
+/// Ensures that one scrape is computed at a time, because each needs memory and time for `N * N` links.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-/// Every series gets `labels`.
+/// Collects all metrics of the testnet, and adds `labels` to every series.
 pub async fn gather(
     session: &Arc<Session>,
     detail: LinkDetail,
@@ -36,7 +37,7 @@ pub async fn gather(
     testnet::experiment(&mut all, session.last_run().as_ref())?;
     load::register(&mut all, &session.load.newest_report().unwrap_or_default())?;
     let session = Arc::clone(session);
-    // Not on the threads that step an experiment.
+    // Keep this work off the threads that drive an experiment.
     let work = move || {
         let _turn = turn;
         links::register(&mut all, &session.plan.nodes, links.iter().flat_map(LinksNow::each), detail)?;
@@ -46,7 +47,7 @@ pub async fn gather(
     tokio::task::spawn_blocking(work).await?
 }
 
-/// Prometheus' text format, which may be megabytes.
+/// Encodes metrics in the Prometheus text format. The result may be several megabytes long.
 pub async fn text(families: Vec<MetricFamily>) -> Result<String> {
     Ok(tokio::task::spawn_blocking(|| netsplit_metrics::text(families)).await??)
 }

@@ -1,4 +1,5 @@
-//! Nodes, chain, faults and experiment as netsplit observes them: the same for every chain.
+//! The metrics of the nodes, the chain, the faults and the experiment, as netsplit observes them. They are
+//! the same for every chain.
 
 use std::time::Duration;
 
