@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Family;
 
-/// All that a search varies. The rest of the testnet stays as its user wrote it.
+/// Everything that a search varies. The rest of the testnet stays as the user wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Case {
     pub experiment: Experiment,
-    /// Transfers a second, in place of the testnet's own rate.
+    /// The load in transfers per second, which replaces the testnet's own rate.
     pub load: Option<u32>,
 }
 
 impl Case {
-    /// The testnet that it runs on.
+    /// Returns the testnet that this case runs on.
     pub fn testnet(&self, own: &Testnet) -> Testnet {
         let mut testnet = own.clone();
         if let Some(transfers_per_second) = self.load {
@@ -27,7 +27,7 @@ impl Case {
         testnet
     }
 
-    /// How long it takes if the chain recovers at once.
+    /// Returns how long a run takes if the chain recovers immediately.
     pub fn planned(&self) -> Duration {
         let healed = self.experiment.faults.iter().map(last_heal).max();
         healed.unwrap_or(self.experiment.baseline()) + self.experiment.settle()
@@ -37,7 +37,7 @@ impl Case {
         self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).collect()
     }
 
-    /// One line for each fault, and one for the load.
+    /// Describes the case, with one line for each fault and one for the load.
     pub fn lines(&self) -> Vec<String> {
         let load = self.load.map(|rate| format!("a load of {rate}/s"));
         self.experiment.faults.iter().map(describe).chain(load).collect()
@@ -47,7 +47,7 @@ impl Case {
         netsplit_spec::validate(&self.experiment, &self.testnet(own)).is_ok()
     }
 
-    /// Without the expectations that need a fault, a load or a feature which is not there.
+    /// Removes the expectations that need a fault, a load or a feature that this case does not have.
     pub(crate) fn with_fitting_expectations(mut self, own: &Testnet) -> Self {
         let mut alone = self.clone();
         self.experiment.expect.retain(|expectation| {
@@ -58,13 +58,13 @@ impl Case {
     }
 }
 
-/// When its last occurrence ends.
+/// Returns when the last occurrence of a fault ends.
 pub(crate) fn last_heal(fault: &Fault) -> Duration {
     let further = fault.repeat.map_or(0, |repeat| repeat.saturating_sub(1));
     fault.at + fault.every.unwrap_or_default() * further + fault.lasts
 }
 
-/// The lists of nodes in a fault, in the order in which they are written.
+/// Returns the lists of nodes in a fault, in the order in which they are written.
 pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
     match kind {
         FaultKind::Partition { partition, .. } => partition.iter_mut().collect(),
@@ -84,9 +84,9 @@ pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
     }
 }
 
-/// `kill member-0 at 1s for 2s, 10 times`.
+/// Describes a fault in one line, such as `kill member-0 at 1s for 2s, 10 times`.
 fn describe(fault: &Fault) -> String {
-    /// Further nodes of a list are counted.
+    /// The maximum number of nodes that are named per list. The rest are only counted.
     const NAMED: usize = 4;
     let names = |nodes: &mut Vec<String>| match nodes.split_at_checked(NAMED) {
         Some((named, others)) if !others.is_empty() => {

@@ -1,42 +1,45 @@
-//! What a crash has said, without what differs from run to run.
+//! Extracts the message of a crash from a node's log, without the parts that differ from run to run.
 
 mod any_build;
 
 pub use any_build::may_be_one_crash;
 pub(crate) use any_build::messages_in_any_build;
 
-/// A place in the source follows it.
+/// The text that precedes the source location of a Rust panic.
 const RUST_PANIC: &str = "panicked at ";
 /// The panic hook of `color-eyre` prints this line, and then one for each of [`EYRE_FIELDS`].
 const EYRE_PANIC: &str = "The application panicked";
 const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
-/// These begin the message of a crash, also if a stack trace follows.
+/// Texts that begin a crash message, even if a stack trace follows it.
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
-/// A word that has one of these begins such a message only in the last line: nodes go on after most errors.
+/// A word that contains one of these begins a crash message only in the last line of the log, because nodes
+/// keep running after most errors.
 const LAST_MARKS: [&str; 5] = ["error", "exception", "fatal", "panic", "crash"];
-/// A line of its own, between a Rust program's error and its causes.
+/// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
-/// The cause of an error stands at its end.
+/// The maximum number of words in a message. It is generous, because the cause of an error comes at its end.
 const MAX_WORDS: usize = 40;
-/// The most lines of a panic's text.
+/// The maximum number of lines in a panic's text.
 pub const MAX_PANIC_LINES: usize = 12;
 
-/// The place that the first line of a Rust panic names: `src/a.rs:3:9`.
+/// Returns the source location in the first line of a Rust panic, such as `src/a.rs:3:9`.
 fn panic_place(line: &str) -> Option<&str> {
     Some(line.split_once(RUST_PANIC)?.1.split(' ').next()?.trim_end_matches(':'))
 }
 
-/// The function in a frame of a Go stack trace, unless it belongs to the runtime. A relay may have added text after it.
+/// Returns the function in a frame of a Go stack trace, unless it belongs to the runtime. A program that
+/// relays the log may have appended text to the line.
 fn go_function(line: &str) -> Option<&str> {
     let function = line.rsplit_once(')')?.0.rsplit_once('(')?.0.split_whitespace().next_back()?;
     (function.contains('.') && !function.starts_with("runtime.")).then_some(function)
 }
 
-/// If `lines` begin with a panic, the following lines that tell it from other panics. Lines may have a prefix.
+/// If `lines` begins with a panic, returns the following lines that distinguish it from other panics. Lines
+/// may have a prefix.
 ///
-/// For Rust these are its first line of text, the values of a failed comparison, and the causes of an error. Nothing
-/// marks the end of any other text, so its further lines cannot be told from the log. For Go they end with the function
-/// that has panicked.
+/// For Rust, these are the first line of the panic's text, the values of a failed comparison, and the causes
+/// of an error. Nothing marks the end of any other text, so its remaining lines cannot be distinguished from
+/// the log. For Go, the lines end with the function that panicked.
 pub fn panic_text(lines: &[String]) -> &[String] {
     let Some((head, rest)) = lines.split_first() else { return &[] };
     let rest = &rest[..rest.len().min(MAX_PANIC_LINES)];
@@ -67,14 +70,14 @@ pub fn panic_text(lines: &[String]) -> &[String] {
     &rest[..count]
 }
 
-/// The message and the place of the `color-eyre` panic with which `lines` begin.
+/// Returns the message and the source location, if `lines` begins with a `color-eyre` panic.
 fn eyre_panic(lines: &[String]) -> Option<(&str, &str)> {
     lines.first().filter(|head| head.contains(EYRE_PANIC))?;
     let field = |name: &str| panic_text(lines).iter().find_map(|line| Some(line.split_once(name)?.1.trim()));
     field(EYRE_FIELDS[0]).zip(field(EYRE_FIELDS[1]))
 }
 
-/// Leaves out a Rust stack trace at the end, so that the error before it is last.
+/// Removes a Rust stack trace from the end of `lines`, so that the error before it comes last.
 pub fn without_backtrace<T: AsRef<str>>(lines: &[T]) -> &[T] {
     let is_of_trace = |line: &T| [" ", "note: "].iter().any(|start| line.as_ref().starts_with(start));
     let title = lines.iter().rposition(|line| !is_of_trace(line));
@@ -82,9 +85,9 @@ pub fn without_backtrace<T: AsRef<str>>(lines: &[T]) -> &[T] {
     title.map_or(lines, |title| &lines[..title])
 }
 
-/// `lines` end with the last one of a node that has exited.
+/// Returns the crash message in `lines`, which must end with the last line of a node that has exited.
 pub(crate) fn message(lines: &[String]) -> Option<String> {
-    // Further panics follow from the first.
+    // Later panics are consequences of the first one.
     let place = |first: usize| panic_place(&lines[first]).or_else(|| Some(eyre_panic(&lines[first..])?.1));
     if let Some(place) = (0..lines.len()).find_map(place) {
         return Some(format!("{RUST_PANIC}{place}"));
@@ -92,7 +95,7 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
     without_numbers(cause(lines)?.split_whitespace())
 }
 
-/// The part of a line that says why a node has exited without a Rust panic.
+/// Returns the part of a line that says why a node exited without a Rust panic.
 fn cause(lines: &[String]) -> Option<&str> {
     let lines = without_backtrace(lines);
     let marked = lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]));
@@ -108,7 +111,7 @@ fn has_digit(word: &str) -> bool {
     word.contains(|one: char| one.is_ascii_digit())
 }
 
-/// Times, heights, hashes and the names of nodes have digits.
+/// Joins the words that contain no digit. This removes times, heights, hashes and node names.
 fn without_numbers<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
     let steady: Vec<&str> = words.filter(|word| !has_digit(word)).take(MAX_WORDS).collect();
     (!steady.is_empty()).then(|| steady.join(" "))

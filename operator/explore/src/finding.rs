@@ -1,7 +1,7 @@
-//! One failure, from the run that showed it to its smallest case.
+//! Tracks one failure, from the run that first showed it to its smallest case.
 //!
-//! A case replaces a larger one only after it was seen to fail in the same way. So too few tries can leave a
-//! finding larger than it has to be, and never leave one that does not fail.
+//! A smaller case replaces a larger one only after it has failed in the same way. Too few tries can therefore
+//! leave a finding larger than necessary, but never with a case that does not fail.
 
 use std::{fmt, time::Duration};
 
@@ -11,20 +11,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Case, Failure, Trial, smaller::Pass};
 
-/// The judged runs that a rate is told from.
+/// The number of judged runs from which a failure rate is calculated.
 pub(crate) const RUNS: u32 = 5;
-/// A case that has failed so often in a row is shrunk without further repeats.
+/// A case that has failed this many times in a row is shrunk without further repeats.
 const RELIABLE: u32 = 3;
-/// A case is given up after so many runs that prove nothing.
+/// A case is abandoned after this many Invalid runs.
 pub(crate) const MOST_INVALID: u32 = 3;
-/// The chance that a candidate which fails as often as the first case passes all its tries.
+/// The accepted probability that a candidate passes all of its tries although it fails as often as the first
+/// case.
 const MISS_CHANCE: f64 = 0.2;
 
 /// How often one case has failed with a finding's symptom.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rate {
     pub failed: u32,
-    /// Those that passed or failed.
+    /// The number of runs that passed or failed.
     pub runs: u32,
     pub invalid: u32,
 }
@@ -47,26 +48,26 @@ impl fmt::Display for Rate {
     }
 }
 
-/// What is done with a finding next.
+/// The next step in the work on a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
-    /// Its first case runs again.
+    /// The finding's first case is being repeated.
     Repeating,
     Shrinking,
-    /// Its smallest case runs again.
+    /// The finding's smallest case is being repeated.
     Confirming,
     Done,
-    /// A slow recovery that did not come again. It does not count.
+    /// The finding is a slow recovery that did not recur, and does not count.
     Dismissed,
 }
 
 /// A failure that a search has seen.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// From 1; the name of its folder.
+    /// The finding's number, starting at 1. It is also the name of the finding's folder.
     pub number: u32,
-    /// As the last failing run of `case` showed it.
+    /// The failure, as the last failing run of `case` showed it.
     pub failure: Failure,
     pub stage: Stage,
     /// The smallest case that has failed.
@@ -74,14 +75,14 @@ pub struct Finding {
     pub rate: Rate,
     /// The first case and its rate, once a smaller one has replaced it.
     pub original: Option<Original>,
-    /// The generated runs that showed it.
+    /// The number of generated runs that showed this failure.
     pub seen: u32,
-    /// How long its last failing run took.
+    /// The duration of the last failing run.
     pub(crate) lasted: Duration,
-    /// For its repeats and its shrinking.
+    /// The time spent on repeating and shrinking this finding.
     pub(crate) spent: Duration,
     pass: Pass,
-    /// The candidates of the pass that were rejected.
+    /// The number of candidates that were rejected in the current pass.
     rejected: usize,
     candidate: Option<Case>,
     candidate_rate: Rate,
@@ -95,7 +96,7 @@ pub struct Original {
 }
 
 impl Finding {
-    /// `rate` includes the run that has failed.
+    /// Creates a finding. `rate` must include the run that failed.
     pub(crate) fn new(number: u32, failure: Failure, case: Case, rate: Rate, lasted: Duration) -> Self {
         Self {
             number,
@@ -114,12 +115,14 @@ impl Finding {
         }
     }
 
-    /// Whether it fails the search. A slow recovery does until repeats have cleared it.
+    /// Returns whether this finding makes the search fail. A slow recovery does so until its repeats have
+    /// cleared it.
     pub fn counts(&self) -> bool {
         self.stage != Stage::Dismissed
     }
 
-    /// Another experiment has shown it, so it counts also if its own repeats had cleared it.
+    /// Records that another experiment has shown this failure. The finding then counts, even if its own
+    /// repeats had cleared it.
     pub(crate) fn see_again(&mut self) {
         self.seen += 1;
         if self.stage == Stage::Dismissed {
@@ -127,7 +130,7 @@ impl Finding {
         }
     }
 
-    /// How far it has come, in words.
+    /// Describes how far the finding has been shrunk.
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
             (Stage::Dismissed, _) => "it did not come again, and does not count".to_owned(),
@@ -149,7 +152,7 @@ impl Finding {
         }
     }
 
-    /// The case that it wants to run next.
+    /// Returns the case to run next for this finding.
     pub(crate) fn wanted(&self) -> Option<&Case> {
         match self.stage {
             Stage::Repeating | Stage::Confirming => Some(&self.case),
@@ -158,7 +161,7 @@ impl Finding {
         }
     }
 
-    /// Takes in a run of the [wanted](Self::wanted) case. Returns whether that has replaced a larger one.
+    /// Records a run of the [wanted](Self::wanted) case. Returns whether that case has replaced a larger one.
     pub(crate) fn record(&mut self, trial: &Trial, lasted: Duration, testnet: &Testnet) -> bool {
         let failure = trial.shows(&self.failure.symptom);
         self.spent += lasted;
@@ -169,7 +172,8 @@ impl Finding {
         }
         self.candidate_rate.count(trial, failure.is_some());
         let first = self.original.as_ref().map_or(self.rate, |original| original.rate);
-        // One failure of a rare case may be luck, and would trade a file that often fails for one that seldom does.
+        // If the failure is intermittent, a single failure of the candidate may be luck. Accepting it could
+        // replace a case that often fails with one that rarely does.
         let needed = if first.failed == first.runs { 1 } else { 2 };
         let accepted = failure.filter(|_| self.candidate_rate.failed >= needed);
         if let Some(failure) = accepted
@@ -180,7 +184,7 @@ impl Finding {
             self.rate = self.candidate_rate;
             self.failure = failure.clone();
             self.lasted = lasted;
-            // The parts of a shorter list are new candidates, in the places of rejected ones.
+            // A shorter list of nodes yields new candidates, at the positions of the rejected ones.
             if self.pass == Pass::Nodes {
                 self.rejected = 0;
             }
@@ -195,7 +199,7 @@ impl Finding {
         false
     }
 
-    /// Ends the repeats when they have told enough.
+    /// Moves on to the next stage once there have been enough repeats.
     pub(crate) fn advance(&mut self, testnet: &Testnet) {
         let rate = self.rate;
         let is_reliable = self.stage == Stage::Repeating && rate.failed == rate.runs && rate.runs >= RELIABLE;
@@ -215,7 +219,8 @@ impl Finding {
         }
     }
 
-    /// Any chain would miss such an expectation once its fault is weak enough.
+    /// Returns whether the missed expectation demands an effect of the faults. Such a finding is not shrunk,
+    /// because any chain would miss the expectation once the fault is weak enough.
     fn needs_its_faults(&self) -> bool {
         matches!(self.failure.symptom.reason, Reason::NotStalled | Reason::LineNotLogged)
     }
@@ -238,7 +243,7 @@ impl Finding {
     }
 }
 
-/// The passing runs after which a candidate is rejected.
+/// Returns the number of passing runs after which a candidate is rejected.
 fn tries(first: Rate) -> u32 {
     let pass_chance = 1.0 - f64::from(first.failed) / f64::from(first.runs);
     let tries = (MISS_CHANCE.ln() / pass_chance.ln()).ceil();

@@ -1,4 +1,4 @@
-//! The kinds of faults that a search draws, and the families by which it tells failures apart.
+//! The kinds of faults that a search generates, and the families by which it distinguishes failures.
 
 use std::{fmt, str::FromStr};
 
@@ -43,7 +43,7 @@ impl Kind {
         Self::FullDisk,
     ];
 
-    /// Its name on the command line.
+    /// Returns the kind's name on the command line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Halves => "halves",
@@ -79,15 +79,16 @@ impl FromStr for Kind {
     }
 }
 
-/// Faults that a node can hardly tell apart. A defect that needs one of them mostly shows with the others, too.
+/// A group of faults that look almost the same to a node. A defect that one of them reveals is usually
+/// revealed by the others, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Family {
-    /// Packets are lost: all, or some.
+    /// Some or all packets are lost.
     Cut,
-    /// Packets come late, or changed.
+    /// Packets are delayed or altered.
     Link,
-    /// A process ends and starts again.
+    /// A process exits and is started again.
     Down,
     Pause,
     Clock,

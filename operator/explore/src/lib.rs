@@ -1,7 +1,7 @@
 //! Decides which experiment runs next, from the verdicts so far.
 //!
 //! A [`Generator`] draws experiments from a seed. A [`Search`] hands them out, and repeats and shrinks those
-//! that fail. A [`sweep`] bisects one field. This crate is pure: the caller runs each experiment and tells
+//! that fail. A [`sweep`] bisects one field. This crate is pure: the caller runs each experiment and reports
 //! how long it took.
 //!
 //! # Where to change what

@@ -1,11 +1,12 @@
-//! How many testnets run at a time: one less after an overload, and one more after a calm time.
+//! Decides how many testnets run at a time: one fewer after an overload, and one more after a period without
+//! any.
 
-/// One more testnet runs at a time after so many runs without an overload.
+/// The number of runs without an overload after which one more testnet may run.
 const CALM_RUNS: u32 = 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
-    /// What the user allows.
+    /// The maximum number of testnets that the user allows.
     pub most: usize,
     backed_off: usize,
     calm_runs: u32,
@@ -16,7 +17,7 @@ impl Pace {
         self.most.saturating_sub(self.backed_off)
     }
 
-    /// Takes in the end of a run. Returns the number of testnets if that has changed.
+    /// Records the end of a run. Returns the new number of testnets if it has changed.
     pub fn record(&mut self, was_overloaded: bool) -> Option<usize> {
         self.calm_runs = if was_overloaded { 0 } else { self.calm_runs + 1 };
         if was_overloaded && self.testnets() > 1 {

@@ -1,5 +1,5 @@
-//! An Invalid run is tried a second time, alone on the host, if it may hide a failure or if other testnets may have
-//! disturbed it. So is a run in which a user's check failed on a busy host.
+//! Retries an Invalid run once, alone on the host, if it may hide a failure or if other testnets may have
+//! disturbed it. A run in which a user's check failed on a busy host is retried in the same way.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +26,7 @@ pub(crate) struct RetryQueue {
 #[derive(Debug, Serialize, Deserialize)]
 struct Retry {
     job: Job,
-    /// The reason code of its first run, if that may hide a failure.
+    /// The reason code of the first run, if that run may hide a failure.
     hiding: Option<String>,
 }
 
@@ -37,38 +37,40 @@ impl RetryQueue {
         self.running.is_some() || self.due(left).is_some()
     }
 
-    /// Returns the retry to start now. No other run may be under way.
+    /// Returns the retry to start now. The caller must ensure that no other run is in progress.
     pub fn begin(&mut self, left: Duration) -> Option<Job> {
         self.running = self.due(left);
         self.running.map(|place| self.waiting[place].job.clone())
     }
 
-    /// Returns whether the run under way is a second try, and therefore alone on the host.
+    /// Returns whether the current run is a retry, and therefore alone on the host.
     pub fn is_second_try(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Queues an experiment whose failure counts only if it fails alone, too.
+    /// Queues an experiment whose failure counts only if it also fails when it runs alone.
     pub fn confirm_alone(&mut self, mut job: Job) {
-        // By then the finding may have moved on to another case, so this becomes an experiment of its own.
+        // By the time of the retry, the finding may have moved on to another case, so this becomes a separate
+        // experiment.
         if matches!(job.purpose, Purpose::Finding(_)) {
             job.purpose = Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() };
         }
         self.waiting.push(Retry { job, hiding: Some(Reason::HostOverloaded.to_string()) });
     }
 
-    /// Takes in the end of any run.
+    /// Records the end of any run, and queues a retry if one is needed.
     pub fn record(&mut self, job: &Job, trial: &Trial, storm_load: &mut StormLoad) {
         let earlier = self.running.take().map(|place| self.waiting.remove(place));
         let Trial::Invalid(reason) = trial else { return };
         let has_second_try = match job.purpose {
             Purpose::Explore { .. } => earlier.is_none(),
-            // It is known to fail at times, so a run that passes clears no other.
+            // This experiment is known to fail intermittently, so a passing retry would not clear an earlier
+            // run.
             Purpose::Reproduce => false,
             Purpose::Probe | Purpose::Finding(_) => return,
         };
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
-        // Only a try with a verdict clears the run before it.
+        // Only a retry that passes or fails clears the run before it.
         let masking_reason = trial.may_hide_failure().then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
         let high_load = job.case.load.filter(|_| is_storm && trial.blames_load());

@@ -1,5 +1,5 @@
-//! Shares the time between new experiments and the findings so far. Its whole state can be stored, so that a
-//! search goes on after its process has ended.
+//! Divides the available time between new experiments and the existing findings. The whole state can be
+//! stored, so that a search can continue after its process has exited.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,23 +15,24 @@ use crate::{
     retry_queue::RetryQueue, storm_load::StormLoad,
 };
 
-/// Further failures are counted, and get no folder.
+/// The maximum number of findings. Further failures are counted, but get no folder.
 const MOST_FINDINGS: usize = 50;
-/// A round ends when its first so many runs have all proven nothing: the testnet or the machine is at fault.
+/// A round ends if it has had this many runs and all of them were Invalid. The testnet or the machine is then
+/// at fault.
 const HOPELESS_RUNS: u32 = 10;
-/// So many experiments in a row may be too long for the time that is left.
+/// The number of consecutive experiments that are tried in search of one that fits into the remaining time.
 const MOST_SKIPPED: u32 = 3;
 
-/// What a search may use.
+/// The resources that a search may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The whole time. Repeats and shrinking of generated experiments take at most half of it.
+    /// The total time. Repeating and shrinking generated experiments take at most half of it.
     pub time: Duration,
-    /// The most testnets at a time.
+    /// The maximum number of testnets that run at a time.
     pub jobs: usize,
 }
 
-/// One run that a search wants.
+/// One run that a search asks its caller to perform.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Job {
     pub case: Case,
@@ -42,41 +43,41 @@ pub struct Job {
 pub enum Purpose {
     /// A generated experiment.
     Explore { style: Style, kinds: BTreeSet<Kind> },
-    /// The experiment that is to be shrunk, until it fails.
+    /// A run of the experiment that is to be shrunk. It is repeated until it fails.
     Reproduce,
-    /// Measures whether the chain bears a load.
+    /// A run that measures whether the chain can sustain a load.
     Probe,
-    /// A repeat of this finding, or a smaller case.
+    /// A repeat of the finding with this number, or a smaller case of it.
     Finding(u32),
 }
 
-/// What a run has changed. The caller keeps the files of the findings by these.
+/// A change that a run has caused. The caller uses these events to maintain the files of the findings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The run shows this new finding.
+    /// The run revealed the new finding with this number.
     Found(u32),
-    /// The run shows a smaller case of it.
+    /// The run reproduced this finding with a smaller case.
     Shrunk(u32),
     SeenAgain(u32),
-    /// Its repeats and its shrinking are over.
+    /// Repeating and shrinking this finding are complete.
     Settled(u32),
-    /// Once shrunk it was the same as an earlier one, and is gone.
+    /// After shrinking, `finding` turned out to be the same as the earlier finding `into`, and was removed.
     Merged {
         finding: u32,
         into: u32,
     },
     /// A check failed on a busy host. The run counts as Invalid, and its experiment is repeated alone.
     Unconfirmed,
-    /// From now on so many testnets run at a time.
+    /// The number of testnets that run at a time has changed to this value.
     Jobs(usize),
 }
 
-/// How runs have ended, without repeats and shrinking.
+/// The number of runs by verdict, excluding those for repeats and shrinking.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     pub passed: u32,
     pub failed: u32,
-    /// By reason code.
+    /// The number of Invalid runs, by reason code.
     pub invalid: BTreeMap<String, u32>,
 }
 
@@ -98,7 +99,8 @@ impl Counts {
     }
 }
 
-/// How many judged runs had faults of two kinds; of one kind, if both are the same.
+/// The number of judged runs that had faults of both kinds. If the two kinds are equal, it counts the runs
+/// that had that kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pair {
     pub kinds: [Kind; 2],
@@ -108,18 +110,18 @@ pub struct Pair {
 /// The state of `netsplit explore` or `netsplit shrink`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Search {
-    /// Also those that were dismissed.
+    /// All findings, including dismissed ones.
     pub findings: Vec<Finding>,
     pub counts: Counts,
     pub pairs: Vec<Pair>,
-    /// Failures beyond the most findings.
+    /// The number of failures that were not listed because the maximum number of findings had been reached.
     pub unlisted: u32,
-    /// Runs for repeats, shrinking and probes.
+    /// The number of runs for repeats, shrinking and probes.
     pub further_runs: u32,
-    /// Of all rounds.
+    /// The total duration of all rounds.
     pub lasted: Duration,
     round: Round,
-    /// What is shrunk, in place of generated experiments.
+    /// The case to shrink, if the search does not generate experiments.
     given: Option<Case>,
     drawn: u32,
     numbered: u32,
@@ -129,17 +131,17 @@ pub struct Search {
     live: Live,
 }
 
-/// One stretch of [`Limits::time`]. A command that was interrupted goes on with its round.
+/// One period of [`Limits::time`]. An interrupted command resumes its round.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Round {
     lasted: Duration,
-    /// By all testnets together, for repeats and shrinking.
+    /// The time that all testnets together have spent on repeats and shrinking.
     on_findings: Duration,
     counts: Counts,
     is_over: bool,
 }
 
-/// What ends with the process.
+/// The state that is not stored, and is lost when the process exits.
 #[derive(Debug, Default)]
 struct Live {
     running: Vec<Purpose>,
@@ -147,22 +149,22 @@ struct Live {
 }
 
 impl Search {
-    /// A search that only repeats and shrinks this case.
+    /// Returns a search that only repeats and shrinks this case.
     pub fn shrinking(case: Case) -> Self {
         Self { given: Some(case), ..Self::default() }
     }
 
-    /// The highest load that the chain has borne, in transfers a second.
+    /// Returns the highest load that the chain has sustained, in transfers per second.
     pub fn borne_load(&self) -> Option<u32> {
         self.storm_load.borne
     }
 
-    /// Of the current round.
+    /// Returns how long the current round has lasted.
     pub fn round_lasted(&self) -> Duration {
         self.round.lasted
     }
 
-    /// Whether the last round has used its time, or has nothing left to do.
+    /// Returns whether the last round has used up its time, or has nothing left to do.
     pub fn is_over(&self) -> bool {
         self.round.is_over
     }
@@ -172,13 +174,13 @@ impl Search {
         self.round = Round::default();
     }
 
-    /// Adds time that has passed.
+    /// Adds elapsed time to the search and to its current round.
     pub fn pass(&mut self, time: Duration) {
         self.lasted += time;
         self.round.lasted += time;
     }
 
-    /// The findings that count.
+    /// Returns the findings that have not been dismissed.
     pub fn found(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.counts())
     }
@@ -187,13 +189,14 @@ impl Search {
         self.findings.iter().find(|finding| finding.number == number)
     }
 
-    /// By reason code, the experiments whose Invalid run may hide a failure, and that no second try has cleared.
+    /// Counts, by reason code, the experiments whose Invalid run may hide a failure and that no retry has
+    /// cleared.
     pub fn undecided(&self) -> BTreeMap<String, u32> {
         self.doubts.undecided()
     }
 
-    /// A search that was ended early, or most of whose runs prove nothing, has not passed. Nor has one with
-    /// an [undecided](Self::undecided) experiment.
+    /// Returns the exit code of the search. A search without findings still does not pass if it was stopped
+    /// early, if most of its runs were Invalid, or if an experiment is [undecided](Self::undecided).
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
             ExitCode::Failed
@@ -204,7 +207,7 @@ impl Search {
         }
     }
 
-    /// The run to start now. With none while nothing runs, the round is over.
+    /// Returns the run to start now. If this returns `None` while nothing is running, the round is over.
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
         self.live.pace.most = limits.jobs;
         let left = limits.time.saturating_sub(self.round.lasted);
@@ -222,7 +225,7 @@ impl Search {
         job
     }
 
-    /// Takes in the end of a run. One that was interrupted is left out.
+    /// Records the end of a run. Do not call this for a run that was interrupted.
     pub fn record(&mut self, job: Job, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
         if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
             self.live.running.swap_remove(place);
@@ -257,11 +260,11 @@ impl Search {
             Purpose::Finding(number) => {
                 self.further_runs += 1;
                 self.round.on_findings += lasted;
-                // Another failure of a repeat is as real as that of a new experiment.
+                // A different failure in a repeat is as real as the failure of a new experiment.
                 let is_own = |first: &Failure| {
                     self.finding(*number).is_some_and(|finding| finding.failure.symptom == first.symptom)
                 };
-                // What a user expects of all the faults need not hold with fewer.
+                // The user's expectations were written for all of the faults, and need not be met with fewer.
                 let is_void = |first: &Failure| self.given.is_some() && !first.is_unconditional();
                 if failures.first().is_some_and(|first| is_own(first) || is_void(first)) {
                     failures = &[];
@@ -289,7 +292,8 @@ impl Search {
             || [counts, &self.counts].iter().any(|counts| 2 * counts.invalid() > counts.runs())
     }
 
-    /// Repeats come before shrinking, and then the finding that has had the least time.
+    /// Returns the next run for a finding. Repeats take priority over shrinking, and after that the finding
+    /// that has had the least time comes first.
     fn for_finding(&self, limits: Limits, left: Duration) -> Option<Job> {
         let share = if self.given.is_some() { Duration::MAX } else { limits.time / 2 };
         let is_running = |finding: &Finding| self.live.running.contains(&Purpose::Finding(finding.number));
@@ -331,7 +335,7 @@ impl Search {
         Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
     }
 
-    /// Each round has one run at least.
+    /// Returns whether there is enough time left for this case. Each round gets at least one run.
     fn has_time(&self, case: &Case, left: Duration) -> bool {
         case.planned() <= left || (self.round.counts.runs() == 0 && self.live.running.is_empty())
     }

@@ -1,5 +1,5 @@
-//! The smaller cases that shrinking tries, pass by pass. Each is smaller in one respect and larger in none,
-//! so shrinking ends.
+//! Generates the smaller cases that shrinking tries, pass by pass. Each case is smaller in one respect and
+//! larger in none, so shrinking terminates.
 
 use std::time::Duration;
 
@@ -12,12 +12,14 @@ use crate::{
     generate::time_to_measure,
 };
 
-/// A shorter pause between two faults is not shortened.
+/// The gap between two faults is not shortened below this.
 const LEAST_GAP: Duration = Duration::from_secs(1);
-/// Of a longer list only halves are dropped: each candidate costs a run.
+/// The longest list from which single nodes are removed. Longer lists are only halved, because each candidate
+/// costs a run.
 const SHORT_LIST: usize = 8;
 
-/// What is made smaller. The largest gains come first, since the time may end at any step.
+/// The aspect of a case that is made smaller. The largest gains come first, because the time may run out at
+/// any step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Pass {
     HalfOfFaults,
@@ -44,7 +46,7 @@ impl Pass {
         }
     }
 
-    /// Its valid candidates for this case.
+    /// Returns the valid candidates that this pass derives from `case`.
     pub fn candidates(self, case: &Case, testnet: &Testnet) -> impl Iterator<Item = Case> {
         let case = pinned(case, testnet);
         let faults = &case.experiment.faults;
@@ -77,8 +79,8 @@ impl Pass {
     }
 }
 
-/// The same case, with all that depends on a fault's place in the list written out: its name, and its
-/// random picks.
+/// Returns the same case with each fault's name and random picks written out, because those depend on the
+/// fault's position in the list.
 fn pinned(case: &Case, testnet: &Testnet) -> Case {
     let mut case = case.clone();
     let Ok(valid) = netsplit_spec::validate(&case.experiment, &case.testnet(testnet)) else { return case };
@@ -103,7 +105,7 @@ fn pinned(case: &Case, testnet: &Testnet) -> Case {
     case
 }
 
-/// For each fault and each of its variants: the list with that variant in its place.
+/// Returns one list of faults for each variant of each fault, in which that variant replaces the fault.
 fn each_changed(faults: &[Fault], variants: fn(&Fault) -> Vec<Fault>) -> Vec<Vec<Fault>> {
     let with = |n: usize, variant: Fault| [&faults[..n], &[variant], &faults[n + 1..]].concat();
     let of_fault = |n: usize| variants(&faults[n]).into_iter().map(move |variant| with(n, variant));
@@ -117,7 +119,8 @@ fn fewer_repeats(fault: &Fault) -> Vec<Fault> {
     [once].into_iter().chain(half).collect()
 }
 
-/// Keeps one half of a list, or the other, or all but one node. What leaves a side of a partition joins its largest one.
+/// Returns the variants of a fault that keep either half of a list of nodes, or all but one node. Nodes that
+/// are removed from a side of a partition join its largest side.
 fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
     let lengths: Vec<usize> = lists_of(&mut fault.kind.clone()).iter().map(|list| list.len()).collect();
     let is_partition = matches!(fault.kind, FaultKind::Partition { .. });
@@ -143,11 +146,13 @@ fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
     variants
 }
 
-/// Makes a fault half as long, in whole seconds. Those at its heal or after it follow it as closely as before.
+/// Halves the duration of fault `n`, in whole seconds. Faults that begin at or after its heal move with it,
+/// so that they follow it as closely as before.
 fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> {
     let own = &faults[n];
     let least = match own.kind {
-        // With less, a finding would be Invalid once its node is mended.
+        // A shorter link fault could not be proven, so the finding would be Invalid once the node's bug is
+        // fixed.
         FaultKind::Link { .. } => time_to_measure(Kind::Loss, netsplit_spec::node_names(testnet).len()),
         _ => Fault::SHORTEST,
     };
@@ -163,7 +168,7 @@ fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> 
     Some(changed)
 }
 
-/// Closes the idle time before a fault. All later ones move with it, so that they overlap as before.
+/// Removes the idle time before fault `n`. All later faults move with it, so that they overlap as before.
 fn earlier(faults: &[Fault], n: usize, case: &Case) -> Option<Vec<Fault>> {
     if faults.iter().any(|fault| fault.height.is_some()) {
         return None;

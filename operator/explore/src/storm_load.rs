@@ -4,24 +4,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::Trial;
 
-/// The loads that probes try, in transfers a second.
+/// The loads that probes try, in transfers per second.
 const LOADS: [u32; 6] = [100, 250, 500, 1_000, 2_000, 4_000];
-/// A probe that proved nothing is made again after so many experiments, then after twice as many, and so on:
-/// the host may have been busy only for a moment.
+/// An Invalid probe is repeated after this many experiments, then after twice as many, and so on, because the
+/// host may have been busy only briefly.
 const FIRST_WAIT: u32 = 10;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StormLoad {
-    /// Transfers a second; `None` before a probe has passed.
+    /// The highest sustained load in transfers per second, or `None` until a probe has passed.
     pub borne: Option<u32>,
-    /// No probe runs until more experiments than this are drawn.
+    /// No probe runs until more than this number of experiments have been generated.
     waits_for: u32,
     invalid_probes: u32,
     is_known: bool,
 }
 
 impl StormLoad {
-    /// The load to try now. Probes take turns with experiments, so that a short search has faults, too.
+    /// Returns the load to probe now. Probes alternate with experiments, so that even a short search injects
+    /// faults.
     pub fn due(&self, drawn: u32) -> Option<u32> {
         let next = LOADS.into_iter().find(|load| Some(*load) > self.borne);
         next.filter(|_| !self.is_known && drawn > self.waits_for)
@@ -39,8 +40,9 @@ impl StormLoad {
         }
     }
 
-    /// Nodes that catch up need more than a probe has shown. Returns the lower load for a storm that proved
-    /// nothing under this one; `None` if it is the lowest, or the user's.
+    /// Lowers the load after a storm was Invalid under `load`, because nodes that are catching up need more
+    /// resources than a probe shows. Returns the new load, or `None` if it would be too low or if the user
+    /// chose the load.
     pub fn lower(&mut self, load: u32) -> Option<u32> {
         let lower = self.borne?.min(load * 2 / 3);
         (lower >= LOADS[0]).then(|| {

@@ -1,19 +1,20 @@
-//! What one verdict tells a search.
+//! Reduces a verdict to what a search needs to know.
 
 use netsplit_plan::experiment::{EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, Verdict};
 use serde::{Deserialize, Serialize};
 
 use crate::crash;
 
-/// These fail a run whatever it expects.
+/// The reasons that fail a run regardless of its expectations.
 const UNCONDITIONAL: [Reason; 4] =
     [Reason::Fork, Reason::StatesDiffer, Reason::FinalBlocksLost, Reason::NodeExited];
 
-/// What two runs share if they fail in the same way: no node, height or fault.
+/// What two runs have in common if they fail in the same way. It does not include a node, a height or a
+/// fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Symptom {
     pub reason: Reason,
-    /// The expectation that was missed, or how the node has exited; else empty.
+    /// The expectation that was missed, or how the node exited. It is empty for other failures.
     pub what: String,
 }
 
@@ -23,22 +24,23 @@ pub struct Symptom {
 pub struct Failure {
     #[serde(flatten)]
     pub symptom: Symptom,
-    /// What was seen, as one sentence.
+    /// What was observed, as one sentence.
     pub detail: String,
-    /// The chain missed the time to recover, and met a longer one.
+    /// Whether the chain missed the limit for recovery, but met a longer one.
     pub is_slow_recovery: bool,
-    /// A check of the user failed while the host was overloaded, possibly by the other testnets of the search.
+    /// Whether this is a user's check that failed while the host was overloaded, possibly by the search's
+    /// other testnets.
     #[serde(skip)]
     pub is_on_busy_host: bool,
 }
 
 impl Failure {
-    /// Whether it fails any run, whatever its faults and expectations are.
+    /// Returns whether this failure would fail any run, regardless of its faults and expectations.
     pub(crate) fn is_unconditional(&self) -> bool {
         UNCONDITIONAL.contains(&self.symptom.reason)
     }
 
-    /// `Fork`, or `NotRecovered (recover within 30s)`.
+    /// Returns a short title, such as `Fork` or `NotRecovered (recover within 30s)`.
     pub fn title(&self) -> String {
         let Symptom { reason, what } = &self.symptom;
         let name = if self.is_slow_recovery { "slow recovery".to_owned() } else { reason.to_string() };
@@ -50,9 +52,10 @@ impl Failure {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Trial {
     Passed,
-    /// Never empty. The first is the likely cause of the others.
+    /// The run failed. The list is never empty, and its first failure is the likely cause of the others.
     Failed(Vec<Failure>),
-    /// It proves nothing. Of several reasons, the first that may hide a failure.
+    /// The run proves nothing. If there are several reasons, this is the first that may hide a failure, or
+    /// else the first of all.
     Invalid(Reason),
 }
 
@@ -75,13 +78,15 @@ impl Trial {
         }
     }
 
-    /// Tells crashes with the same exit status apart. `lines_of` gives a node's errors and last lines, by its name.
+    /// Distinguishes crashes that have the same exit status by adding their messages. `lines_of` returns the
+    /// errors and the last log lines of the node with that name.
     #[must_use]
     pub fn with_crash_messages<'a>(self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
         self.describe_crashes(|node| lines_of(node).and_then(crash::message).into_iter().collect())
     }
 
-    /// The same for runs of different builds, between which source lines move.
+    /// Works like [`Self::with_crash_messages`], but for runs of different builds, in which line numbers
+    /// differ.
     #[must_use]
     pub fn with_crash_messages_of_any_build<'a>(
         self,
@@ -90,7 +95,7 @@ impl Trial {
         self.describe_crashes(|node| lines_of(node).map(crash::messages_in_any_build).unwrap_or_default())
     }
 
-    /// A crash becomes one failure for each of its messages.
+    /// Replaces each crash with one failure for each of its messages.
     fn describe_crashes(self, messages_of: impl Fn(&str) -> Vec<String>) -> Self {
         let Self::Failed(failures) = self else { return self };
         let describe = |failure: Failure| {
@@ -112,7 +117,7 @@ impl Trial {
         Self::Failed(failures.into_iter().flat_map(describe).collect())
     }
 
-    /// Its failure with this symptom.
+    /// Returns the run's failure with this symptom, if it has one.
     pub(crate) fn shows(&self, symptom: &Symptom) -> Option<&Failure> {
         let Self::Failed(failures) = self else { return None };
         failures.iter().find(|failure| failure.symptom == *symptom)
@@ -125,12 +130,14 @@ impl Trial {
         )
     }
 
-    /// Host or observer were seen to be too slow. Any other trouble under a high load may be the node's.
+    /// Returns whether the host or the observer was measured to be too slow. Any other problem under a high
+    /// load may be the node's fault.
     pub(crate) fn blames_load(&self) -> bool {
         matches!(self, Self::Invalid(Reason::HostOverloaded | Reason::ObserverBehind))
     }
 
-    /// A miss was excused, or a node has not shown what it takes to pass, as one that hangs does not.
+    /// Returns whether this Invalid run may hide a failure. That is so if a miss was excused, or if the
+    /// evidence for a pass is missing, as it is for a node that hangs.
     pub(crate) fn may_hide_failure(&self) -> bool {
         matches!(
             self,
@@ -151,7 +158,8 @@ impl Trial {
         )
     }
 
-    /// The chain did not run even without a fault. A second try that starts does not explain that.
+    /// Returns whether the chain did not run even without a fault. A retry that starts successfully does not
+    /// explain such a run.
     pub(crate) fn has_not_started(&self) -> bool {
         matches!(
             self,
@@ -198,9 +206,10 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
 
 fn unconditional(reason: &Reason, text: &str) -> Failure {
     let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
-    // A logged line has times and heights, and the reports of earlier releases have none.
+    // Drop the logged line, because it contains times and heights, and reports of earlier releases do not
+    // have it.
     let how = how.and_then(|how| how.split(EXIT_MESSAGE).next());
-    // Whether the process was seen running first is chance.
+    // It is a matter of chance whether the process was seen running before it exited.
     let how = how.map(|how| how.trim_end_matches(" at its start"));
     Failure {
         symptom: Symptom { reason: reason.clone(), what: how.unwrap_or_default().to_owned() },
@@ -210,7 +219,7 @@ fn unconditional(reason: &Reason, text: &str) -> Failure {
     }
 }
 
-/// A `recover` after the same heal that was met.
+/// Returns a `recover` expectation for the same heal as `missed` that was met.
 fn late_recovery<'a>(verdict: &'a Verdict, missed: &ExpectationResult) -> Option<&'a ExpectationResult> {
     verdict.expectations.iter().find(|other| {
         let wording = Wording::of(other);

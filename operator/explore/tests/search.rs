@@ -1,4 +1,5 @@
-//! Generator and search against models of defects: which cases fail is a function here, not a testnet.
+//! Tests the generator and the search against modelled defects. A function decides which cases fail, so no
+//! testnet is needed.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -58,7 +59,8 @@ fn kills(case: &Case, node: &str) -> bool {
     case.experiment.faults.iter().any(|fault| is_its(&fault.kind))
 }
 
-/// Runs one round. The search is stored and read again after each run, as if its command had been ended.
+/// Runs one round. The search is serialized and restored after each run, as if its command had been
+/// interrupted.
 fn run(mut search: Search, generator: Option<&Generator>, mut world: impl FnMut(&Job) -> Trial) -> Search {
     let testnet = testnet(BFT);
     while let Some(job) = search.next(generator, HOUR) {

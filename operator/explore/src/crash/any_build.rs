@@ -1,15 +1,16 @@
-//! The messages of crashes in a form that is the same in every build, for `compare`.
+//! Crash messages in a form that is the same in every build, for `netsplit compare`.
 //!
-//! Lines, versions and hashes in a panic's place change between builds, so its file and its text count instead.
+//! The line numbers, versions and hashes in a panic's source location change between builds, so a panic is
+//! identified by its file and its text instead.
 
 use super::{
     RUST_PANIC, cause, eyre_panic, go_function, has_digit, panic_place, panic_text, without_numbers,
 };
 
-/// In a message, these precede each further part of a panic's text, and its line in the source.
+/// The separator before each further part of a panic's text. `SOURCE_LINE` precedes the panic's line number.
 const DETAILS: &str = " | ";
 const SOURCE_LINE: &str = " @ line ";
-/// The compiler and the standard library write these texts, so any number of panics in one file can have the same.
+/// Texts that come from the compiler or the standard library, so that many panics in one file can share them.
 const GENERIC_TEXTS: [&str; 8] = [
     "assertion `left",
     "attempt to ",
@@ -20,17 +21,18 @@ const GENERIC_TEXTS: [&str; 8] = [
     "not implemented",
     "not yet implemented",
 ];
-/// So many hexadecimal digits in a row are taken for a hash.
+/// The number of consecutive hexadecimal digits that is treated as a hash.
 const HASH_DIGITS: usize = 6;
 
-/// Has a message for every Rust panic: a known one must not hide a later one.
+/// Returns the crash messages in `lines`. Every Rust panic gets its own message, because a known panic must
+/// not hide a later one.
 pub(crate) fn messages_in_any_build(lines: &[String]) -> Vec<String> {
     let panics: Vec<String> = (0..lines.len()).filter_map(|first| rust_panic(&lines[first..])).collect();
     if panics.is_empty() { other_crash(lines).into_iter().collect() } else { panics }
 }
 
-/// Whether two messages of different builds may be of one crash. A panic may have moved to another line, and a report
-/// may have only the first line of its text.
+/// Returns whether two messages from different builds may describe the same crash. A panic may have moved to
+/// another line, and a report may contain only the first line of its text.
 pub fn may_be_one_crash(one: &str, other: &str) -> bool {
     let [one, other] = [one, other].map(|message| message.split(SOURCE_LINE).next().unwrap_or_default());
     let is_start_of =
@@ -38,7 +40,7 @@ pub fn may_be_one_crash(one: &str, other: &str) -> bool {
     one == other || is_start_of(one, other) || is_start_of(other, one)
 }
 
-/// The message of the Rust panic with which `lines` begin.
+/// Returns the message of the Rust panic with which `lines` begins.
 fn rust_panic(lines: &[String]) -> Option<String> {
     let head = lines.first()?;
     let (place, text): (&str, Vec<&str>) = match (eyre_panic(lines), panic_place(head)) {
@@ -67,7 +69,8 @@ fn rust_panic(lines: &[String]) -> Option<String> {
     Some(parts.concat())
 }
 
-/// Go's runtime has few texts for many bugs, so the function that has panicked counts as well.
+/// Returns the message of a crash that is not a Rust panic. Go's runtime uses the same few texts for many
+/// bugs, so the message includes the function that panicked.
 fn other_crash(lines: &[String]) -> Option<String> {
     let cause = cause(lines)?;
     let first = lines.iter().position(|line| line.ends_with(cause))?;
@@ -78,13 +81,15 @@ fn other_crash(lines: &[String]) -> Option<String> {
     Some(parts.join(DETAILS))
 }
 
-/// Of a word such as `Timeout(5s)` or `height=7`, the name stays.
+/// Removes the words with digits from a line, but keeps the name in a word such as `Timeout(5s)` or
+/// `height=7`.
 fn steady_words(line: &str) -> Option<String> {
     let name = |word| if has_digit(word) { word.split(['(', '{', '[', '=']).next() } else { Some(word) };
     without_numbers(line.split_whitespace().filter_map(name).filter(|name| !name.is_empty()))
 }
 
-/// Leaves out the folders with a version, a hash or a number in their name. A digit in a word, as in `p2p`, is none.
+/// Removes the folders whose names contain a version, a hash or a number. A digit within a word, as in `p2p`,
+/// does not count as a number.
 fn steady_path(path: &str) -> String {
     let is_changing = |part: &str| {
         let number = part.strip_prefix('v').unwrap_or(part);

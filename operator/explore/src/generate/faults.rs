@@ -1,4 +1,4 @@
-//! Places faults in time and on nodes, so that each of them can be proven.
+//! Chooses the times and the nodes of faults, so that each fault can be proven.
 
 use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
@@ -15,13 +15,14 @@ use crate::{
     case::{last_heal, lists_of},
 };
 
-/// Times are whole multiples of this, so that a person can read them.
+/// Times are multiples of this step, to keep them readable.
 const STEP_MS: u64 = 100;
-/// A heal is proven by a node that runs, or by an open link. So long after it, no other fault takes either.
+/// The time after a heal in which no other fault may affect the same nodes or links. A heal is only proven by
+/// a running node or an open link.
 const HEAL_PROOF: Duration = Duration::from_millis(700);
-/// So long after its start a fault is in force.
+/// The time that a fault needs to take effect.
 const LEAD: Duration = Duration::from_millis(200);
-/// A fault that fits nowhere after so many draws is left out.
+/// A fault is left out if it still does not fit after this many random draws.
 const DRAWS: usize = 8;
 const STORM_REPEATS: RangeInclusive<u32> = 4..=16;
 const LEADER: &str = "leader:next";
@@ -35,9 +36,9 @@ pub(super) struct Schedule<'a> {
 struct Placed {
     kind: Kind,
     fault: Fault,
-    /// The nodes that it is aimed at: all of a fault of nodes, the smaller side of one of links.
+    /// The nodes that the fault targets: all nodes of a node fault, or the smaller side of a link fault.
     targets: Vec<String>,
-    /// For so long from its start, no other fault may change its links.
+    /// The time from the fault's start during which no other fault may change its links.
     proof: Duration,
 }
 
@@ -61,10 +62,10 @@ impl<'a> Schedule<'a> {
         self.placed.extend(fitting);
     }
 
-    /// Adds one short fault that comes many times.
+    /// Adds one short fault that repeats many times.
     pub fn storm(&mut self, kind: Kind, random: &mut ChaCha8Rng) {
         let mut placed = self.draw(kind, random);
-        // A crash has to hit a moment, and each node that crashes is one more chance.
+        // A crash has to hit the right moment to reveal a bug, and each killed node is one more chance.
         if let FaultKind::Kill { kill } = &mut placed.fault.kind {
             *kill = self.any_number(None, random);
         }
@@ -85,7 +86,8 @@ impl<'a> Schedule<'a> {
             match random.random_range(0..3) {
                 0 => time(last.fault.at..=healed, random),
                 1 => healed + time(HEAL_PROOF..=HEAL_PROOF * 2, random),
-                // In the other two a node comes back while its links are broken, which chance alone seldom gives.
+                // In the other two cases, a node comes back while its links are broken. That would rarely
+                // happen by chance.
                 _ if last.is_of_nodes() => healed.saturating_sub(LEAD),
                 _ => {
                     lasts = limits.shortest;
@@ -93,7 +95,8 @@ impl<'a> Schedule<'a> {
                 }
             }
         });
-        // Two in three aim at a node that the last fault still has, or that is just recovering from it.
+        // Two in three faults target a node that the previous fault still affects, or that is recovering from
+        // it.
         let aim = last.filter(|_| random.random_ratio(2, 3)).and_then(|last| last.targets.first());
         let mut what = self.action(kind, aim, random);
         let targets = lists_of(&mut what).swap_remove(0).clone();
@@ -159,7 +162,8 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Mostly one node, at times the leader, and at times any number up to all.
+    /// Chooses the nodes to kill, pause or restart: usually one node, sometimes the leader, and sometimes any
+    /// number of nodes.
     fn victims(&self, aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
         let honest = &self.limits.honest;
         match random.random_range(0..4) {
@@ -187,7 +191,7 @@ impl Placed {
         !matches!(Family::of(&self.fault.kind), Family::Cut | Family::Link)
     }
 
-    /// Whether it can keep the other one, or its heal, from being proven.
+    /// Returns whether this fault can prevent `other`, or its heal, from being proven.
     fn hides(&self, other: &Self) -> bool {
         let is_near = self.fault.at < last_heal(&other.fault) + HEAL_PROOF
             && other.fault.at < last_heal(&self.fault) + HEAL_PROOF;
@@ -199,7 +203,7 @@ impl Placed {
     }
 }
 
-/// Rounds down.
+/// Rounds a time down to a multiple of `STEP_MS`.
 pub(super) fn whole_steps(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64 / STEP_MS * STEP_MS)
 }
@@ -209,7 +213,7 @@ fn time(range: RangeInclusive<Duration>, random: &mut ChaCha8Rng) -> Duration {
     *range.start() + Duration::from_millis(random.random_range(0..=steps) * STEP_MS)
 }
 
-/// `aim` comes first, if it is one of them.
+/// Returns the nodes in random order, with `aim` first if it is one of them.
 fn shuffled(nodes: &[String], aim: Option<&String>, random: &mut ChaCha8Rng) -> Vec<String> {
     let mut nodes = nodes.to_vec();
     nodes.shuffle(random);
@@ -227,7 +231,7 @@ fn sorted(nodes: &[String]) -> Vec<String> {
     nodes
 }
 
-/// The first `smaller` nodes against the others.
+/// Returns a partition between the first `smaller` nodes and the others.
 fn partition(nodes: &[String], smaller: usize, rest: Option<Rest>) -> FaultKind {
     let (one, other) = nodes.split_at(smaller);
     FaultKind::Partition { partition: vec![sorted(one), sorted(other)], rest }

@@ -1,4 +1,4 @@
-//! Which faults a testnet bears, and for how long.
+//! Determines which faults can be generated for a testnet, and how long they may last.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::Kind;
 
 /// The longest `within` of an expectation.
 const LONGEST_WATCH: Duration = Duration::from_hours(1);
-/// What measuring a link takes, on the slower of the two backends (docs/reference/links.md).
+/// The parameters for measuring a link on the slower of the two backends. See `docs/reference/links.md`.
 const PROBES_FOR_LATENCY: u64 = 30;
 const PROBES_FOR_LOSS: u64 = 70;
 const PROBE_GAP_MS: u64 = 50;
@@ -35,24 +35,25 @@ pub enum Refusal {
     NoLoad,
 }
 
-/// The settings with their defaults, and the nodes that faults can name.
+/// The settings with their defaults filled in, and the nodes that faults can target.
 #[derive(Debug)]
 pub(super) struct Limits {
-    /// Never empty.
+    /// The kinds of faults to draw from. This list is never empty.
     pub kinds: Vec<Kind>,
     pub nodes: Vec<String>,
-    /// Only these are held or changed: nothing is expected of an attacker.
+    /// The honest nodes. Node faults target only these, because nothing is expected of an attacker.
     pub honest: Vec<String>,
-    /// Those that keep a log of votes or blocks.
+    /// The nodes that write a log of votes or blocks to disk.
     pub with_disk: Vec<String>,
-    /// Those that can lose their data without harm to the chain.
+    /// The nodes that can lose their data without harm to the chain.
     pub followers: Vec<String>,
     pub knows_leader: bool,
     pub baseline: Duration,
     pub shortest: Duration,
     pub longest: Duration,
     pub longest_latency: Duration,
-    /// With finality by depth: the time in which all faults of a run begin and end.
+    /// The time within which all faults of a run must begin and end, if the chain's blocks become final at a
+    /// depth.
     pub window: Option<Duration>,
     pub recover: Duration,
 }
@@ -68,7 +69,8 @@ impl Limits {
         }
         let block_time = testnet.consensus.block_time();
         let depth = testnet.final_depth();
-        // The sides share the blocks of this time, and about as long again passes until they have met.
+        // The sides of a split share the blocks that are mined in this time, and need about as long again to
+        // reconnect.
         let window = (depth > 0).then(|| whole_steps(block_time * depth / 3));
         let most = window.map_or(LONGEST_WATCH, |window| window.max(Fault::SHORTEST));
         let shortest = settings.shortest.unwrap_or((block_time * 2).clamp(Fault::SHORTEST, most));
@@ -82,7 +84,7 @@ impl Limits {
                 window: format_duration(most),
             });
         }
-        // A sender that was cut off waits about as long again before it tries anew.
+        // A sender that was cut off waits about as long as the cut lasted before it retries.
         let usual = (block_time * 20).max(longest * 2).max(Duration::from_secs(10)) + testnet.first_final();
         let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / PATIENCE));
         if recover <= block_time || recover * PATIENCE > LONGEST_WATCH {
@@ -151,7 +153,8 @@ impl Limits {
     }
 }
 
-/// The least length of a fault that is proven by measuring its links; zero for any other.
+/// Returns the minimum duration of a fault that is proven by measuring its links, and zero for any other
+/// fault.
 pub(crate) fn time_to_measure(kind: Kind, nodes: usize) -> Duration {
     let probes = match kind {
         Kind::Loss => PROBES_FOR_LOSS,

@@ -18,32 +18,35 @@ pub(crate) use self::limits::time_to_measure;
 use self::{faults::Schedule, limits::Limits};
 use crate::{Case, Kind};
 
-/// One run in so many is a storm.
+/// One in this many runs is a storm.
 const STORM_EVERY: u32 = 5;
-/// The most faults of any other run. More would mostly hold each other's nodes.
+/// The maximum number of faults in a run that is not a storm. More faults would mostly suspend each other's
+/// nodes.
 const MOST_FAULTS: usize = 4;
-/// Transfers a second where the testnet has no load: enough for `durability` to check something.
+/// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
+/// check.
 const LIGHT_LOAD: u32 = 20;
-/// A run waits so many times the time to recover, to tell a slow recovery from none.
+/// A run waits for this multiple of the recovery time, to distinguish a slow recovery from no recovery.
 const PATIENCE: u32 = 3;
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
 
-/// What the user has chosen. What is absent follows from the testnet.
+/// The options that the user has chosen. Missing values are derived from the testnet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub seed: u64,
-    /// Empty for all that the testnet allows.
+    /// The kinds of faults to use. An empty list means all kinds that the testnet allows.
     pub kinds: Vec<Kind>,
     pub shortest: Option<Duration>,
     pub longest: Option<Duration>,
     pub recover: Option<Duration>,
-    /// Transfers a second in storms, in place of the highest rate that the chain bears.
+    /// The transfers per second in storms. By default, storms use the highest rate that the chain can
+    /// sustain.
     pub storm_load: Option<u32>,
-    /// Expected of each run, beside what every chain promises.
+    /// The user's checks, which each run must pass in addition to the standard expectations.
     pub checks: Vec<Expectation>,
-    /// Where the paths of their scripts begin.
+    /// The folder to which the script paths of those checks are relative.
     pub folder: Option<PathBuf>,
 }
 
@@ -52,7 +55,7 @@ pub struct Settings {
 pub enum Style {
     /// A few faults, which overlap or follow each other closely.
     Mix,
-    /// One quick fault, many times, under a high load.
+    /// One short fault that repeats many times under a high load.
     Storm,
 }
 
@@ -61,7 +64,7 @@ pub enum Style {
 pub struct Drawn {
     pub case: Case,
     pub style: Style,
-    /// The kinds of its faults.
+    /// The kinds of the experiment's faults.
     pub kinds: BTreeSet<Kind>,
 }
 
@@ -74,13 +77,13 @@ pub struct Generator {
 }
 
 impl Generator {
-    /// Refuses settings that the testnet cannot bear.
+    /// Creates a generator, or returns an error if the settings do not suit the testnet.
     pub fn new(testnet: &Testnet, settings: Settings) -> Result<Self, Refusal> {
         let limits = Limits::of(testnet, &settings)?;
         Ok(Self { testnet: testnet.clone(), settings, limits })
     }
 
-    /// The checks of a user's experiment that hold whatever its faults are.
+    /// Returns the checks of a user's experiment that must pass regardless of its faults.
     pub fn checks_in(experiment: &Experiment) -> impl Iterator<Item = &Expectation> {
         experiment.expect.iter().filter(|expectation| match expectation {
             Expectation::Log(log) => log.never.is_some(),
@@ -90,22 +93,23 @@ impl Generator {
         })
     }
 
-    /// The kinds that it draws from.
+    /// Returns the kinds of faults that the generator draws from.
     pub fn kinds(&self) -> &[Kind] {
         &self.limits.kinds
     }
 
-    /// The time that the chain has to recover.
+    /// Returns the time within which the chain must recover.
     pub fn recover(&self) -> Duration {
         self.limits.recover
     }
 
-    /// Whether a search has to measure the load for storms.
+    /// Returns whether a search has to measure the load for storms.
     pub(crate) fn needs_probes(&self) -> bool {
         self.takes_load() && self.settings.storm_load.is_none()
     }
 
-    /// The experiment of this number. `borne` is the highest load that the chain is known to bear.
+    /// Generates the experiment with this number. `borne` is the highest load that the chain is known to
+    /// sustain.
     pub fn draw(&self, number: u32, borne: Option<u32>) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
@@ -140,8 +144,8 @@ impl Generator {
         }
     }
 
-    /// An experiment without faults that passes if the chain finalizes a quarter of this load. A chain that is
-    /// offered more than it takes has full queues, which is what a storm wants.
+    /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A
+    /// chain that is offered more than it can process has full queues, which is what a storm needs.
     pub(crate) fn probe(&self, rate: u32) -> Case {
         let expect = vec![Expectation::Throughput { at_least: rate / 4 }];
         let mut experiment = self.experiment(format!("load-{rate}"), Vec::new(), expect);
@@ -150,9 +154,10 @@ impl Generator {
         Case { experiment, load: Some(rate) }
     }
 
-    /// A subset of the kinds: where all come in each run, one that hides a defect always does.
+    /// Adds a few faults, using only a subset of the kinds. If every run used all kinds, a kind that masks a
+    /// defect would mask it in every run.
     fn mix(&self, schedule: &mut Schedule<'_>, random: &mut ChaCha8Rng) {
-        // Six kinds lose packets. With equal chances, most pairs would be two of those.
+        // Six kinds drop packets. With equal weights, most pairs would consist of two of those.
         let chances = |kind: Kind| match kind {
             Kind::Kill | Kind::Pause => 3,
             Kind::Restart | Kind::Latency => 2,
@@ -161,14 +166,16 @@ impl Generator {
         let lots = self.limits.kinds.iter().flat_map(|kind| std::iter::repeat_n(*kind, chances(*kind)));
         let mut lots: Vec<Kind> = lots.collect();
         lots.shuffle(random);
-        // Mostly few: a short run finds what needs two faults sooner, and is shrunk sooner.
+        // Prefer few faults. A short run finds a defect that needs two faults sooner, and is quicker to
+        // shrink.
         let count = random.random_range(2..=MOST_FAULTS).min(random.random_range(2..=MOST_FAULTS));
         for kind in lots.iter().cycle().take(count) {
             schedule.add(*kind, random);
         }
     }
 
-    /// Mostly kills: a crash has to hit a moment, while a cut lasts.
+    /// Chooses the kind of fault for a storm. It is usually a kill, because a crash has to hit the right
+    /// moment, whereas a cut has a lasting effect.
     fn storm_kind(&self, random: &mut ChaCha8Rng) -> Option<Kind> {
         let quick = [Kind::Kill, Kind::Kill, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Minority];
         // Cuts in a row add up to one long split.

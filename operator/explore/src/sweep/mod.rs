@@ -1,7 +1,7 @@
-//! Finds the value of one field at which the verdict turns.
+//! Finds the value of one field at which the verdict changes. That value is called the edge.
 //!
-//! Bisection alone would find an edge in any range whose ends differ. So a coarse grid comes first, and both
-//! sides of an edge are repeated.
+//! Bisection alone would find an edge in any range whose ends have different verdicts. A sweep therefore
+//! starts with a coarse grid, and repeats the runs on both sides of an edge.
 
 mod range;
 
@@ -12,9 +12,9 @@ use serde::Serialize;
 pub use self::range::Range;
 use crate::{Trial, finding::MOST_INVALID};
 
-/// The first values: both ends, and three between them.
+/// The number of intervals in the initial grid, which consists of both ends and three values between them.
 const GRID_STEPS: u32 = 4;
-/// Bisection ends when the sides of the edge differ by at most this part of the upper one.
+/// Bisection ends when the two sides of the edge differ by at most the upper side divided by this number.
 const PRECISION: u64 = 20;
 
 /// The runs at one value.
@@ -30,7 +30,7 @@ impl Runs {
         self.passed + self.failed
     }
 
-    /// Whether all that were judged have passed; `None` if they differ.
+    /// Returns whether all judged runs have passed, or `None` if their verdicts differ.
     fn passes(self) -> Option<bool> {
         (self.passed == 0 || self.failed == 0).then_some(self.passed > 0)
     }
@@ -40,16 +40,17 @@ impl Runs {
     }
 }
 
-/// What the runs so far show. Values count in the unit of the [`Range`].
+/// What the runs so far show. Values are in the unit of the [`Range`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// No run has a verdict.
     Unknown,
     /// All runs have the same verdict.
     Flat { passes: bool },
-    /// All runs up to `below` have one verdict, all from `above` on the other, and none between has any.
+    /// All runs up to `below` have one verdict, and all runs from `above` on have the other. No run in
+    /// between has passed or failed.
     Edge { below: u64, above: u64, passes_below: bool },
-    /// Verdicts differ at one value, or turn more than once, between these two.
+    /// Between these two values, the verdicts differ at one value or change more than once.
     Mixed { from: u64, to: u64 },
 }
 
@@ -57,7 +58,7 @@ pub enum Shape {
 #[derive(Debug)]
 pub struct Sweep {
     pub range: Range,
-    /// The judged runs on each side of an edge.
+    /// The number of judged runs that are required on each side of an edge.
     repeats: u32,
     pub values: BTreeMap<u64, Runs>,
 }
@@ -67,7 +68,7 @@ impl Sweep {
         Self { range, repeats, values: BTreeMap::new() }
     }
 
-    /// The value to run next; `None` at the end.
+    /// Returns the value to run next, or `None` if the sweep is finished.
     pub fn next(&self) -> Option<u64> {
         let lacks = |value: &u64, judged| self.values.get(value).copied().unwrap_or_default().lacks(judged);
         let mut grid = (0..=GRID_STEPS).map(|step| self.range.at(f64::from(step) / f64::from(GRID_STEPS)));
@@ -115,12 +116,12 @@ impl Sweep {
         }
     }
 
-    /// The values at which no run had a verdict.
+    /// Returns the values at which no run passed or failed.
     pub fn unjudged(&self) -> impl Iterator<Item = u64> {
         self.values.iter().filter(|(_, runs)| runs.judged() == 0).map(|(value, _)| *value)
     }
 
-    /// Whether it is over, and had a verdict wherever it needed one.
+    /// Returns whether the sweep is finished, and got a verdict wherever it needed one.
     pub fn is_conclusive(&self) -> bool {
         let is_repeated = |value| self.values.get(&value).is_some_and(|runs| runs.judged() >= self.repeats);
         let has_firm_sides = match self.shape() {
@@ -130,7 +131,7 @@ impl Sweep {
         self.next().is_none() && self.unjudged().next().is_none() && has_firm_sides
     }
 
-    /// The result, as a sentence.
+    /// Returns the result as a sentence.
     pub fn conclusion(&self) -> String {
         let text = |value| self.range.text(value);
         let verb = |passes| if passes { "passes" } else { "fails" };
@@ -159,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// `passes` gets the value and the number of the run; `None` is Invalid.
+    /// Runs a sweep. `passes` receives the value and the number of the run, and returns `None` for Invalid.
     fn swept(range: &str, passes: impl Fn(u64, u32) -> Option<bool>) -> Sweep {
         let mut sweep = Sweep::new(format!("spec.x={range}").parse().unwrap(), 3);
         for run in 0..100 {

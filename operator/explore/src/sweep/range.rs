@@ -4,10 +4,10 @@ use std::{str::FromStr, time::Duration};
 
 use netsplit_spec::{Share, format_duration, parse_bits, parse_duration, parse_rate, parse_share};
 
-/// A range whose ends differ by this factor or more is divided by ratios, not by differences.
+/// If the upper bound is at least this many times the lower one, the range is divided on a logarithmic scale.
 const WIDE: u64 = 10;
 
-/// What one step of a value is.
+/// The smallest step of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unit {
     One,
@@ -19,10 +19,10 @@ enum Unit {
 }
 
 impl Unit {
-    /// In the order in which they are tried: `0` is a value of several.
+    /// All units, in the order in which they are tried. The order matters, because `0` is valid in several.
     const ALL: [Self; 5] = [Self::One, Self::Millisecond, Self::BasisPoint, Self::PerSecond, Self::Kilobit];
 
-    /// `None` also for a value between two steps.
+    /// Parses a value as a number of steps. Returns `None` if it has another unit, or lies between two steps.
     fn read(self, text: &str) -> Option<u64> {
         let steps = |value: u64, step: u64| value.is_multiple_of(step).then_some(value / step);
         match self {
@@ -36,10 +36,10 @@ impl Unit {
     }
 }
 
-/// Values are whole numbers of its unit.
+/// A field and the range of its values. The values are whole numbers of `unit`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
-    /// As for `--set`.
+    /// The path of the field, in the syntax of `--set`.
     pub path: String,
     pub low: u64,
     pub high: u64,
@@ -75,7 +75,7 @@ impl FromStr for Range {
 }
 
 impl Range {
-    /// A value as a user writes it.
+    /// Formats a value as a user would write it.
     pub fn text(&self, value: u64) -> String {
         match self.unit {
             Unit::One => value.to_string(),
@@ -86,13 +86,13 @@ impl Range {
         }
     }
 
-    /// Where a value lies: 0 at the lower end, 1 at the upper one.
+    /// Returns the position of a value in the range, from 0 at the lower bound to 1 at the upper bound.
     pub fn position(&self, value: u64) -> f64 {
         let scaled = |value: u64| if self.is_wide() { (value as f64).ln() } else { value as f64 };
         (scaled(value) - scaled(self.low)) / (scaled(self.high) - scaled(self.low))
     }
 
-    /// The value at a [position](Self::position).
+    /// Returns the value at a [position](Self::position).
     pub fn at(&self, position: f64) -> u64 {
         let low = self.low as f64;
         let high = self.high as f64;
@@ -101,7 +101,7 @@ impl Range {
         (value.round() as u64).clamp(self.low, self.high)
     }
 
-    /// The middle of two values; neither of them, if there is one between.
+    /// Returns the midpoint of two values. It differs from both, provided that there is a value between them.
     pub(super) fn between(&self, below: u64, above: u64) -> u64 {
         self.at(self.position(below).midpoint(self.position(above))).max(below + 1).min(above - 1)
     }
