@@ -1,5 +1,5 @@
-//! Applies and heals an experiment's faults beside its steps, so that a link agent that hangs does not delay
-//! them.
+//! Applies and heals an experiment's faults in a background task, so that a hung link agent does not delay
+//! the experiment's steps.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,12 +8,12 @@ use tokio::task::JoinHandle;
 
 use crate::{Session, faults::Wanted};
 
-/// One change is under way at a time. All that was asked for meanwhile is the next one, so faults that are due
-/// together begin together, and end together.
+/// Runs one change at a time. Everything that is requested meanwhile is batched into the next change, so
+/// faults that are due together also begin and end together.
 #[derive(Default)]
 pub(crate) struct ActionRunner {
     running: Option<JoinHandle<()>>,
-    /// Each fault is at most once in one of the two.
+    /// The faults to apply in the next change. Each fault appears at most once in this list and `to_heal`.
     to_apply: Vec<PlannedFault>,
     to_heal: Vec<String>,
 }
@@ -32,8 +32,8 @@ impl ActionRunner {
         }
     }
 
-    /// Begins the next change unless one is under way. An error is only logged: the faults stay unproven or
-    /// unhealed, and the state machine judges that.
+    /// Starts the next change unless one is in progress. An error is only logged, because the faults then
+    /// remain unproven or unhealed, and the state machine judges that.
     pub fn start(&mut self, session: &Arc<Session>, owner: &str) {
         let is_busy = self.running.as_ref().is_some_and(|running| !running.is_finished());
         if is_busy || (self.to_apply.is_empty() && self.to_heal.is_empty()) {
@@ -61,7 +61,7 @@ impl ActionRunner {
         }));
     }
 
-    /// Waits for the change that is under way, so that nothing is applied after the end.
+    /// Waits for the change that is in progress, so that nothing is applied after the run has ended.
     pub async fn finish(self) {
         if let Some(running) = self.running
             && let Err(error) = running.await
@@ -71,7 +71,7 @@ impl ActionRunner {
     }
 }
 
-/// The effect of a fault, with the names of the session's nodes.
+/// Returns the effect of a fault, with node names instead of indices.
 pub(crate) fn by_name(session: &Session, fault: &PlannedFault) -> Effect<String> {
     let name = |index: &usize| Some(session.plan.nodes.get(*index)?.name.clone());
     fault.effect.rename(|nodes| nodes.iter().filter_map(name).collect())

@@ -1,6 +1,8 @@
-//! Counts what Byzantine nodes do during a run. Their own counters begin with their processes, which may be much older.
+//! Counts the malicious acts of Byzantine nodes during a run. The nodes' own counters start with their
+//! processes, which may be much older than the run.
 //!
-//! If the testnet was started for the run, all acts count: a validator may lose its seat before the baseline begins.
+//! If the testnet was started for this run, all acts count, because a validator may lose its seat before the
+//! baseline begins.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,7 @@ use netsplit_plan::experiment::{ConductObserved, Observed, State};
 
 use crate::collectors::{Collector, Look};
 
-/// By the name of the node.
+/// The counter of each Byzantine node, by node name.
 #[derive(Default)]
 pub(crate) struct Attacks(BTreeMap<String, Counter>);
 
@@ -36,7 +38,8 @@ impl Counter {
         Self { last: begins_with_testnet.then_some(0), in_run: 0 }
     }
 
-    /// Returns the acts of the run so far. An answer to a request from before its start is ignored.
+    /// Updates and returns the number of acts in the run so far. An answer to a request from before the run
+    /// is ignored.
     fn see(&mut self, view: &NodeView, started_ms: u64) -> u64 {
         if view.answered_at_ms.is_some_and(|at_ms| at_ms >= started_ms)
             && let Some(before) = self.last.replace(view.attack_acts)
@@ -52,7 +55,7 @@ impl Counter {
 mod tests {
     use super::*;
 
-    /// The count of a run that began at 1,000 ms, after answers with these times and counts.
+    /// Returns the count of a run that began at 1,000 ms, after answers with these times and counts.
     fn counted(answers: &[(Option<u64>, u64)]) -> u64 {
         counted_by(Counter::new(false), answers)
     }

@@ -1,5 +1,5 @@
-//! The audit: asks every honest node for its newest final block, by a call instead of its stream, and once for the
-//! older ones.
+//! The audit asks every honest node for its newest final block, with a direct call instead of the block
+//! stream. It also reads each node's older blocks again, once.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,17 +16,17 @@ use tokio::{
 use crate::Session;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// Between two audits, while the run waits for blocks.
+/// The pause between two audits while the run waits for blocks.
 const PAUSE: Duration = Duration::from_millis(200);
-/// The attempts of one audit to read a node's older blocks. The run allows `HISTORY_MS` for the first audit only, so
-/// one failed call among thousands must not end that audit.
+/// The number of attempts that one audit makes to read a node's older blocks. The run allows `HISTORY_MS` for
+/// the first audit only, so one failed call among thousands must not end that audit.
 const READ_ATTEMPTS: u32 = 3;
 
-/// Audits again and again, until it is dropped.
+/// Audits the nodes repeatedly until it is dropped.
 pub(crate) struct Auditor(mpsc::Receiver<Vec<Audited>>);
 
 impl Auditor {
-    /// `with_states`: the states after the older blocks are compared, too.
+    /// Starts auditing. If `with_states` is true, the states after the older blocks are compared as well.
     pub fn start(session: &Arc<Session>, with_states: bool) -> Self {
         let (tell, told) = mpsc::channel(1);
         let session = Arc::clone(session);
@@ -46,20 +46,20 @@ impl Auditor {
         Self(told)
     }
 
-    /// The answers of an audit that has ended since the last call.
+    /// Returns the answers of an audit that has finished since the last call.
     pub fn answers(&mut self) -> Option<Vec<Audited>> {
         self.0.try_recv().ok()
     }
 }
 
-/// A node's older final blocks.
+/// The result of reading a node's older final blocks again.
 #[derive(Clone)]
 enum History {
     Unread,
     Read(Option<Replaced>),
 }
 
-/// A node that does not answer is left out. `histories` is by node.
+/// Audits all honest nodes, and omits those that do not answer. `histories` has one entry for each node.
 async fn audit(session: &Session, histories: &mut [History], with_states: bool) -> Vec<Audited> {
     let honest = session.plan.nodes.iter().zip(histories).filter(|(node, _)| node.is_honest());
     let answers = honest.map(|(node, history)| ask(session, node, history, with_states));

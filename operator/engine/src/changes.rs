@@ -1,4 +1,4 @@
-//! How a testnet's file differs from the current testnet, and what each change takes.
+//! Compares a testnet's file with the current testnet, and determines what each change requires.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,18 +8,18 @@ use std::{
 use netsplit_spec::{Load, PodFields, Role, Testnet, Topology};
 use serde_json::Value;
 
-/// What it takes to change a field, from the least to the most.
+/// What a change of a field requires, from the least to the most disruptive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Takes {
-    /// It changes while the testnet runs.
+    /// The field can be changed while the testnet runs.
     Nothing,
-    /// The nodes restart with their data.
+    /// The nodes must be restarted, and keep their data.
     Restart,
-    /// A new chain, for which the nodes' data is useless.
+    /// The change requires a new chain, for which the nodes' data is useless.
     Genesis,
 }
 
-/// One field by its path below `spec`, in which a group of nodes is named by its name.
+/// A field that differs. `field` is its path below `spec`, in which a group of nodes appears under its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
     pub field: String,
@@ -35,22 +35,22 @@ impl fmt::Display for Difference {
     }
 }
 
-/// All of them in one sentence.
+/// Formats differences as a comma-separated list.
 pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String {
     differences.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// The fields in which a wanted testnet differs from the current one. Names are not compared, and one that names
-/// no rules takes the current ones.
+/// Returns the fields in which the wanted testnet differs from the current one. The testnets' names are not
+/// compared. If the wanted testnet does not specify `rules`, it inherits the current ones.
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     let mut old = fields(current);
     let mut new = fields(&wanted.clone().or_rules(current.rules));
-    // In another folder the same relative path is another program. An object of a cluster has no folder.
+    // In another folder, the same relative path refers to another program. A Kubernetes object has no folder.
     if current.folder.is_none() || wanted.folder.is_none() {
         old.remove("folder");
         new.remove("folder");
     }
-    // Every node has taken part in it.
+    // If the chain has a setup step, every node has taken part in it.
     let has_ceremony = current.declared().is_some_and(|chain| chain.setup.is_some());
     let validates = |group: &str| {
         let groups = current.nodes.iter().chain(&wanted.nodes);
@@ -85,7 +85,7 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     differences
 }
 
-/// The groups of a testnet that another one has as well, in order.
+/// Returns, in order, the names of the groups in `of` that `other` has as well.
 fn order<'a>(of: &'a Testnet, other: &Testnet) -> Vec<&'a str> {
     let names = of.nodes.iter().map(|group| group.name.as_str());
     names.filter(|name| other.nodes.iter().any(|group| group.name == *name)).collect()
@@ -97,7 +97,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
     let (first, second, third) = (next(), next(), next());
     let of_pods = if first == "nodes" { third } else { first };
     match (first, second, third) {
-        // One machine has no pods.
+        // There are no pods on a single machine.
         _ if PodFields::names().contains(&of_pods) => Takes::Nothing,
         // `faults` and `storage` have no effect on running nodes here.
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
@@ -118,7 +118,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
     }
 }
 
-/// Every field with a value, and the defaults of those that are left out.
+/// Returns every field that has a value, including the defaults of omitted fields.
 fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
     let mut fields = BTreeMap::new();
     // A testnet holds only text, numbers and lists, so writing it as JSON cannot fail.
@@ -133,7 +133,7 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
     }
     fields.insert("seed".to_owned(), testnet.seed().into());
     fields.retain(|field, _| !field.starts_with("chain") && !field.starts_with("declaration"));
-    // A testnet of an earlier release has no copy of its chain, and takes the bundled one.
+    // A testnet from an earlier release has no copy of its Chain document, and uses the bundled one.
     let digest = testnet.declared().map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
     fields.insert("chain".to_owned(), format!("{}{digest}", testnet.chain.as_str()).into());
     fields.insert("faults".to_owned(), testnet.faults.into());
@@ -160,7 +160,7 @@ fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
     }
 }
 
-/// A value as the file has it, with a table of latencies as its number of rows.
+/// Formats a value as it is written in the file. A table of latencies is shown as its number of rows.
 fn text(field: &str, value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

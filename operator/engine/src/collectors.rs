@@ -1,4 +1,4 @@
-//! What a run observes beside its nodes' blocks and its faults: one collector for each kind.
+//! The collectors, each of which observes one aspect of a run other than the nodes' blocks and the faults.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -25,13 +25,13 @@ use crate::{
     standing::Aim,
 };
 
-/// One look at the testnet, for all collectors.
+/// One observation of the testnet, which all collectors share.
 pub(crate) struct Look<'a> {
     pub session: &'a Arc<Session>,
     pub valid: &'a ValidExperiment,
-    /// In the order of the plan's nodes.
+    /// The state of each node, in the order of the plan's nodes.
     pub views: Vec<NodeView>,
-    /// That of the testnet's own load, if an expectation is about it.
+    /// The report of the testnet's own load, if an expectation needs it.
     pub load: Option<LoadReport>,
     pub accepted: Option<Accepted>,
 }
@@ -41,13 +41,14 @@ impl<'a> Look<'a> {
         let is_about_load = |expected: &ValidExpectation| {
             matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
         };
-        // A report walks all waiting transfers, and its histograms are stored with the state.
+        // A report iterates over all pending transfers, and its histograms are stored with the state, so
+        // request one only if it is needed.
         let load = if valid.expect.iter().any(is_about_load) { session.load.report().await } else { None };
         let accepted = session.load.accepted().await;
         Self { session, valid, load, accepted, views: session.views() }
     }
 
-    /// The honest nodes whose blocks are observed.
+    /// Returns the honest nodes whose blocks are being followed.
     pub fn honest(&self) -> Vec<&NodeView> {
         let nodes = self.views.iter().zip(&self.session.plan.nodes);
         nodes.filter(|(view, node)| view.following && node.is_honest()).map(|(view, _)| view).collect()
@@ -55,14 +56,14 @@ impl<'a> Look<'a> {
 }
 
 pub(crate) trait Collector: Send {
-    /// Before each step.
+    /// Adds this collector's observations to `observed`. It is called before each step.
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed);
 
-    /// Adds what only a report shows.
+    /// Adds the data that only appears in the report.
     fn report(&self, _session: &Session, _outcome: &mut RunOutcome) {}
 }
 
-/// The collectors of a run.
+/// Returns the collectors of a run.
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
         Box::new(Load),
@@ -109,12 +110,13 @@ impl Collector for Load {
     }
 }
 
-/// An empty or missing value is never agreement.
+/// Invalidates a run if a node gives an unusable answer. An empty or missing value must never count as
+/// agreement.
 struct UnusableAnswers;
 
 impl Collector for UnusableAnswers {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        // A fault without expectations says nothing about the chain.
+        // An experiment without expectations only applies faults, and says nothing about the chain.
         if look.valid.expect.is_empty() || observed.spoiled.is_some() {
             return;
         }
@@ -131,7 +133,8 @@ impl Collector for UnusableAnswers {
     }
 }
 
-/// A node may answer, and yet have nothing to show, while one of its processes is held. Its blocks are read later.
+/// Returns whether one of the node's processes was suspended at `at_ms`, or shortly before. Such a node may
+/// answer without having any data to return. Its blocks are read later.
 fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
     let suspends = |fault: &Fault| {
         let of_one_process = fault.effect.process().filter(|suspension| suspension.process.is_some());
@@ -192,7 +195,8 @@ impl Collector for Aim<'_> {
 
 impl Collector for Tree {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        // Until then the observer may still hold a chain that the nodes have lost.
+        // Until the run has recorded blocks, the observer may still be following a chain that the nodes have
+        // lost.
         if !state.has_blocks() {
             *self = Self::default();
         }
@@ -224,7 +228,7 @@ impl Collector for Meter {
     }
 }
 
-/// It begins after the baseline.
+/// Runs the expected download, which begins after the baseline.
 #[derive(Default)]
 struct Download(Option<Trial>);
 
@@ -244,12 +248,12 @@ struct Audit(Option<Auditor>);
 impl Collector for Audit {
     fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
         if state.wants_audit() {
-            // Only `validity` says that the chain's states can be compared.
+            // Only a `validity` expectation indicates that the chain's states can be compared.
             let with_states = look.valid.expect.contains(&ValidExpectation::Validity);
             observed.audit =
                 self.0.get_or_insert_with(|| Auditor::start(look.session, with_states)).answers();
         } else {
-            // Answers from the baseline say nothing about the end.
+            // Answers from the baseline say nothing about the end of the run.
             self.0 = None;
         }
     }

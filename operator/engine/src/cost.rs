@@ -1,11 +1,11 @@
-//! What a final block costs all nodes together.
+//! Measures how much work a final block costs all nodes together.
 
 use std::fmt;
 
 use netsplit_observe::NodeView;
 use serde::{Deserialize, Serialize};
 
-/// Keys are stable: add, never rename.
+/// The average cost of a final block. The JSON keys are stable: you may add keys, but never rename one.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cost {
@@ -24,7 +24,7 @@ impl fmt::Display for Cost {
     }
 }
 
-/// Adds up counters that begin anew with each process of a node.
+/// Accumulates the nodes' counters, which restart at zero with each new process.
 #[derive(Default)]
 pub(crate) struct Meter {
     last: Vec<[u64; 2]>,
@@ -44,7 +44,8 @@ impl Meter {
         self.first_height.get_or_insert(self.height);
     }
 
-    /// `None` without a block, and for a chain that reports nothing.
+    /// Returns the cost per block, or `None` if no block was finalized or the chain does not report its CPU
+    /// time.
     pub fn cost(&self) -> Option<Cost> {
         let (blocks, [hashes, cpu_ms]) = (self.height.saturating_sub(self.first_height?), self.sums);
         (blocks > 0 && cpu_ms > 0)

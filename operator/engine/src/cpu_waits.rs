@@ -10,12 +10,12 @@ use crate::collectors::{Collector, Look};
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// By the name of the node.
+/// The accumulated wait of each node, by node name.
 type Totals = BTreeMap<String, CpuWait>;
 
 #[derive(Default)]
 pub(crate) struct CpuWaits {
-    /// Dropping it ends the measurement.
+    /// The receiver of the samples. Dropping it ends the measurement.
     samples: Option<mpsc::Receiver<Totals>>,
     before: Totals,
 }
@@ -35,7 +35,8 @@ impl Collector for CpuWaits {
     }
 }
 
-/// `None` if a sample is missing, or if the totals have started from zero again.
+/// Returns the increase between two samples, or `None` if a sample is missing or the totals have restarted at
+/// zero.
 fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<experiment::CpuWait> {
     let (before, now) = before.zip(now)?;
     Some(experiment::CpuWait {

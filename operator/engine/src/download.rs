@@ -1,4 +1,4 @@
-//! The download that an experiment expects, while it runs.
+//! Runs the download that an experiment expects.
 
 use netsplit_plan::experiment::Downloaded;
 use netsplit_spec::{ValidExpectation, ValidExperiment};
@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use crate::Session;
 
-/// Dropping it ends the download, and removes its file.
+/// A download in progress. Dropping this cancels the download and removes its file.
 pub(crate) struct Trial(watch::Receiver<Option<Downloaded>>);
 
 impl Trial {

@@ -14,7 +14,7 @@ fn convert(exit: &Exit) -> ProcessExit {
     ProcessExit {
         process: exit.process.clone(),
         child_of: exit.child_of.clone(),
-        // In the words of a node's own state, with which it is compared.
+        // Use the same wording as a node's own state, because the two are compared.
         status: NodeState::Exited { code: exit.status.code(), signal: exit.status.signal() }.to_string(),
         cause: match exit.cause {
             Cause::ByItself => ExitCause::ByItself,

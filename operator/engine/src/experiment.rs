@@ -26,37 +26,40 @@ use crate::{
     unix_ms,
 };
 
-/// Well below the shortest useful `within`.
+/// The interval between two steps, which is well below the shortest useful `within`.
 const STEP_EVERY: Duration = Duration::from_millis(50);
-/// How long a run that has its verdict waits for the last figures of its links.
+/// How long a run that has its verdict waits for the final measurements of its links.
 const LAST_LOOK: Duration = Duration::from_secs(3);
 
 /// What a run reports to its caller.
 #[derive(Clone, Debug)]
 pub enum Progress {
-    /// Another experiment runs; this one is next, or later.
+    /// This experiment is waiting, because another one is running.
     Waits,
-    /// `at_ms` counts from the run's start.
+    /// An event of the timeline. Its `at_ms` counts from the start of the run.
     Event(TimelineEvent),
-    /// The outcome; nothing follows.
+    /// The outcome of the run, which is the last message.
     Ended(Box<RunOutcome>),
 }
 
 /// Stores a run's state for the process that may take over the run.
 #[async_trait]
 pub trait Journal: Send {
-    /// Stores the state before the run acts on it. `acts`: the run is about to change something outside. If
-    /// it returns false, the state was not stored: the run begins no fault, and continues. An error ends the
-    /// run, and its faults are healed.
+    /// Stores the state before the run acts on it. `acts` is true if the run is about to cause a side effect.
+    ///
+    /// Returns false if the state was not stored. The run then continues, but does not begin any fault. An
+    /// error ends the run, and its faults are healed.
     async fn save(&mut self, state: &State, acts: bool) -> Result<bool>;
 
-    /// Adds what only the journal knows: that a user ends the run, or that the machine has spoiled it.
+    /// Adds the observations that only the journal has: that a user has aborted the run, or that a problem of
+    /// the machine has invalidated it.
     fn add_to(&mut self, _observed: &mut Observed) {}
 }
 
-/// Runs the experiment to its verdict, from the beginning or from the state that another process left, whose
-/// faults were [adopted](crate::faults::FaultTable::adopt). Dropping the receiver of `events` aborts it. Its
-/// faults are healed in any case.
+/// Runs the experiment until it has a verdict. If `left` is set, the run resumes from that state of another
+/// process, whose faults must already have been [adopted](crate::faults::FaultTable::adopt).
+///
+/// Dropping the receiver of `events` aborts the run. The faults are healed in any case.
 pub async fn run(
     session: Arc<Session>,
     mut valid: ValidExperiment,
@@ -64,7 +67,7 @@ pub async fn run(
     mut journal: impl Journal,
     events: mpsc::Sender<Progress>,
 ) -> Result<()> {
-    // Of experiments with expectations one runs at a time, beside any number of faults by hand.
+    // Only one experiment with expectations runs at a time, alongside any number of manual faults.
     let is_alone = !valid.expect.is_empty();
     let _turn = if is_alone { take_turn(&session, &events).await } else { None };
     if events.is_closed() {
@@ -93,12 +96,13 @@ pub async fn run(
         session.update_run(RunView::end);
         session.set_experiment("").await;
     }
-    // Also after an error.
+    // Heal the faults even after an error.
     session.faults.heal(|fault| fault.owner == valid.name).await?;
     ended
 }
 
-/// One experiment runs per testnet; others report that they wait.
+/// Waits until no other experiment runs on the testnet, and reports the wait to the caller. Returns `None` if
+/// the run is aborted meanwhile.
 async fn take_turn<'a>(session: &'a Session, events: &mpsc::Sender<Progress>) -> Option<MutexGuard<'a, ()>> {
     if let Some(turn) = session.try_turn() {
         return Some(turn);
@@ -151,8 +155,8 @@ async fn drive(
         }
         for action in actions {
             match action {
-                // It is given again. A fault must not begin on a state that was not stored: another process
-                // could not adopt it.
+                // The state machine will request this fault again. A fault must not begin unless the state
+                // was stored, because another process could not adopt it.
                 Action::ApplyFault(_) if !stored => {}
                 Action::ApplyFault(fault) => runner.apply(fault),
                 Action::HealFault { id } => runner.heal(id),
@@ -160,7 +164,7 @@ async fn drive(
                     events.send(Progress::Event(since(event, started_ms))).await.ok();
                 }
                 Action::Finish(verdict) => {
-                    // A user who aborts a run does not wait for figures.
+                    // A user who aborts a run does not want to wait for measurements.
                     if verdict.phase != Phase::Aborted {
                         look_back(session, &valid.name, &mut recorder, started_ms, events).await;
                     }
@@ -178,7 +182,8 @@ async fn drive(
     }
 }
 
-/// Records the links after the run. Links that were just healed need some probes until they are known.
+/// Records the links after the run. Links that were just healed need a few probes before their quality is
+/// known.
 async fn look_back(
     session: &Session,
     owner: &str,
@@ -208,12 +213,12 @@ fn acts(action: &Action) -> bool {
     !matches!(action, Action::Note(_))
 }
 
-/// With its time counted from the run's start.
+/// Returns the event with its time relative to the start of the run.
 fn since(event: TimelineEvent, started_ms: u64) -> TimelineEvent {
     TimelineEvent { at_ms: event.at_ms.saturating_sub(started_ms), ..event }
 }
 
-/// The faults to [adopt](crate::faults::FaultTable::adopt) from a run that another process began.
+/// Returns the faults to [adopt](crate::faults::FaultTable::adopt) from a run that another process began.
 pub fn left_by(owner: &str, session: &Session, state: &State) -> Vec<Adopted> {
     let fault = |fault: &FaultState| Adopted {
         owner: owner.to_owned(),
@@ -283,7 +288,7 @@ fn outcome(
     })
 }
 
-/// The title of the links that are measured now.
+/// Returns the title for the current snapshot of the links.
 fn moment(faults: &[Fault], owner: &str) -> String {
     let of_run = || faults.iter().filter(|fault| fault.owner == owner);
     let active: Vec<&str> =

@@ -1,4 +1,4 @@
-//! The tree of the blocks that were mined during a run, as the honest nodes have shown it.
+//! The tree of the blocks that were mined during a run, as the honest nodes have reported it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,20 +9,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::identities::Identities;
 
-/// Beyond so many blocks the oldest no longer count.
+/// The maximum number of blocks in the tree. Beyond it, the oldest blocks are dropped and not counted.
 const MAX_BLOCKS: usize = 10_000;
 const MAX_LISTED: usize = 5;
-/// The miner of a block that came and became final between two looks at the nodes.
+/// The placeholder for the miner of a block that was mined and finalized between two polls of the nodes.
 const UNSEEN: &str = "(not seen)";
-/// More than become final between two steps of an experiment.
+/// The number of final blocks to read per step, which is more than can become final between two steps.
 pub(crate) const FINALS: usize = 256;
 
-/// Keys are stable: add, never rename.
+/// The miners and the forks of a run. The JSON keys are stable: you may add keys, but never rename one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Mining {
     pub miners: Vec<Miner>,
-    /// The deepest ones.
+    /// The deepest forks.
     pub forks: Vec<Fork>,
 }
 
@@ -42,7 +42,8 @@ pub struct Fork {
     pub height: u64,
     pub won: Vec<ForkBlock>,
     pub lost: Vec<ForkBlock>,
-    /// The branches differ at `height` already: the blocks at which they parted were not seen.
+    /// Whether the branches already differ at `height`, because the blocks at which they diverged were not
+    /// seen.
     #[serde(default, rename = "isDeeper", skip_serializing_if = "std::ops::Not::not")]
     pub is_deeper: bool,
 }
@@ -95,20 +96,22 @@ pub(crate) struct Tree {
     counts: Branches,
 }
 
-/// A node's best branch above its final block, from the tip down.
+/// Returns a node's best branch above its final block, from the tip down.
 pub fn branch(view: &NodeView) -> impl Iterator<Item = &MinedBlock> {
     let find = |id: Id| view.consensus.unfinal.iter().find(|block| block.id == id);
     std::iter::successors(view.consensus.tip.and_then(find), move |block| find(block.parent))
 }
 
-/// Whether a losing branch, of which only the part beside the winning one counts, has left that one earlier.
+/// Returns whether a losing branch diverged from the winning one before the first block of `lost`. `lost`
+/// contains only the heights that `won` also covers.
 fn is_deeper(lost: &[&MinedBlock], won: &[&MinedBlock]) -> bool {
     let firsts = lost.first().zip(won.first());
     firsts.is_some_and(|(lost, won)| lost.height == won.height && lost.parent != won.parent)
 }
 
 impl Tree {
-    /// `finals` are the newest final blocks, the newest first.
+    /// Adds the nodes' current blocks to the tree, and returns its statistics. `finals` are the newest final
+    /// blocks, newest first.
     pub fn see(&mut self, honest: &[&NodeView], finals: &[ChainBlock]) -> Branches {
         let branches: Vec<BTreeSet<_>> =
             honest.iter().map(|view| branch(view).map(|block| (block.height, block.id)).collect()).collect();
@@ -160,7 +163,7 @@ impl Tree {
         }
     }
 
-    /// Final blocks close the gaps in what was seen, so that the forks below a gap still count.
+    /// Fills the gaps in the tree with final blocks, so that the forks below a gap still count.
     fn bridge(&mut self, finals: &[ChainBlock]) {
         let Some(floor) = self.floor else { return };
         for (block, parent) in
@@ -177,7 +180,8 @@ impl Tree {
         }
     }
 
-    /// The winning branch, and the losing ones, the longest first. Each block is in one, after its parent.
+    /// Returns the winning branch, and the losing branches from the longest to the shortest. Each block is in
+    /// only one branch, where it follows its parent.
     fn sorted(&self) -> (Vec<&MinedBlock>, Vec<Vec<&MinedBlock>>) {
         let mut left: BTreeMap<_, _> = self.blocks.iter().map(|(key, block)| (*key, block)).collect();
         let mut take = |tip: &(u64, Id)| {
@@ -200,7 +204,7 @@ impl Tree {
         (won, lost)
     }
 
-    /// `None` without miners and forks.
+    /// Returns the mining statistics, or `None` if there are neither miners nor forks.
     pub fn outcome(&self, plan: &TestnetPlan, identities: &Identities) -> Option<Mining> {
         self.tip?;
         let (won, lost) = self.sorted();
@@ -248,7 +252,7 @@ mod tests {
 
     use super::*;
 
-    /// A node whose branch has these ids from height 1 on.
+    /// Returns a node whose branch has these ids, starting at height 1.
     fn node(ids: &[u8]) -> NodeView {
         let id = |place: usize| Id([ids.get(place).copied().unwrap_or(0); 32]);
         let block = |place: usize| MinedBlock {

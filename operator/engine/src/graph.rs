@@ -1,4 +1,4 @@
-//! The sessions that nodes have, compared with those that their topology asks for.
+//! Compares the peer connections (sessions) that nodes have with those that their topology specifies.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -9,21 +9,23 @@ use netsplit_observe::NodeView;
 use netsplit_plan::{NodeIndex, TestnetPlan};
 use serde::{Deserialize, Serialize};
 
-/// Edges of each kind that are listed: a mesh of 64 nodes. The others are only counted.
+/// The maximum number of listed edges of each kind, which is enough for a mesh of 64 nodes. The others are
+/// only counted.
 const MAX_LISTED: usize = 2_016;
 
-/// The smaller index first.
+/// A connection between two nodes, with the smaller index first.
 pub type Edge = [NodeIndex; 2];
 
-/// Keys are stable: add, never rename.
+/// The actual connections, compared with the topology. The JSON keys are stable: you may add keys, but never
+/// rename one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Graph {
     /// The number of edges in the topology; 0 without one.
     pub asked: usize,
     pub formed: Edges,
-    /// Asked for, and not formed.
+    /// The edges of the topology that were not formed.
     pub missing: Edges,
-    /// Formed, and not asked for.
+    /// The edges that were formed, but are not in the topology.
     pub extra: Edges,
 }
 
@@ -41,7 +43,7 @@ impl Edges {
     }
 }
 
-/// The sessions that both of their ends report.
+/// Returns the sessions that both of their ends report.
 pub fn sessions(views: &[NodeView]) -> BTreeSet<Edge> {
     let indices: HashMap<&str, NodeIndex> = views.iter().map(|view| view.name.as_str()).zip(0..).collect();
     let mut reported = BTreeSet::new();
@@ -70,7 +72,7 @@ impl Graph {
         self.missing.count + self.extra.count == 0
     }
 
-    /// Only the counts.
+    /// Returns a copy that has only the counts.
     #[must_use]
     pub fn brief(&self) -> Self {
         let count = |edges: &Edges| Edges { count: edges.count, listed: Vec::new() };

@@ -1,9 +1,10 @@
-//! Latencies as a line of bars.
+//! Draws a histogram of latencies as one line of text.
 
 const HEIGHTS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// A line such as `≤60 ms ▁▃█▅▂ ≤200 ms`; empty without samples. Each bar has its upper bound in
-/// milliseconds, and the number of samples between the bound before and this one.
+/// Returns a line such as `≤60 ms ▁▃█▅▂ ≤200 ms`, or an empty string if there are no samples. Each bar
+/// consists of its upper bound in milliseconds, and the number of samples between the previous bound and this
+/// one.
 pub fn line(bars: &[(f64, u64)]) -> String {
     let most = bars.iter().map(|(_, count)| *count).max().unwrap_or(0);
     let (Some((first, _)), Some((last, _)), 1..) = (bars.first(), bars.last(), most) else {

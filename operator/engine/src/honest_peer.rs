@@ -1,4 +1,4 @@
-//! Whether a node has an honest peer that it has chosen itself.
+//! Determines whether a node has an honest peer that it has chosen itself.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,10 @@ use netsplit_plan::{
 
 use crate::{Session, faults::Fault};
 
-/// With discovery, inbound peers have chosen themselves: they count only if no honest node is left to dial.
-/// The nodes in `mute` hang.
+/// Returns whether the node has an honest peer. `mute` lists the nodes that are hung.
+///
+/// With discovery, the node has not chosen its inbound peers, so they count only if there is no honest node
+/// left for it to dial.
 pub(crate) fn has_one(session: &Session, view: &NodeView, mute: &[String]) -> bool {
     let plan = &session.plan;
     let faults = session.faults.watch();
@@ -28,7 +30,8 @@ pub(crate) fn has_one(session: &Session, view: &NodeView, mute: &[String]) -> bo
     view.dialled.iter().filter_map(|peer| session.identities.name_of(peer)).any(is_honest)
 }
 
-/// If two nodes report one identity, a node that lists itself cannot be told from one that lists the other.
+/// Returns a problem if two nodes report the same identity. A node that lists itself as a peer would then be
+/// indistinguishable from one that lists the other node.
 pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
     let mut owners = BTreeMap::new();
     views.iter().filter(|view| !view.identity.is_empty()).find_map(|view| {
@@ -42,8 +45,8 @@ pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
     })
 }
 
-/// A peer that hangs, or is behind a cut in either direction, is none, though its session takes seconds to time
-/// out.
+/// Returns whether no active fault separates `node` from `peer`. A peer that is suspended, or is cut off in
+/// either direction, does not count, although its session takes seconds to time out.
 fn can_reach(faults: &[Fault], node: &String, peer: &String) -> bool {
     let is_in_the_way = |fault: &Fault| {
         let mut cuts = fault.effect.cut().into_iter().flat_map(|cut| &cut.link_sets);

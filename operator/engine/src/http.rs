@@ -8,7 +8,8 @@ use netsplit_chain_api::Io;
 
 const MAX_BODY: usize = 16 << 20;
 
-/// The body of a successful answer. The caller sets the deadline.
+/// Sends a GET request, and returns the body of a successful response. The caller is responsible for a
+/// timeout.
 pub async fn get(stream: impl Io + 'static, path: &str) -> Result<String> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     let request = Request::get(path).header(HOST, "localhost").body(String::new())?;
@@ -19,7 +20,7 @@ pub async fn get(stream: impl Io + 'static, path: &str) -> Result<String> {
         ensure!(head.status.is_success(), "{} ({})", text.trim(), head.status);
         Ok(text)
     };
-    // The connection ends with the sender, and the exchange reports its errors.
+    // The connection closes when the sender is dropped, and its errors surface in `exchange`.
     let (text, _) = tokio::join!(exchange, connection);
     text
 }

@@ -1,7 +1,8 @@
-//! Whether each node answers at its own address.
+//! Checks that each node answers at its own address.
 //!
-//! Faults are applied and measured by address, so a table that exchanged the addresses of two nodes would
-//! confirm itself. A node's public key depends on its name alone, and is read at the address used for faults.
+//! Faults are applied and measured by address, so measurements would not reveal a table that swapped the
+//! addresses of two nodes. A node's public key depends only on its name, and is read at the address that
+//! faults use.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use netsplit_chain_api::Chain;
 use netsplit_observe::NodeView;
 use netsplit_plan::TestnetPlan;
 
-/// Each node's public key, by name, as far as its chain knows them beforehand.
+/// The public key of each node by name, if the chain knows it in advance.
 #[derive(Debug)]
 pub(super) struct Identities(BTreeMap<String, String>);
 
@@ -27,7 +28,7 @@ impl Identities {
         self.0.iter().find(|(_, known)| *known == identity).map(|(name, _)| name)
     }
 
-    /// The first node at whose address another one answered, as a sentence.
+    /// Describes the first node at whose address a different node answered.
     pub(super) fn exchanged(&self, nodes: &[NodeView]) -> Option<String> {
         let answered = nodes.iter().filter(|node| !node.identity.is_empty());
         answered

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use netsplit_spec::{format_duration, parse_duration};
 
-/// A busy machine may delay a renewal by a second or more, which must not end a fault.
+/// The shortest and the longest allowed lease. A busy machine may delay a renewal by a second or more, which
+/// must not end a fault.
 const BOUNDS: (Duration, Duration) = (Duration::from_secs(5), Duration::from_mins(10));
 
-/// Reads a lease such as `15s`; the error names the bounds.
+/// Parses a lease such as `15s`. If it is out of range, the error states the bounds.
 pub fn read(text: &str) -> Result<Duration, String> {
     let (least, most) = BOUNDS;
     let lease = parse_duration(text)?;

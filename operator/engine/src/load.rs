@@ -8,26 +8,26 @@ use netsplit_plan::experiment::Accepted;
 use parking_lot::Mutex as SyncMutex;
 use tokio::sync::{Mutex, mpsc, watch};
 
-/// How often a load by hand reports its progress.
+/// How often a manual load reports its progress.
 const REPORT_EVERY: Duration = Duration::from_millis(250);
 
-/// The progress of a load by hand.
+/// The progress of a manual load.
 #[derive(Clone, Debug)]
 pub struct LoadProgress {
     pub report: LoadReport,
-    /// It has ended, and the report is final.
+    /// Whether the load has ended, in which case the report is final.
     pub done: bool,
 }
 
 pub struct LoadSlot {
-    /// `None` for a chain that takes no load.
+    /// The source of transfers, or `None` for a chain that does not support load.
     source: Option<LoadSource>,
     time_to_finality: Duration,
-    /// Of all its loads.
+    /// The finalized transfers of all loads of this testnet.
     pub(crate) finals: Finals,
-    /// The load of the testnet's spec with its rate, unless it is paused.
+    /// The rate and the generator of the load in the testnet's spec, unless that load is paused.
     background: Mutex<Option<(u32, LoadGenerator)>>,
-    /// Locked while a load by hand runs.
+    /// A lock that is taken while a manual load runs.
     by_hand: Mutex<()>,
     /// The reports of the load that was started last.
     newest: SyncMutex<Option<watch::Receiver<LoadReport>>>,
@@ -51,7 +51,7 @@ impl LoadSlot {
         }
     }
 
-    /// Starts the spec's load at `rate` transfers a second, unless it runs.
+    /// Starts the spec's load at `rate` transfers per second, unless it is already running.
     pub async fn start_background(&self, rate: u32) -> Result<()> {
         let mut background = self.background.lock().await;
         if background.is_none() {
@@ -61,7 +61,7 @@ impl LoadSlot {
     }
 
     /// Stops the spec's load until it is started again, and waits a limited time for its last transfers.
-    /// Returns the rate if it ran.
+    /// Returns the rate if the load was running.
     pub async fn pause_background(&self) -> Option<u32> {
         let (rate, generator) = self.background.lock().await.take()?;
         generator.stop();
@@ -69,7 +69,7 @@ impl LoadSlot {
         Some(rate)
     }
 
-    /// Starts the spec's load anew if it runs, so that it asks for its accounts' nonces again.
+    /// Restarts the spec's load if it is running, so that it fetches the nonces of its accounts again.
     pub async fn restart_background(&self) -> Result<()> {
         let mut background = self.background.lock().await;
         if let Some((rate, _)) = background.take() {
@@ -78,7 +78,7 @@ impl LoadSlot {
         Ok(())
     }
 
-    /// Changes the rate of the spec's load, or stops it. Refused during a load by hand.
+    /// Changes the rate of the spec's load, or stops it. This fails while a manual load is running.
     pub async fn change_background(&self, rate: Option<u32>) -> Result<()> {
         let _none_by_hand = self.by_hand.try_lock().context("a load by hand runs: wait for its end")?;
         self.pause_background().await;
@@ -88,7 +88,7 @@ impl LoadSlot {
         }
     }
 
-    /// Runs a load by hand and sends its progress. The spec's load is paused meanwhile.
+    /// Runs a manual load and sends its progress. The spec's load is paused meanwhile.
     pub async fn run(&self, rate: u32, lasts: Duration, progress: mpsc::Sender<LoadProgress>) -> Result<()> {
         let _one = self.by_hand.try_lock().context("a load runs already: wait for its end")?;
         let paused = self.pause_background().await;
@@ -122,20 +122,21 @@ impl LoadSlot {
         }
     }
 
-    /// The progress of the spec's load; `None` if it does not run.
+    /// Returns the progress of the spec's load, or `None` if it is not running.
     pub async fn report(&self) -> Option<LoadReport> {
         let background = self.background.lock().await;
         background.as_ref().map(|(_, generator)| generator.live().borrow().clone())
     }
 
-    /// The part of [`Self::report`] that every run needs, and that is cheap to copy at each step.
+    /// Returns the part of [`Self::report`] that every run needs, and that is cheap to copy at each step.
     pub async fn accepted(&self) -> Option<Accepted> {
         let live = self.background.lock().await.as_ref()?.1.live();
         let report = live.borrow();
         Some(Accepted { count: report.accepted, most_frequent_error: report.most_frequent_error.clone() })
     }
 
-    /// The progress of the load that was started last, by the spec or by hand. Never waits.
+    /// Returns the progress of the most recently started load, whether it is the spec's or a manual one. This
+    /// never waits.
     pub fn newest_report(&self) -> Option<LoadReport> {
         let newest = self.newest.lock();
         newest.as_ref().map(|reports| reports.borrow().clone())

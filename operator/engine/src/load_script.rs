@@ -1,4 +1,4 @@
-//! A testnet's `loadScript`: it runs for as long as the testnet, and is started again when it ends.
+//! Runs a testnet's `loadScript` for as long as the testnet runs, and restarts it whenever it exits.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,10 +14,10 @@ use crate::{
     unix_ms,
 };
 
-/// From its end to its next start.
+/// The pause between the script's exit and its next start.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Dropping it ends the script.
+/// A running load script. Dropping this stops the script.
 pub(crate) struct LoadScript {
     seen: watch::Receiver<Seen>,
     _task: JoinSet<()>,
@@ -25,9 +25,9 @@ pub(crate) struct LoadScript {
 
 #[derive(Default)]
 struct Seen {
-    /// Of all its starts.
+    /// The combined output of all runs of the script.
     output: Arc<Output>,
-    /// Its newest end other than by code 0.
+    /// The most recent run that did not exit with code 0.
     failure: Option<Failure>,
 }
 
@@ -37,7 +37,7 @@ struct Failure {
 }
 
 impl LoadScript {
-    /// `None` if the testnet has none.
+    /// Starts the testnet's load script, or returns `None` if it has none.
     pub fn start(session: &Session) -> Option<Self> {
         let request =
             script::request(session, session.spec.load_script.as_ref()?, session.spec.folder.clone());
@@ -61,7 +61,7 @@ async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Se
             ScriptEnd::Late { last_line } => Some(format!("it was killed: {last_line}")),
             ScriptEnd::NotRun(why) => Some(why),
         };
-        // One that keeps failing must not make a pod a second.
+        // Back off, so that a script that keeps failing does not create a pod every second.
         pause = if why.is_some() { (2 * pause).min(30 * PAUSE) } else { PAUSE };
         if let Some(why) = why {
             tracing::warn!(testnet = request.testnet, why, "the load's script has failed");
@@ -72,7 +72,8 @@ async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Se
     }
 }
 
-/// A run with expectations begins when the script runs, and proves nothing if that fails.
+/// Delays a run with expectations until the load script has started, and invalidates the run if the script
+/// fails.
 pub(crate) struct UnderLoadScript;
 
 impl Collector for UnderLoadScript {

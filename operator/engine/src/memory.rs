@@ -1,4 +1,4 @@
-//! The most memory that each node was seen to hold during a run. No verdict depends on it.
+//! Measures the peak memory usage of each node during a run. No verdict depends on it.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -16,23 +16,24 @@ use crate::{
     outcome::RunOutcome,
 };
 
-/// Between two looks. A shorter peak may be missed, but a scrape costs the node time.
+/// The pause between two measurements. A shorter peak may be missed, but each scrape costs the node time.
 const PAUSE: Duration = Duration::from_secs(2);
 const ASKED_AT_ONCE: usize = 16;
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// The standard series of Prometheus's client libraries.
 const SERIES: &str = "process_resident_memory_bytes";
 
-/// Bytes by node; a node that was never measured is absent.
+/// The memory usage in bytes, by node. A node that was never measured is absent.
 type Bytes = BTreeMap<String, u64>;
 
-/// Measures beside the run, from its first step until this is dropped.
+/// Measures memory in the background, from the run's first step until this is dropped.
 #[derive(Default)]
 pub(crate) struct PeakMemory(Option<watch::Receiver<Bytes>>);
 
 impl Collector for PeakMemory {
     fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
-        // Any number of plain faults may be in force, and `compare` has no use for their figures.
+        // Any number of experiments without expectations may be running, and `compare` does not use their
+        // figures.
         if !look.valid.expect.is_empty() {
             self.0.get_or_insert_with(|| start(Arc::clone(look.session)));
         }
@@ -72,7 +73,8 @@ fn raise(peaks: &mut Bytes, now: Bytes) {
     }
 }
 
-/// By the backend if it sees the nodes' processes, else by their own metrics.
+/// Measures the nodes' memory through the backend if it can see their processes, and otherwise through their
+/// own metrics.
 async fn measure(session: &Session) -> Bytes {
     if let Some(bytes) = session.backend.memory(&session.state().await.nodes).await {
         return bytes;
@@ -86,7 +88,8 @@ async fn measure(session: &Session) -> Bytes {
     answers.filter_map(std::future::ready).collect().await
 }
 
-/// `None` for a node that does not answer, as under a fault.
+/// Returns a node's memory usage from its metrics, or `None` if it does not answer, for example during a
+/// fault.
 async fn scrape(session: &Session, node: &str) -> Option<u64> {
     let ports = session.chain.ports();
     let path = ports.metrics_path?;

@@ -10,36 +10,37 @@ use serde_json::Value;
 
 use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, software::Ran, table};
 
-/// Keys are stable: add, never rename.
+/// The outcome of one run. The JSON keys are stable: you may add keys, but never rename one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RunOutcome {
     pub experiment: String,
     pub testnet: String,
-    /// Unix time, milliseconds; `atMs` of the timeline counts from here.
+    /// The start of the run in Unix milliseconds. The timeline's `atMs` counts from here.
     pub started_ms: u64,
     pub verdict: Verdict,
     pub faults: Vec<FaultOutcome>,
     pub nodes: Vec<NodeOutcome>,
-    /// What they ran, in the order of time.
+    /// The software that the nodes ran, in chronological order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub software: Vec<Ran>,
-    /// The sessions between `nodes` before the first fault; absent if this process did not see that time.
+    /// The connections between `nodes` before the first fault. It is absent if this process did not observe
+    /// that period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub graph: Option<Graph>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cost: Option<Cost>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mining: Option<Mining>,
-    /// Figures of the testnet's load while the experiment ran; absent without load.
+    /// The figures of the testnet's load while the experiment ran. They are absent if there was no load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
     pub timeline: Vec<TimelineEvent>,
     /// The exits of the nodes' processes, with `atMs` as in the timeline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<ExitEvent>,
-    /// Links as configured and as measured: before the first fault, under each set of faults, and after the
-    /// last.
+    /// The links as configured and as measured: before the first fault, under each set of faults, and after
+    /// the last fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<LinkSnapshot>,
     #[serde(default, skip_serializing_if = "Series::is_empty")]
@@ -47,7 +48,7 @@ pub struct RunOutcome {
     /// The nodes' logs, if the run did not pass; `netsplit run` adds them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub logs: Vec<NodeLog>,
-    /// Of each script that was started.
+    /// The output of each script that was started.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scripts: Vec<ScriptOutput>,
 }
@@ -55,9 +56,9 @@ pub struct RunOutcome {
 /// What a user's script has written.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptOutput {
-    /// That of its expectation, or `loadScript`.
+    /// The text of the script's expectation, or `loadScript`.
     pub text: String,
-    /// The end of its standard output and error.
+    /// The end of the script's standard output and standard error.
     pub output: String,
 }
 
@@ -65,17 +66,17 @@ pub struct ScriptOutput {
 #[serde(rename_all = "camelCase")]
 pub struct FaultOutcome {
     pub id: String,
-    /// Its links or nodes and its effect, in words.
+    /// A description of the fault's effect, and of its links or nodes.
     #[serde(default)]
     pub description: String,
-    /// Milliseconds since the run's start.
+    /// When the fault was applied, in milliseconds since the start of the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_at_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healed_at_ms: Option<u64>,
-    /// Directed links that it cuts or changes.
+    /// The number of directed links that the fault cuts or changes.
     pub links: u64,
-    /// Nodes that it affects, instead of links.
+    /// The nodes that the fault affects, if it is a node fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
     pub dropped: u64,
@@ -89,7 +90,7 @@ pub struct NodeOutcome {
     pub name: String,
     pub final_height: u64,
     pub final_id: String,
-    /// The most resident memory that it was seen to hold during the run; absent where that is not known.
+    /// The highest resident memory that was measured during the run, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peak_memory_bytes: Option<u64>,
 }
@@ -98,16 +99,16 @@ pub struct NodeOutcome {
 #[serde(rename_all = "camelCase")]
 pub struct NodeLog {
     pub node: String,
-    /// The last state of its process, such as `exited (101)`; empty if it is not known.
+    /// The last state of the node's process, such as `exited (101)`. It is empty if the state is not known.
     pub state: String,
-    /// Its log file, relative to the folder of the report.
+    /// The node's log file, relative to the folder of the report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// A few lines: errors, and the last ones of a node that has exited.
+    /// A few lines of the log: the errors, and the last lines if the node has exited.
     pub lines: Vec<String>,
 }
 
-/// Figures over the time of the run; bounded.
+/// A time series of the run, with a bounded number of points.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Series {
     pub points: Vec<Point>,
@@ -122,13 +123,14 @@ impl Series {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Point {
-    /// Milliseconds since the run's start.
+    /// The time of this point, in milliseconds since the start of the run.
     pub at_ms: u64,
-    /// In the order of `nodes`.
+    /// The final height of each node, in the order of `nodes`.
     pub final_heights: Vec<u64>,
-    /// Finalized transfers of the load since its own start.
+    /// The number of transfers that have been finalized since the load started.
     pub committed: Option<u64>,
-    /// From submit to finality, milliseconds: the mean of the transfers finalized since the point before.
+    /// The mean time from submission to finality, in milliseconds, of the transfers that were finalized since
+    /// the previous point.
     pub latency_ms: Option<f64>,
 }
 
@@ -137,11 +139,12 @@ pub struct Point {
 #[serde(rename_all = "camelCase")]
 pub struct LinkSnapshot {
     pub moment: String,
-    /// Milliseconds since the run's start.
+    /// The time of the snapshot, in milliseconds since the start of the run.
     pub at_ms: u64,
     #[serde(default)]
     pub counts: LinkCounts,
-    /// Of very many links only some: those that are not as configured come first.
+    /// The measured links. If there are very many, only some are listed, starting with those that are not as
+    /// configured.
     pub links: Vec<LinkOutcome>,
 }
 
@@ -151,7 +154,7 @@ pub struct LinkSnapshot {
 pub struct LinkCounts {
     pub as_asked: usize,
     pub cut: usize,
-    /// Links with too few probes yet.
+    /// The number of links that do not have enough probes yet.
     pub unknown: usize,
     pub not_as_asked: usize,
 }
@@ -181,33 +184,33 @@ pub struct LinkOutcome {
     pub from: String,
     pub to: String,
     pub asked: Links,
-    /// A fault cut it.
+    /// Whether a fault cut the link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut: bool,
-    /// One way, without jitter.
+    /// The measured one-way latency, without jitter.
     pub measured_ms: Option<f64>,
-    /// The part of it that a busy machine added. Absent below a tenth of a millisecond.
+    /// The part of the measured latency that a busy machine added. It is absent below 0.1 ms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_ms: Option<f64>,
     pub lost_percent: Option<f64>,
-    /// Of the probes that arrived; absent if none did.
+    /// The percentage of the arrived probes that were duplicated. It is absent if none were.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duplicated_percent: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reordered_percent: Option<f64>,
-    /// Measured bits a second; absent without a rate that can be measured.
+    /// The measured rate in bits per second. It is absent unless the link has a rate that can be measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<u64>,
-    /// How it differs from `asked`.
+    /// How the link differs from `asked`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Why it is not known yet whether it is as `asked`.
+    /// The reason why it is not known yet whether the link matches `asked`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub awaited: Option<String>,
 }
 
 impl RunOutcome {
-    /// Whether the load ran on a chain that checks no signatures.
+    /// Returns whether the load ran on a chain that checks no signatures.
     pub fn is_load_unchecked(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))
     }
@@ -222,7 +225,7 @@ impl RunOutcome {
 
     pub const KIND_COLUMNS: [&str; 5] = ["KIND", ">FINAL", ">P50 MS", ">P90 MS", ">P99 MS"];
 
-    /// A row for each kind of a mixed load.
+    /// Returns a table row for each kind of transaction in a mixed load.
     pub fn kinds(&self) -> Vec<Vec<String>> {
         let kinds = self.load.iter().filter_map(|load| load["kinds"].as_object()).flatten();
         let numbers = |latency: &Value| {
@@ -232,7 +235,7 @@ impl RunOutcome {
         kinds.map(|(kind, latency)| [kind.clone()].into_iter().chain(numbers(latency)).collect()).collect()
     }
 
-    /// The document of `--json`: without the fields that only the report has.
+    /// Returns the document that `--json` prints, which omits the fields that only the report needs.
     #[must_use]
     pub fn brief(&self) -> Self {
         Self {
@@ -243,7 +246,7 @@ impl RunOutcome {
         }
     }
 
-    /// The summary for the terminal.
+    /// Returns the summary for the terminal.
     pub fn summary(&self) -> String {
         let mut out = String::new();
         if !self.verdict.expectations.is_empty() {
@@ -332,7 +335,7 @@ impl RunOutcome {
     }
 }
 
-/// What has become of the load's transactions. Reports of earlier releases do not have these counts.
+/// Describes what happened to the load's transactions. Reports of earlier releases do not have these counts.
 fn transactions(load: &Value) -> Option<String> {
     let counts = load.get("transactions")?;
     let states = [

@@ -12,14 +12,15 @@ use crate::{
 
 /// The first sampling interval; it doubles when there are too many points.
 const EVERY: Duration = Duration::from_millis(250);
-/// Points kept at most. Beyond that every second one is dropped, and the interval doubles.
+/// The maximum number of points. Beyond it, every second point is dropped and the interval doubles.
 const MAX_POINTS: usize = 1_200;
-/// Heights kept at most, which limits the points of large testnets: the outcome is sent in one message of at
-/// most 4 MiB.
+/// The maximum number of heights in all points together. This limits the points of large testnets, because
+/// the outcome is sent in one message of at most 4 MiB.
 const MAX_HEIGHTS: usize = 100_000;
-/// Sets of faults whose links are kept.
+/// The maximum number of link snapshots. There is one for each set of active faults.
 const MAX_SNAPSHOTS: usize = 12;
-/// Links kept in one snapshot: all of 32 nodes. Beyond that, links with a problem come first.
+/// The maximum number of links in one snapshot, which is enough for all links of 32 nodes. Beyond it, links
+/// with a problem take priority.
 const MAX_LINKS: usize = 1_000;
 
 #[derive(Debug)]
@@ -27,7 +28,7 @@ pub struct Recorder {
     every_ms: u64,
     points: Vec<Point>,
     snapshots: Vec<LinkSnapshot>,
-    /// Transfers finalized by the last point, and the sum of their latencies.
+    /// The number of transfers that were finalized up to the last point, and the sum of their latencies.
     load: (u64, f64),
 }
 
@@ -36,7 +37,7 @@ impl Recorder {
         Self { every_ms: EVERY.as_millis() as u64, points: Vec::new(), snapshots: Vec::new(), load: (0, 0.0) }
     }
 
-    /// Whether the next point is due, `at_ms` after the run's start.
+    /// Returns whether the next point is due at `at_ms` after the start of the run.
     pub fn is_due(&self, at_ms: u64) -> bool {
         self.points.last().is_none_or(|last| at_ms >= last.at_ms + self.every_ms)
     }
@@ -66,7 +67,7 @@ impl Recorder {
         Some(((sum - sum_before) / fresh as f64).max(0.0))
     }
 
-    /// Takes the current links; the last snapshot of each `moment` is kept.
+    /// Records a snapshot of the links. Only the last snapshot of each `moment` is kept.
     pub fn see_links(&mut self, at_ms: u64, moment: String, links: Vec<SeenLink>) {
         let mut links: Vec<LinkOutcome> = links.into_iter().filter_map(outcome).collect();
         if links.is_empty() {
@@ -82,7 +83,7 @@ impl Recorder {
             *known = snapshot;
             return;
         }
-        // The newest snapshot is kept in any case: it shows how the run left its links.
+        // Always keep the newest snapshot, because it shows the state of the links at the end of the run.
         self.snapshots.truncate(MAX_SNAPSHOTS - 1);
         self.snapshots.push(snapshot);
     }

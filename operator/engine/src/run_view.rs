@@ -1,4 +1,5 @@
-//! The newest experiment with expectations, for those that watch a testnet and do not run it.
+//! A view of the newest experiment with expectations, for code that watches a testnet without running the
+//! experiment.
 
 use netsplit_plan::{
     PlannedFault,
@@ -6,7 +7,7 @@ use netsplit_plan::{
 };
 use netsplit_spec::ValidExperiment;
 
-/// Times are Unix milliseconds.
+/// The state of a run. Times are Unix milliseconds.
 #[derive(Clone, Debug)]
 pub struct RunView {
     pub name: String,
@@ -14,12 +15,12 @@ pub struct RunView {
     pub started_ms: u64,
     /// The time from which faults are timed, once the baseline has begun.
     pub zero_ms: Option<u64>,
-    /// Also those that have not begun.
+    /// All planned faults, including those that have not begun.
     pub faults: Vec<PlannedFault>,
     pub timeline: Vec<TimelineEvent>,
-    /// `None` while it runs, and if it broke off.
+    /// The verdict. It is `None` while the run is in progress, and if the run ended without one.
     pub verdict: Option<Verdict>,
-    /// It runs, and its record has blocks of the chain that is followed.
+    /// Whether the run is in progress and has recorded blocks of the followed chain.
     pub(crate) has_blocks: bool,
 }
 
@@ -46,7 +47,7 @@ impl RunView {
         self.timeline.extend(state.timeline().iter().skip(known).cloned());
     }
 
-    /// A run that ends without a verdict proves nothing.
+    /// Marks the run as ended. A run that ends without a verdict is Invalid.
     pub(crate) fn end(&mut self) {
         self.has_blocks = false;
         if self.verdict.is_none() {

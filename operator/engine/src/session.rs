@@ -63,15 +63,16 @@ impl Phase {
 #[derive(Clone, Debug)]
 pub struct State {
     pub phase: Phase,
-    /// Why it failed.
+    /// The reason why the testnet failed.
     pub problem: String,
     /// The name of the running experiment, or empty.
     pub experiment: String,
-    /// As the backend reported last.
+    /// The state of the nodes, as the backend last reported it.
     pub nodes: Vec<NodeStatus>,
 }
 
-/// Dropping it ends its tasks, but neither nodes nor faults: those belong to the backend.
+/// One running testnet. Dropping a session cancels its tasks, but does not stop its nodes or faults, which
+/// belong to the backend.
 pub struct Session {
     pub spec: Spec,
     pub plan: TestnetPlan,
@@ -80,20 +81,21 @@ pub struct Session {
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
-    /// In the order of the plan's nodes.
+    /// The client of each node, in the order of the plan's nodes.
     pub(crate) clients: Vec<Arc<dyn ChainClient>>,
     pub(crate) identities: Identities,
     observer: OnceLock<Arc<Observer>>,
-    /// Locked by the running experiment, whose name is in the state.
+    /// The lock that the running experiment takes. The experiment's name is in `state`.
     turn: Mutex<()>,
-    /// An experiment with expectations has begun in this session.
+    /// Whether an experiment with expectations has begun in this session.
     has_run: AtomicBool,
     state: RwLock<State>,
     last_run: SyncMutex<Option<RunView>>,
-    /// By node, how often a user has asked for its restart.
+    /// The number of restarts that a user has requested for each node.
     restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
     software: SyncMutex<History>,
-    /// Locked while the nodes are read and stored, so that an older answer never replaces a newer one.
+    /// A lock that is taken while the nodes are read and stored, so that an older answer never replaces a
+    /// newer one.
     refreshing: Mutex<()>,
     /// The process of each node, for the chain's lifecycle hooks.
     processes: watch::Sender<Vec<Option<Process>>>,
@@ -108,7 +110,8 @@ impl std::fmt::Debug for Session {
 }
 
 impl Session {
-    /// Needs no running node. Faults expire `lease` after their last renewal.
+    /// Creates a session. The nodes do not have to be running yet. Faults expire `lease` after their last
+    /// renewal.
     pub fn new(
         spec: Spec,
         plan: TestnetPlan,
@@ -149,7 +152,7 @@ impl Session {
         }))
     }
 
-    /// The newest final height that each node reports; `None` for one that does not answer.
+    /// Returns the final height that each node reports, or `None` for a node that does not answer.
     pub async fn heights(&self) -> Vec<Option<u64>> {
         let ask = |client: &Arc<dyn ChainClient>| {
             let client = Arc::clone(client);
@@ -158,7 +161,8 @@ impl Session {
         futures::future::join_all(self.clients.iter().map(ask)).await
     }
 
-    /// Follows the nodes' blocks from a height of at least 1, and starts renewing faults. Once per session.
+    /// Starts following the nodes' blocks at `from_height`, which is at least 1, and starts renewing the
+    /// leases of faults. Call this once per session.
     pub fn follow(&self, from_height: u64) -> Result<()> {
         let followed =
             self.clients.iter().map(|client| (client.node().to_owned(), Arc::clone(client))).collect();
@@ -183,13 +187,14 @@ impl Session {
         }
     }
 
-    /// The calls to a declared chain that have failed lately; those with useless answers stay.
+    /// Returns the recently failed calls to a declared chain. A node's last unusable answer is included
+    /// regardless of its age.
     pub(crate) fn complaints(&self, views: &[NodeView]) -> Vec<Complaint> {
         let of_hooks = self.extras.hooks.iter().flat_map(|hooks| hooks.complaints());
         views.iter().filter_map(|view| view.unusable.clone()).chain(of_hooks).collect()
     }
 
-    /// What keeps a node of a declared chain from its first final block, as far as a call shows it.
+    /// Returns why a node of a declared chain has no final block yet, if a failed call reveals the reason.
     pub fn obstacle(&self) -> Option<String> {
         self.extras.hooks.as_ref()?;
         let views = self.views();
@@ -199,7 +204,7 @@ impl Session {
         complaint.or_else(|| waiting.iter().find_map(|view| view.error.clone()))
     }
 
-    /// To be called once the nodes run: experiments may start.
+    /// Marks the testnet as running, so that experiments may start. Call this once the nodes are running.
     pub async fn run(&self) -> Result<()> {
         self.faults.begin().await?;
         self.refresh_nodes().await?;
@@ -207,7 +212,7 @@ impl Session {
         Ok(())
     }
 
-    /// Starts the load of the spec, if it has one that does not run yet.
+    /// Starts the spec's load, if there is one and it is not running yet.
     pub async fn start_load(&self) -> Result<()> {
         {
             let mut script = self.load_script();
@@ -228,7 +233,7 @@ impl Session {
         self.load_script.lock()
     }
 
-    /// Reads the nodes' state regularly; returns the reason when the backend is lost.
+    /// Polls the state of the nodes until the backend is lost, and then returns the reason.
     pub async fn watch_backend(&self) -> String {
         let mut tick = tokio::time::interval(NODES_EVERY);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -255,7 +260,7 @@ impl Session {
                     .find(|status| status.name == node.name && status.state == NodeState::Running)?;
                 let own =
                     status.runs.processes.iter().find(|process| process.name == netsplit_spec::MAIN_PROCESS);
-                // It may also be started again alone, beside sidecars that keep running.
+                // The main process may also be restarted alone, while its sidecars keep running.
                 let restarts = (status.restarts << 16).wrapping_add(own.map_or(0, |own| own.restarts));
                 Some(Process { address: status.address, restarts })
             };
@@ -267,14 +272,15 @@ impl Session {
         Ok(())
     }
 
-    /// What the nodes have run from this Unix time on. From [`u64::MAX`] on, that is what each has run last.
+    /// Returns the software that the nodes have run since `from_ms`, in Unix milliseconds. Pass [`u64::MAX`]
+    /// to get only what each node ran last.
     pub fn software(&self, from_ms: u64) -> Vec<Ran> {
         let nodes = self.plan.nodes.iter().map(|node| node.name.as_str());
         self.software.lock().since(nodes, from_ms)
     }
 
-    /// A chain that has begun again on every node is followed in place of the old one, but not within a run: to
-    /// that one it is a loss of final blocks.
+    /// Switches to the new chain if every node has lost the followed one. This does not happen during a run,
+    /// for which the new chain means a loss of final blocks.
     async fn follow_new_chain(&self) -> Result<()> {
         let Some(observer) = self.observer().filter(|observer| observer.has_lost_its_chain()) else {
             return Ok(());
@@ -290,7 +296,8 @@ impl Session {
         self.load.restart_background().await
     }
 
-    /// To be called before a user's restart of a node, so that no experiment takes its exit for a crash.
+    /// Announces a user's restart of a node, so that no experiment mistakes the exit for a crash. Call this
+    /// before the restart.
     pub async fn expect_restart(&self, node: &str) {
         self.faults.confirm_settings(&[node.to_owned()]).await;
         let mut restarts = self.restarts_by_hand.lock();
@@ -311,7 +318,7 @@ impl Session {
         self.state.read().await.clone()
     }
 
-    /// Ends the load, then the nodes.
+    /// Stops the load, and then the nodes.
     pub async fn stop(&self) -> Result<()> {
         self.state.write().await.phase = Phase::Stopping;
         self.end_load_script();
@@ -320,17 +327,17 @@ impl Session {
         Ok(())
     }
 
-    /// The nodes as last observed.
+    /// Returns the nodes as they were last observed.
     pub fn views(&self) -> Vec<NodeView> {
         self.observer.get().map(|observer| observer.nodes()).unwrap_or_default()
     }
 
-    /// `None` until the nodes are followed.
+    /// Returns the observer, or `None` until the nodes are followed.
     pub fn observer(&self) -> Option<&Observer> {
         self.observer.get().map(Arc::as_ref)
     }
 
-    /// The experiment with expectations that runs, or else the last one.
+    /// Returns the running experiment with expectations, or else the last one.
     pub fn last_run(&self) -> Option<RunView> {
         self.last_run.lock().clone()
     }
@@ -345,16 +352,19 @@ impl Session {
         }
     }
 
-    /// Starts observing the nodes for an experiment; with `left`, from the state that another process left.
+    /// Starts observing the nodes for an experiment. If `left` is set, the watch continues from that state of
+    /// another process.
     pub(crate) fn watch(&self, left: Option<&Run>) -> Result<Watch> {
         let observer = self.observer.get().context("the testnet has not started")?;
         Ok(left.map_or_else(|| observer.watch(), |left| observer.watch_after(|node| left.final_height(node))))
     }
 
-    /// The observations for an experiment's next step; `owner` is the owner of its faults.
+    /// Returns the observations for an experiment's next step. `owner` is the owner of the experiment's
+    /// faults.
     pub(crate) async fn observe(&self, watch: &mut Watch, views: &[NodeView], owner: &str) -> Observed {
         let faults = self.faults.observed(owner);
-        // A node's exit may be what has violated a fault, and is then what the verdict is about.
+        // A fault may have been violated because a node exited. The verdict must then be about that exit, so
+        // refresh the nodes.
         if faults.iter().any(|fault| !fault.violations.is_empty())
             && let Ok(Err(error)) = tokio::time::timeout(NODES_EVERY, self.read_nodes()).await
         {
@@ -403,7 +413,7 @@ impl Session {
         observed
     }
 
-    /// The lock of a running experiment, if none runs.
+    /// Takes the lock for running an experiment, unless one is already running.
     pub fn try_turn(&self) -> Option<MutexGuard<'_, ()>> {
         self.turn.try_lock().ok()
     }
@@ -422,7 +432,7 @@ impl Session {
     }
 }
 
-/// Reaches the ports of the backend's nodes.
+/// Returns a `Network` that connects to the ports of the backend's nodes.
 pub fn network(backend: &Arc<dyn Backend>) -> Network {
     let backend = Arc::clone(backend);
     Arc::new(move |node, port| connector(&backend, node, port))
@@ -447,7 +457,7 @@ pub fn family(family: IpFamily) -> Family {
     }
 }
 
-/// Converts a chain's files and command of a node to the backend's type.
+/// Converts a node's files and command from the chain's type to the backend's type.
 pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
     let file = |file: netsplit_chain_api::ArtifactFile| NodeFile {
         path: file.path,

@@ -1,4 +1,5 @@
-//! The request to end the process that runs testnets: a supervisor, or the operator of a cluster.
+//! The request to shut down a process that runs testnets, which is either a supervisor or a cluster's
+//! operator.
 
 use std::time::Duration;
 
@@ -8,12 +9,13 @@ use tokio::{
     sync::watch,
 };
 
-/// Clones share one state.
+/// A shutdown request. All clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Shutdown(watch::Sender<bool>);
 
 impl Shutdown {
-    /// SIGTERM and SIGINT request the end. SIGHUP does not, since a detached testnet outlives its terminal.
+    /// Returns a shutdown that SIGTERM and SIGINT request. SIGHUP is ignored, because a detached testnet
+    /// outlives its terminal.
     pub fn on_signals() -> Result<Self> {
         let shutdown = Self(watch::Sender::new(false));
         let mut terminate = signal(SignalKind::terminate()).context("cannot catch SIGTERM")?;

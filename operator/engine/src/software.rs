@@ -6,25 +6,27 @@ use netsplit_backend::{NodeState, NodeStatus, Runs};
 use netsplit_observe::NodeView;
 use serde::{Deserialize, Serialize};
 
-/// Of one node; an experiment has no more faults.
+/// The maximum number of periods that are kept per node. An experiment does not have more faults than this.
 const MAX_KEPT: usize = 101;
-/// Of a digest, for people.
+/// The number of characters of a digest that are displayed.
 const SHOWN: usize = "sha256:".len() + 12;
 
-/// What some nodes ran. A text is empty if it is not known. Keys are stable: add, never rename.
+/// The software that some nodes ran. A string is empty if its value is not known. The JSON keys are stable:
+/// you may add keys, but never rename one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Ran {
     pub nodes: Vec<String>,
-    /// Milliseconds from the run's start until the first of them began with it; 0 if that was before.
+    /// The milliseconds from the start of the run until the first of these nodes started this software, or 0
+    /// if it did so before the run.
     pub from_ms: u64,
-    /// As the nodes tell it.
+    /// The version that the nodes report.
     pub version: String,
     pub program: String,
     pub image: String,
     /// The variables and arguments that an upgrade has added.
     pub options: String,
-    /// Of the image, or else of the program.
+    /// The digest of the image, or else of the program.
     pub digest: String,
 }
 
@@ -51,12 +53,13 @@ impl Ran {
     }
 }
 
-/// `sha256:0123456789ab`.
+/// Shortens a digest to the form `sha256:0123456789ab`.
 pub fn short_digest(digest: &str) -> &str {
     digest.get(..SHOWN).unwrap_or(digest)
 }
 
-/// `my-node --fast (sha256:0123456789ab)`, or the same with its image.
+/// Describes a node's software as `my-node --fast (sha256:0123456789ab)`, and includes its image if it has
+/// one.
 pub(crate) fn describe(runs: &Runs) -> String {
     let name = runs.program.rsplit('/').next().unwrap_or_default();
     let command = format!("{name} {}", runs.options);
@@ -64,7 +67,7 @@ pub(crate) fn describe(runs: &Runs) -> String {
     format!("{}{image} ({})", command.trim_end(), short_digest(&runs.digest))
 }
 
-/// By node, the oldest first.
+/// The periods in which each node ran different software, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct History(BTreeMap<String, VecDeque<Period>>);
 
@@ -72,14 +75,14 @@ pub(crate) struct History(BTreeMap<String, VecDeque<Period>>);
 struct Period {
     runs: Runs,
     since_ms: u64,
-    /// `None` until the node has answered.
+    /// The reported version, or `None` until the node has answered.
     version: Option<String>,
 }
 
 impl History {
-    /// `view` gives the node with this name.
+    /// Records what the nodes are running. `view` returns the observed state of the node with that name.
     pub fn see(&mut self, nodes: &[NodeStatus], view: impl Fn(&str) -> Option<NodeView>, now_ms: u64) {
-        // While a pod is held it may have its new image already.
+        // A suspended pod may already have its new image.
         for status in
             nodes.iter().filter(|status| status.suspension.is_none() && !status.runs.digest.is_empty())
         {
@@ -106,7 +109,8 @@ impl History {
         }
     }
 
-    /// What these nodes have run from this time on; one entry for all that began the same in the same turn.
+    /// Returns what these nodes have run since `from_ms`. Nodes share an entry if they ran the same software
+    /// at the same position in their history.
     pub fn since<'a>(&self, nodes: impl Iterator<Item = &'a str>, from_ms: u64) -> Vec<Ran> {
         let mut all: Vec<(usize, Ran)> = Vec::new();
         for (node, periods) in nodes.filter_map(|node| Some((node, self.0.get(node)?))) {

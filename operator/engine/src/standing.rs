@@ -1,4 +1,4 @@
-//! Who validates now, and which nodes the faults that depend on it would hit.
+//! Tracks the current validators and leader, and resolves the faults whose selectors depend on them.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -15,7 +15,7 @@ pub(crate) struct Aim<'a> {
     session: &'a Session,
     valid: &'a ValidExperiment,
     by_address: HashMap<String, NodeIndex>,
-    /// Faults whose selectors did not fit when they were last resolved.
+    /// The faults whose selectors could not be resolved at the last attempt, each with the reason.
     misfits: BTreeMap<&'a str, String>,
 }
 
@@ -29,7 +29,8 @@ impl<'a> Aim<'a> {
         Self { session, valid, by_address: voters.collect(), misfits: BTreeMap::new() }
     }
 
-    /// To be called before each step.
+    /// Records the current validators, and resolves the selectors of faults that have not begun. Call this
+    /// before each step.
     pub fn take(&mut self, honest: &[&NodeView], state: &mut State, observed: &mut Observed) {
         let standing = self.standing(honest, state, observed).unwrap_or_default();
         if self.session.plan.consensus.is_some() {
@@ -62,7 +63,7 @@ impl<'a> Aim<'a> {
             .map(|view| &view.consensus)
             .filter(|state| !state.validators.is_empty())
             .max_by_key(|state| state.height)?;
-        // Blocks are streamed, and a status may be half a second old.
+        // Use the streamed heights, because a status may be half a second old.
         let next = honest.iter().map(|view| view.final_height + 1).max()?;
         let node = |(address, power): &(String, u64)| Some((*self.by_address.get(address)?, *power));
         let is_suspended = |node: NodeIndex| {
@@ -71,7 +72,7 @@ impl<'a> Aim<'a> {
         };
         let runs =
             |node: NodeIndex| observed.nodes.get(node).is_some_and(|seen| seen.up) && !is_suspended(node);
-        // A validator that does not run proposes nothing, and a fault could do nothing to it.
+        // A validator that is not running proposes nothing, and a fault would have no effect on it.
         let proposers = newest.proposers.iter().skip(next.saturating_sub(newest.height) as usize);
         let leader = proposers
             .filter_map(|place| node(newest.validators.get(*place as usize)?))

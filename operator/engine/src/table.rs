@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-/// Columns are as wide as their widest cell, with two spaces between them and no trailing space. A column
-/// whose header starts with `>` is aligned to the right.
+/// Renders a table. Each column is as wide as its widest cell, with two spaces between columns and no
+/// trailing space. A column whose header starts with `>` is right-aligned.
 pub fn render(header: &[&str], rows: &[Vec<String>]) -> String {
     let right: Vec<bool> = header.iter().map(|name| name.starts_with('>')).collect();
     let head: Vec<String> = header.iter().map(|name| name.trim_start_matches('>').to_owned()).collect();

@@ -1,4 +1,5 @@
-//! Reads the final blocks anew, and counts in them the transactions that the load has seen final.
+//! Reads the final blocks again, and counts how often they contain each transaction that the load saw
+//! finalized.
 
 use std::time::Duration;
 
@@ -12,15 +13,16 @@ use tokio::time::timeout;
 
 use crate::{Session, network};
 
-/// Nodes that are read at the same time. Each takes a byte for each transaction.
+/// The number of nodes that are read concurrently. Each needs one byte of memory per transaction.
 const AT_ONCE: usize = 8;
-/// For the next block, also one that the node has yet to fetch.
+/// The timeout for the next block, even if the node still has to fetch it.
 const BLOCK_LIMIT: Duration = Duration::from_secs(10);
 
 pub(super) async fn recount(session: &Session, kept: Kept) -> Recount {
     let Kept { mut finals, has_overflowed } = kept;
     finals.sort_unstable();
-    // Before one that was reported twice is listed once, so that its later block is read, too.
+    // Find the heights before deduplicating, so that both blocks of a transaction that was reported twice are
+    // read.
     let heights = finals.iter().map(|one| one.height);
     let heights = heights.clone().min().zip(heights.max());
     finals.dedup_by_key(|one| one.id);
@@ -28,7 +30,7 @@ pub(super) async fn recount(session: &Session, kept: Kept) -> Recount {
     if let Some((lowest, highest)) = heights {
         let network = network(&session.backend);
         let read = async |node: usize| {
-            // A new client knows no block from before.
+            // Use a new client, which has no cached blocks.
             let client = session.chain.client(&session.plan.nodes[node].name, &network);
             let found = match count(client.as_ref(), &finals, lowest, highest).await {
                 Ok(counts) => found(&finals, &counts),
@@ -43,7 +45,8 @@ pub(super) async fn recount(session: &Session, kept: Kept) -> Recount {
     Recount { reported: finals.len() as u64, has_overflowed, chains }
 }
 
-/// How often each of `finals` is in the blocks from `lowest` up to the node's last one, and to `highest` at least.
+/// Counts how often each of `finals` occurs in the node's blocks. Reading starts at `lowest`, and ends at the
+/// node's last block or at `highest`, whichever is higher.
 async fn count(
     client: &dyn ChainClient,
     finals: &[Final],

@@ -1,4 +1,5 @@
-//! Matches the nodes' logs against the patterns of `log`, as they arrive. Of a log only its unfinished line is kept.
+//! Matches the nodes' logs against the patterns of `log` checks while the logs arrive. Only the unfinished
+//! last line of each log is buffered.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -18,14 +19,15 @@ use tokio::{sync::watch, task::JoinSet, time::Instant};
 use super::shown;
 use crate::{Session, unix_ms};
 
-/// A longer line is matched in pieces, and a match across two of them would be lost.
+/// The maximum length of a line. A longer line is matched in pieces, so a match that spans two pieces would
+/// be missed.
 const MAX_LINE: usize = 1 << 20;
 /// How long the baseline waits for the logs.
 const OPEN_LIMIT: Duration = Duration::from_secs(15);
 
 const MUTE: &str = "it has never written to its standard output or error, which are its log";
 
-/// Colours stand between the words of many logs, where a user does not see them.
+/// Matches terminal colour codes. Many logs have them between words, where a user does not see them.
 static COLOURS: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"\x1b(\[[0-9;:?]*[A-Za-z]|\(B)").expect("it is a pattern"));
 
@@ -34,7 +36,7 @@ const REPEATED: &str =
 /// How many matching lines of one pattern are remembered, to recognize those that are printed again.
 const MAX_KNOWN_LINES: usize = 1 << 16;
 
-/// All that one run follows; each once, whatever the number of its patterns.
+/// The logs that one run follows. Each log is read once, regardless of its number of patterns.
 pub(super) struct Logs {
     nodes: BTreeMap<NodeIndex, Arc<Log>>,
     /// The id of the newest request to read every log up to its end.
@@ -53,24 +55,25 @@ struct Scan {
     patterns: Vec<Pattern>,
     unfinished: Vec<u8>,
     is_open: bool,
-    /// Also before the run.
+    /// Whether the node has logged anything, before or during the run.
     has_logged: bool,
     lost: Option<String>,
-    /// The node may print old lines again.
+    /// Whether the node may print old lines again.
     may_repeat: bool,
     /// The id of the newest flush that this log has completed.
     flushed_up_to: u64,
 }
 
 struct Pattern {
-    /// The place of its check among the expectations.
+    /// The index of the pattern's check among the expectations.
     check: usize,
     regex: Regex,
     first: Option<LogLine>,
     last: Option<LogLine>,
-    /// The hashes of the lines that have matched, also in the beginning of the log before the run.
+    /// The hashes of the lines that have matched, including those at the beginning of the log, before the
+    /// run.
     known_lines: HashSet<u64>,
-    /// A matching line was left out, because it may have been an old one.
+    /// Whether a matching line was ignored because it may have been an old one.
     has_doubtful_line: bool,
 }
 
@@ -106,7 +109,8 @@ impl Logs {
         })
     }
 
-    /// Whether a log is neither open nor given up.
+    /// Returns whether any log is still being opened. A log that takes longer than `OPEN_LIMIT` is marked as
+    /// lost.
     pub fn are_opening(&self) -> bool {
         let is_opening = |log: &&Arc<Log>| {
             let scan = log.0.lock();
@@ -119,7 +123,7 @@ impl Logs {
         opening.next().is_some()
     }
 
-    /// How the logs of one check stand.
+    /// Returns the current state of each log that this check reads.
     pub fn read(&mut self, check: usize, is_due: bool) -> Vec<Checked> {
         if is_due && !self.flush_id_by_check.contains_key(&check) {
             self.flush_request.send_modify(|id| *id += 1);
@@ -129,7 +133,7 @@ impl Logs {
             let scan = log.0.lock();
             let pattern = scan.patterns.iter().find(|pattern| pattern.check == check)?;
             let is_whole = self.flush_id_by_check.get(&check).is_some_and(|id| scan.flushed_up_to >= *id);
-            // One that logs into a file of its own would pass every `never`.
+            // A node that writes its log to a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
             let doubt = is_mute.then_some(MUTE).or(pattern.has_doubtful_line.then_some(REPEATED));
             Some(Checked::Log(LogRead {
@@ -180,7 +184,7 @@ impl LogSink for Log {
 
     fn whole(&self, number: u64) {
         let mut scan = self.0.lock();
-        // A node's last words may lack the end of their line.
+        // A node's last output may not end with a newline.
         if std::mem::replace(&mut scan.flushed_up_to, number) < number && !scan.unfinished.is_empty() {
             let unfinished = scan.unfinished.clone();
             scan.match_lines(&unfinished);
@@ -189,7 +193,8 @@ impl LogSink for Log {
 }
 
 impl Scan {
-    /// Takes note of the launcher's notice about this log, if the line ends with one. Returns the node's own part of the line.
+    /// Records the launcher's notice about this log, if the line ends with one. Returns the part of the line
+    /// that the node wrote.
     fn take_notice<'a>(&mut self, line: &'a str) -> &'a str {
         if let Some((own, what)) = line.split_once(INCOMPLETE_LOG) {
             let advice = "let the node write its output directly, or through `2>&1 | tee FILE`";
@@ -203,7 +208,7 @@ impl Scan {
         }
     }
 
-    /// `text` lacks the end of its last line.
+    /// Matches complete lines against all patterns. `text` does not include the final newline.
     fn match_lines(&mut self, text: &[u8]) {
         let text = plain(text);
         let lines: Vec<&str> = lines_of(&text).map(|line| self.take_notice(line)).collect();
@@ -237,7 +242,7 @@ impl Pattern {
         }
     }
 
-    /// Returns whether the line is new.
+    /// Remembers a line, and returns whether it is new.
     fn remember(&mut self, line: &str) -> bool {
         if self.known_lines.len() >= MAX_KNOWN_LINES {
             self.known_lines.clear();
@@ -252,7 +257,7 @@ fn plain(text: &[u8]) -> String {
     COLOURS.replace_all(&String::from_utf8_lossy(text), "").into_owned()
 }
 
-/// A progress bar ends its lines with a carriage return alone.
+/// Splits text into lines. A lone carriage return also ends a line, as it does in a progress bar.
 fn lines_of(text: &str) -> impl Iterator<Item = &str> {
     text.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
 }

@@ -1,4 +1,5 @@
-//! The work for a run's checks. The state machine says when each is due, and judges what is found here.
+//! Performs the checks of a run. The state machine decides when each check is due, and judges the results
+//! that are collected here.
 
 mod durability;
 mod logs;
@@ -25,20 +26,21 @@ use crate::{
     unix_ms,
 };
 
-/// Between two samples of a node, and two rounds of a query.
+/// The pause between two samples of a node's metrics. `ROUND_PAUSE` is the pause between two rounds of a
+/// query.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// Of one check, between two steps; its work waits for room.
+/// The number of results that one check can queue between two steps. Its task waits while the queue is full.
 const PENDING_NEWS: usize = 1_024;
 
-/// Dropping it ends all of that work.
+/// The checks of one run. Dropping this cancels all of their tasks.
 pub(crate) struct Checks {
     logs: Logs,
-    /// Present if a check asks nodes.
+    /// The client for metrics and queries, if a check needs it.
     inspector: Option<Arc<dyn Inspector>>,
-    /// Present with `durability`.
+    /// The record of finalized transactions, if there is a `durability` check.
     finals: Option<Arc<Keeping>>,
-    /// Each by the place of its check among the expectations.
+    /// The task of each started check, by the check's index among the expectations.
     working: BTreeMap<usize, Work>,
     outputs: BTreeMap<usize, Arc<Output>>,
 }
@@ -49,7 +51,7 @@ struct Work {
     has_been_due: bool,
 }
 
-/// The checks of an experiment, with their places among its expectations.
+/// Returns the checks of an experiment, each with its index among the expectations.
 fn of(valid: &ValidExperiment) -> impl Iterator<Item = (usize, &ValidCheck)> {
     let all = valid.expect.iter().enumerate();
     all.filter_map(
@@ -58,7 +60,7 @@ fn of(valid: &ValidExperiment) -> impl Iterator<Item = (usize, &ValidCheck)> {
 }
 
 impl Checks {
-    /// Begins to follow logs, and to keep what is final.
+    /// Starts following logs and recording finalized transactions, as far as the checks need that.
     pub fn start(session: &Arc<Session>, valid: &ValidExperiment) -> Result<Self> {
         let asks = of(valid).any(|(_, check)| matches!(check, ValidCheck::Metric(_) | ValidCheck::Query(_)));
         let inspector = asks.then(|| session.chain.inspector(&session.plan, &network(&session.backend)));
@@ -76,7 +78,7 @@ impl Checks {
         let (tell, news) = mpsc::channel(PENDING_NEWS);
         let session = Arc::clone(session);
         let mut task = JoinSet::new();
-        // The news are not wanted any more if they cannot be sent.
+        // If a result cannot be sent, nobody is waiting for it any more.
         match (check.clone(), self.inspector.clone(), self.finals.clone()) {
             (ValidCheck::Metric(metric), Some(inspector), _) => {
                 task.spawn(sample(inspector, metric, tell));
@@ -124,7 +126,7 @@ impl Collector for Checks {
                 work.task.abort_all();
             }
             work.has_been_due |= is_due;
-            // Asked first: a task may send its news and end in between.
+            // Check this before reading the results, because a task may send a result and exit in between.
             let has_ended = work.news.is_closed();
             let mut news: Vec<Checked> = std::iter::from_fn(|| work.news.try_recv().ok()).collect();
             if has_ended && news.is_empty() {
@@ -132,7 +134,8 @@ impl Collector for Checks {
             }
             if let Some(output) = self.outputs.get(&index) {
                 output.allow_overrun(state.may_overrun(index));
-                // Asked after the news, so that a late end is never taken for one in time.
+                // Check this after reading the results, so that a script that finished late never appears to
+                // be on time.
                 news.extend(output.overrun());
             }
             observed.checks.insert(index, news);
@@ -151,7 +154,7 @@ impl Collector for Checks {
     }
 }
 
-/// Each node by itself, so that one that hangs delays no other.
+/// Samples each node's metrics independently, so that a hung node does not delay the others.
 async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, tell: mpsc::Sender<Checked>) {
     let of_node = async |node: usize| {
         loop {
@@ -180,7 +183,8 @@ async fn ask(inspector: Arc<dyn Inspector>, query: ValidQuery, tell: mpsc::Sende
     }
 }
 
-/// A line for a sentence: short, and without what would move a terminal's cursor.
+/// Prepares a line for use in a message: truncates it, and replaces the control characters that would move a
+/// terminal's cursor.
 fn shown(line: &[u8]) -> String {
     const MOST: usize = 300;
     let text = String::from_utf8_lossy(&line[..line.len().min(4 * MOST + 4)]);

@@ -22,7 +22,7 @@ struct Written {
     may_overrun: bool,
     overrun: Option<CpuWait>,
     end: VecDeque<u8>,
-    /// Bytes before those.
+    /// The number of bytes that were dropped before `end`.
     dropped: usize,
 }
 
@@ -64,7 +64,7 @@ impl ScriptSink for Output {
     }
 }
 
-/// Without a deadline.
+/// Returns the request to run a script, without a deadline.
 pub(crate) fn request(session: &Session, script: &Script, folder: Option<PathBuf>) -> ScriptRequest {
     let ports = session.chain.ports();
     ScriptRequest {
@@ -97,13 +97,13 @@ impl Output {
         self.0.lock().may_overrun = is_allowed;
     }
 
-    /// `None` unless it was left running after its deadline.
+    /// Returns the script's overrun, or `None` unless it was left running after its deadline.
     pub fn overrun(&self) -> Option<Checked> {
         let CpuWait { measured_ms, waited_ms } = self.0.lock().overrun?;
         Some(Checked::ScriptOverdue(experiment::CpuWait { measured_ms, waited_ms }))
     }
 
-    /// Until it is started again.
+    /// Marks the script as not started, until it is started again.
     pub fn forget_start(&self) {
         self.0.lock().has_started = false;
     }

@@ -18,18 +18,18 @@ pub struct Adopted {
     pub effect: Effect<String>,
     pub lasts: Duration,
     pub applied_at_ms: Option<u64>,
-    /// When that process last stored the fault's state; until then it renewed the lease.
+    /// When the other process last stored the fault's state. It renewed the lease at least until then.
     pub kept_at_ms: u64,
     pub proven: bool,
-    /// It was healed, or its heal was requested.
+    /// Whether the fault was healed, or its heal was requested.
     pub is_over: bool,
     pub healed_at_ms: Option<u64>,
 }
 
-/// Each as an active fault, or as a healed one if it is over.
+/// Converts each adopted fault to an active fault, or to a healed one if it is over.
 pub(super) fn faults(left: &[Adopted], lease: Duration, now_ms: u64) -> Vec<Fault> {
-    // Times before now may have no instant. So the faults are laid out from the first one's start, as if that
-    // were now.
+    // An `Instant` may be unable to represent a time in the past. The ends are therefore calculated as if the
+    // first fault started now.
     let first_ms = left.iter().filter_map(|one| one.applied_at_ms).min().unwrap_or(now_ms);
     let first = Instant::now();
     // A heal that was only requested may not have reached the agents.
@@ -44,7 +44,7 @@ pub(super) fn faults(left: &[Adopted], lease: Duration, now_ms: u64) -> Vec<Faul
 }
 
 impl Adopted {
-    /// The fault as the other process had it, if `now` is at `now_ms`.
+    /// Returns the fault as the other process had it. `now` is the instant that corresponds to `now_ms`.
     fn in_force(&self, now: Instant, now_ms: u64) -> Fault {
         let since_ms = self.applied_at_ms.unwrap_or(now_ms);
         let until_ms = since_ms + self.lasts.as_millis() as u64;
@@ -61,7 +61,8 @@ impl Adopted {
         }
     }
 
-    /// Adds what has become of it. `end_ms`: when it ends by itself, whatever its lease.
+    /// Updates `fault` with what has happened to it since the state was stored. `end_ms` is when it ends by
+    /// itself, regardless of its lease.
     fn as_of(&self, mut fault: Fault, end_ms: Option<u64>, lease: Duration, now_ms: u64) -> Fault {
         let until_ms = fault.until.map_or(u64::MAX, |(_, until_ms)| until_ms);
         let lease_ms = lease.as_millis() as u64;
@@ -77,7 +78,7 @@ impl Adopted {
         } else if self.is_over {
             fault.healed_at_ms = Some(self.healed_at_ms.unwrap_or(ended_ms));
         } else if now_ms.min(until_ms) >= surely_leased_ms {
-            // To apply it again would hide the gap.
+            // Applying the fault again would hide that it was interrupted.
             fault.healed_at_ms = Some(ended_ms);
             fault.violate(format!(
                 "no operator renewed it for {:.1} s (was the API server unreachable?): its lease of {} s expired",
@@ -102,7 +103,7 @@ mod tests {
 
     const LEASE: Duration = Duration::from_secs(30);
 
-    /// Applied at 1,000 s, for ten minutes, and proven.
+    /// Returns a proven fault that was applied at 1,000 s and lasts ten minutes.
     fn left(kept_at_ms: u64) -> Adopted {
         Adopted {
             owner: "e".to_owned(),

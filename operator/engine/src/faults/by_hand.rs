@@ -1,4 +1,4 @@
-//! Faults by hand: their caller waits for the proof of the fault, and for that of its end.
+//! Manual faults. The caller waits until the fault is proven, and later until its heal is proven.
 
 use std::time::Duration;
 
@@ -7,11 +7,11 @@ use tokio::time::timeout;
 
 use super::{Fault, FaultTable, Shape, USER};
 
-/// Longest wait for the proof of a fault, or of its end.
+/// The longest wait for the proof of a fault or of its heal.
 const PROOF_DEADLINE: Duration = Duration::from_secs(5);
 
 impl FaultTable {
-    /// Applies a fault and waits for its proof. One that cannot be proven is healed.
+    /// Applies a manual fault and waits for its proof. The fault is healed if it cannot be proven.
     pub async fn add_by_hand(&self, shape: Shape, lasts: Option<Duration>) -> Result<Fault> {
         let deadline = PROOF_DEADLINE + shape.probe_time();
         let id = self.add(shape, lasts).await?;
@@ -22,7 +22,7 @@ impl FaultTable {
         proven.map_err(|why| why.context("the fault could not be proven, so it was healed"))
     }
 
-    /// Heals the faults by hand that `which` selects, and waits until their ends are confirmed.
+    /// Heals the manual faults that `which` selects, and waits until their heals are confirmed.
     pub async fn heal_by_hand(&self, which: impl Fn(&Shape) -> bool) -> Result<Vec<Fault>> {
         let healed =
             self.heal(|fault| fault.owner == USER && fault.shape.as_ref().is_some_and(&which)).await?;
@@ -30,7 +30,8 @@ impl FaultTable {
         Ok(healed)
     }
 
-    /// Waits for the proof of the fault that `which` selects; fails with its evidence.
+    /// Waits for the proof of the fault that `which` selects. If the proof fails, the error contains the
+    /// fault's evidence.
     pub async fn until_proven(&self, which: impl Fn(&Fault) -> bool, deadline: Duration) -> Result<Fault> {
         let mut seen = self.watch();
         let is_judged = |fault: &Fault| which(fault) && (fault.is_proven() || !fault.violations.is_empty());

@@ -1,7 +1,7 @@
-//! Reads a node's setting once more before the node is paused or ended.
+//! Reads a node's setting once more before the node is paused or stopped.
 //!
-//! A process that is held answers no more, and its successor is given the setting again. So only an answer from just
-//! before the hold shows that the process kept its setting until then.
+//! A suspended process does not answer, and its successor receives the setting again. Only an answer from
+//! just before the suspension can therefore show that the process kept its setting until then.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -13,14 +13,15 @@ use super::{
     settings::{Given, is_up},
 };
 
-/// A node that has just been resumed needs about a second to be connected again. The rest is for a busy host, and
-/// leaves time to apply the fault.
+/// How long a node has to confirm its setting. A node that has just been resumed needs about a second to
+/// reconnect. The rest allows for a busy host, and still leaves time to apply the fault.
 const LIMIT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(25);
-/// The report that is known at first, the answer to a call that may have been in flight, and one to a later call.
+/// The number of distinct reports that confirm a setting: the one that is already known, the answer to a call
+/// that may have been in flight, and the answer to a later call.
 const REPORTS: u32 = 3;
 
-/// Counts the different reports of one node. The node's time tells them apart.
+/// Counts the distinct reports of one node, which are distinguished by the node's time.
 #[derive(Default)]
 struct Reports {
     count: u32,
@@ -38,14 +39,15 @@ impl Reports {
     fn see<'a>(&mut self, status: Option<&NodeStatus>, report: Option<&'a SettingSeen>) -> Progress<'a> {
         let report = match report {
             Some(report) if report.strayed => return Progress::Lost(report),
-            // It was confirmed before an earlier hold, or it has exited, which is judged by itself.
+            // Either the setting was confirmed before an earlier suspension, or the node has exited, which is
+            // judged separately.
             _ if !status.is_some_and(is_up) => return Progress::Confirmed,
             None => return Progress::Awaited,
             Some(report) => report,
         };
         let time_ms = report.node.time_ms;
         self.count += u32::from(std::mem::replace(&mut self.last_time_ms, time_ms) != time_ms);
-        // A node is no longer read once its setting is removed, and agents of earlier releases report no time.
+        // A node is not polled after its setting is removed, and agents of earlier releases report no time.
         if self.count >= REPORTS || report.setting() == Setting::default() || time_ms == 0 {
             Progress::Confirmed
         } else {
@@ -55,8 +57,10 @@ impl Reports {
 }
 
 impl FaultTable {
-    /// To be called before these nodes are paused or ended. The faults that have set something in a node are violated
-    /// unless it confirms that. The table is not locked meanwhile, so leases are renewed and other faults end on time.
+    /// Waits for these nodes to confirm their settings, and must be called before they are paused or stopped.
+    /// If a node does not confirm its setting, the faults that set it are violated.
+    ///
+    /// The table is not locked while waiting, so leases are still renewed and other faults end on time.
     pub(crate) async fn confirm_settings(&self, nodes: &[String]) {
         let mut awaited: BTreeMap<&String, (Given, Reports)> = {
             let entries = self.entries.lock().await;
@@ -93,7 +97,7 @@ impl FaultTable {
             losses.insert(node.clone(), what);
         }
         let mut entries = self.entries.lock().await;
-        // Without a fault that it is about, a loss would be held against the next one.
+        // Drop the losses that no current fault relates to, or they would count against the next fault.
         losses.retain(|node, _| entries.given.contains_key(node));
         entries.losses.extend(losses);
     }

@@ -1,4 +1,4 @@
-//! When faults end while no process heals them.
+//! Calculates when faults end by themselves if no process heals them.
 
 use std::time::Duration;
 
@@ -7,10 +7,12 @@ use tokio::time::Instant;
 
 use super::Fault;
 
-/// A fault ends by itself this long after its time. Before that it is healed as planned, and its heal is proven.
+/// A fault ends by itself this long after its planned end. Normally it is healed before that, and its heal is
+/// proven.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Faults of one node share a lease, and so do all that shape links: that ends with the last of them.
+/// Returns when the active faults end by themselves. All faults of one node share a lease, as do all faults
+/// that shape links. A shared lease ends with the last of its faults.
 pub(super) fn ends(active: &[Fault]) -> Ends {
     let mut ends = Ends::default();
     for fault in active.iter().filter(|fault| fault.effect.cut().is_some()) {
@@ -24,13 +26,14 @@ pub(super) fn ends(active: &[Fault]) -> Ends {
     ends
 }
 
-/// `None` if one of them has no end, or none yet: its time begins when it is in force.
+/// Returns the latest end of these faults, or `None` if one of them has no end. A fault has no end before it
+/// is applied, because its duration counts from then.
 fn last_end<'a>(faults: impl IntoIterator<Item = &'a Fault>) -> Option<std::time::Instant> {
     let end = |fault: &Fault| fault.applied_at_ms.and(fault.until).map(|(at, _)| (at + GRACE).into_std());
     faults.into_iter().map(end).collect::<Option<Vec<_>>>()?.into_iter().max()
 }
 
-/// When all parts of a fault have ended by themselves.
+/// Returns when all parts of a fault have ended by themselves.
 pub(super) fn end_of(fault: &Fault, ends: &Ends) -> Option<Instant> {
     let end = if fault.effect.cut().is_some() {
         ends.cuts.get(&fault.id).copied()

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::{Entries, Fault, FaultTable, LinksSeen, changes};
 use crate::links::{Review, emulation_fault};
 
-/// Updates the faults that cut links; returns the ids of expired faults.
+/// Updates the faults that cut links with new evidence, and returns the ids of expired faults.
 pub(super) fn take_cuts(entries: &mut Entries, all: Vec<CutEvidence>) -> Vec<String> {
     let mut expired = Vec::new();
     for evidence in all {
@@ -89,7 +89,7 @@ impl FaultTable {
         self.publish(entries);
     }
 
-    /// The backend cannot measure the links, so none is known to be as configured.
+    /// Records that the backend cannot measure the links, so none of them is known to be as configured.
     pub(super) fn cannot_measure(&self, error: &BackendError) {
         if self.book().has_base() {
             let problem = Some(format!("links cannot be measured: {error}"));
@@ -119,7 +119,7 @@ impl FaultTable {
     }
 }
 
-/// Evidence of a fault that is proven by measurements, not by dropped packets.
+/// Returns the evidence for a fault that is proven by measurements instead of dropped packets.
 pub(super) fn evidence(fault: &Fault, state: CutState, proof: Proof) -> CutEvidence {
     CutEvidence {
         id: fault.id.clone(),

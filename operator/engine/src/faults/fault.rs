@@ -9,63 +9,68 @@ use tokio::time::Instant;
 
 use super::{Shape, nodes::Stopping, unix_ms};
 
-/// Older evidence is outdated. An agent has as long to answer.
+/// The age after which evidence is outdated. An agent has the same time to answer.
 const FRESH: Duration = Duration::from_secs(2);
 
 /// One fault, active or healed.
 #[derive(Clone, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct Fault {
-    /// Unique in the testnet.
+    /// The fault's id, which is unique in the testnet.
     pub id: String,
-    /// Unique among its owner's faults; the id in an experiment's state machine.
+    /// The fault's name, which is unique among its owner's faults. An experiment's state machine uses it as
+    /// the id.
     pub name: String,
     pub description: String,
-    /// `user`, or the experiment's name.
+    /// The name of the experiment, or `user` for a manual fault.
     pub owner: String,
-    /// The user's request, for a fault by hand.
+    /// The user's request, if this is a manual fault.
     pub shape: Option<Shape>,
-    /// Nodes by name.
+    /// The fault's effect, with nodes identified by name.
     pub effect: Effect<String>,
-    /// For a `link` fault: its links by node index, with their current quality, which a ramp changes.
+    /// The links of a `link` fault by node index, with their current quality, which changes during a ramp.
     pub(super) change: Option<LinkFault>,
-    /// The newest measurement of its links or nodes, as one sentence.
+    /// The newest measurement of the fault's links or nodes, as one sentence.
     pub(super) measured: String,
-    /// For a clock or a slow disk: the newest measurement of each node.
+    /// The newest measurement of each node, if the fault shifts a clock or slows down a disk.
     pub(super) measured_by_node: BTreeMap<String, String>,
-    /// Its proof lacks only a node that another fault holds.
+    /// Whether the proof is only waiting for a node that another fault has suspended.
     pub(super) awaits_suspended_node: bool,
-    /// Earlier errors of the emulation, which do not count against it. `None` before the first measurement.
+    /// The earlier errors of the link emulation, which do not count against this fault. This is `None` before
+    /// the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
-    /// For an upgrade: by node, what it ran before.
+    /// What each node ran before an upgrade.
     pub(super) ran: BTreeMap<String, Runs>,
-    /// For an upgrade: by node, the version that it reported before, if that is known.
+    /// The version that each node reported before an upgrade, if it is known.
     pub(super) versions: BTreeMap<String, String>,
-    /// For an upgrade: its nodes run again, and only the versions that they have yet to report can prove it.
+    /// Whether the nodes of an upgrade are running again, but have yet to report the versions that can prove
+    /// it.
     pub(super) awaits_versions: bool,
-    /// By node, how it has crashed when this fault asked it to end.
+    /// How each node crashed, if it did so when this fault asked it to shut down.
     pub(super) crashes: BTreeMap<String, String>,
     pub since_ms: u64,
-    /// The planned end; `None`: it lasts until it is healed.
+    /// The planned end, or `None` if the fault lasts until it is healed.
     pub until: Option<(Instant, u64)>,
     pub applied_at_ms: Option<u64>,
     pub healed_at_ms: Option<u64>,
-    /// What contradicts the fault, without repetitions.
+    /// The observations that contradict the fault, without duplicates.
     pub violations: Vec<String>,
     pub evidence: Option<CutEvidence>,
-    /// When the evidence arrived.
+    /// The time at which the evidence arrived.
     pub(super) measured_at: Option<Instant>,
-    /// It was proven once, and not contradicted since.
+    /// Whether the fault was proven once, and has not been contradicted since.
     pub was_proven: bool,
     pub(super) stopping: Stopping,
-    /// The evidence that proved it, or else the last from its time; kept after its heal.
+    /// The evidence that proved the fault, or else the last evidence from while it was active. It is kept
+    /// after the heal.
     pub(super) proof: String,
-    /// It ended before this process adopted or healed it. No agent has a rule of it, so its links are open.
+    /// Whether the fault ended before this process adopted or healed it. No agent then has a rule for it, so
+    /// its links are open.
     pub(super) has_ended_by_itself: bool,
 }
 
 impl Fault {
-    /// A fault that is not applied yet. `lasts`: `None` until it is healed.
+    /// Creates a fault that is not applied yet. If `lasts` is `None`, the fault lasts until it is healed.
     pub(crate) fn new(owner: &str, name: &str, effect: Effect<String>, lasts: Option<Duration>) -> Self {
         let since_ms = unix_ms();
         Self {
@@ -98,7 +103,8 @@ impl Fault {
         }
     }
 
-    /// Marks it as applied. Its duration starts now, not with the request: nodes need time to end.
+    /// Marks the fault as applied. Its duration counts from this moment and not from the request, because
+    /// nodes need time to shut down.
     pub(super) fn begin(&mut self, now: Instant, now_ms: u64) {
         self.applied_at_ms = Some(now_ms);
         let lasts_ms = self.until.map(|(_, until_ms)| until_ms - self.since_ms);
@@ -113,34 +119,34 @@ impl Fault {
         self.effect.kind().link_sets().iter().map(pairs).sum()
     }
 
-    /// Packets that its rules have dropped.
+    /// Returns the number of packets that the fault's rules have dropped.
     pub fn dropped(&self) -> u64 {
         self.evidence.as_ref().map_or(0, |evidence| evidence.drops)
     }
 
-    /// Its nodes, for a fault of nodes.
+    /// Returns the nodes of a node fault.
     pub fn nodes(&self) -> &[String] {
         self.effect.kind().nodes()
     }
 
-    /// The quality that its links have at the end of a ramp; `None` for other faults.
+    /// Returns the quality that a link fault's links have at the end of its ramp, or `None` for other faults.
     pub fn quality(&self) -> Option<Links> {
         self.effect.link().map(|link| link.links)
     }
 
-    /// Advances its ramp; returns whether that changes its links.
+    /// Advances the fault's ramp, and returns whether that changed its links.
     pub(super) fn grow(&mut self, now_ms: u64) -> bool {
         let (Some(link), Some(change)) = (self.effect.link(), self.change.as_mut()) else { return false };
         let links = link.links_after(now_ms.saturating_sub(self.applied_at_ms.unwrap_or(now_ms)));
         std::mem::replace(&mut change.links, links) != links
     }
 
-    /// Whether its ramp has not ended yet.
+    /// Returns whether the fault's ramp is still in progress.
     pub(super) fn is_growing(&self) -> bool {
         self.change.as_ref().is_some_and(|change| self.quality() != Some(change.links))
     }
 
-    /// One word for people and scripts.
+    /// Returns the fault's state as one word, for users and scripts.
     pub fn state(&self) -> &'static str {
         if !self.violations.is_empty() {
             "violated"
@@ -155,14 +161,15 @@ impl Fault {
         }
     }
 
-    /// Whether the newest evidence proves it. While the fault is active, evidence must be fresh.
+    /// Returns whether the newest evidence proves the fault. While the fault is active, the evidence must be
+    /// fresh.
     pub fn is_proven(&self) -> bool {
         self.violations.is_empty()
             && self.unmeasured().is_none()
             && self.evidence.as_ref().is_some_and(|evidence| evidence.proof.is_proven())
     }
 
-    /// The age of the evidence of an active fault, if it is outdated.
+    /// Returns the age of an active fault's evidence, if that evidence is outdated.
     fn unmeasured(&self) -> Option<Duration> {
         let age = self.measured_at?.elapsed();
         (self.healed_at_ms.is_none() && age > FRESH).then_some(age)
@@ -173,7 +180,7 @@ impl Fault {
         self.healed_at_ms.is_some() && (seen_open || self.has_ended_by_itself)
     }
 
-    /// The evidence as one sentence.
+    /// Returns the evidence as one sentence.
     pub fn evidence_text(&self) -> String {
         if let Some(violation) = self.violations.first() {
             return violation.clone();
@@ -198,7 +205,7 @@ impl Fault {
         }
     }
 
-    /// The evidence that proved it, or why it is unproven.
+    /// Returns the evidence that proved the fault, or the reason why it is unproven.
     pub fn proof_text(&self) -> String {
         let is_past = self.healed_at_ms.is_some() && self.violations.is_empty();
         if self.was_proven || is_past { self.proof.clone() } else { self.evidence_text() }

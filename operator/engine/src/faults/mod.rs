@@ -1,8 +1,8 @@
 //! All faults of a testnet: their owners, their ends, and the evidence that proves them.
 //!
-//! The table is the desired state. The backend gets all of it each time, so that faults compose and none
-//! overwrites another. Only this process renews leases: when it dies or hangs, every fault expires, at its
-//! planned end or with its lease.
+//! The table is the desired state. The backend receives the whole table on each change, so that faults
+//! compose and none overwrites another. Only this process renews leases. If it dies or hangs, every fault
+//! expires, either at its planned end or with its lease.
 
 mod adopt;
 mod by_hand;
@@ -43,14 +43,14 @@ use crate::{
     unix_ms,
 };
 
-/// Renewals per lease.
+/// The number of renewals within the duration of one lease.
 const RENEWALS: u32 = 5;
-/// Healed faults that are kept, at most. An experiment has fewer.
+/// The maximum number of healed faults that are kept. An experiment has fewer faults than this.
 const MAX_HEALED: usize = 128;
-/// Active faults, at most.
+/// The maximum number of active faults.
 const MAX_ACTIVE: usize = 256;
 
-/// The owner of faults by hand.
+/// The owner of manual faults.
 pub const USER: &str = "user";
 
 /// A fault that an experiment asks for.
@@ -68,14 +68,16 @@ struct Entries {
     next: u64,
     /// Whether links are shaped or measured.
     shaped: bool,
-    /// The settings given to nodes, until the nodes report that they are unset.
+    /// The setting that was sent to each node. It is kept until the node reports that it is unset.
     given: BTreeMap<String, settings::Given>,
-    /// By node, why it did not confirm its setting before a hold. The next observation holds that against its faults.
+    /// The reason why each node did not confirm its setting before a suspension. The next observation counts
+    /// this against the node's faults.
     losses: BTreeMap<String, String>,
     /// The newest measurements of links.
     links: LinksEvidence,
     links_at: Option<Instant>,
-    /// Counts the desired states given to the backend. Older observations say nothing about a newer one.
+    /// The number of desired states that were sent to the backend. An observation from an older generation
+    /// says nothing about a newer one.
     generation: u64,
     /// The generation that `links` were measured in.
     measured_generation: u64,
@@ -84,13 +86,13 @@ struct Entries {
 #[derive(Debug)]
 pub struct FaultTable {
     backend: Arc<dyn Backend>,
-    /// Replaced only while `entries` is locked.
+    /// The testnet's links. The book is only replaced while `entries` is locked.
     book: RwLock<Arc<LinkBook>>,
-    /// Set once the nodes are followed.
+    /// The observer, which is set once the nodes are followed.
     observer: OnceLock<Arc<Observer>>,
     /// A fault expires this long after its last renewal.
     lease: Duration,
-    /// Locked while the backend applies a change, so that changes are applied in order.
+    /// The faults. They stay locked while the backend applies a change, so that changes are applied in order.
     entries: Mutex<Entries>,
     seen: watch::Sender<Vec<Fault>>,
     links_seen: watch::Sender<LinksSeen>,
@@ -100,7 +102,7 @@ pub struct FaultTable {
 #[derive(Clone, Debug, Default)]
 pub struct LinksSeen {
     pub review: Review,
-    /// Errors of the emulation since the testnet started; `None` before the first measurement.
+    /// The errors of the link emulation since the testnet started, or `None` before the first measurement.
     pub emulation_faults: Option<Vec<String>>,
 }
 
@@ -113,13 +115,13 @@ impl FaultTable {
         Arc::new(Self { backend, book, observer, lease, entries, seen, links_seen })
     }
 
-    /// Sets the observer of the nodes. To be called before [`Self::keep`].
+    /// Sets the observer of the nodes. Call this before [`Self::keep`].
     pub fn observe(&self, observer: Arc<Observer>) {
         // A session sets it once.
         self.observer.set(observer).ok();
     }
 
-    /// Gives the links their base quality. To be called before the nodes are used.
+    /// Applies the base quality of the links. Call this before the nodes are used.
     pub async fn begin(&self) -> Result<()> {
         if self.book().has_base() {
             self.apply_all(&mut *self.entries.lock().await).await?;
@@ -135,7 +137,7 @@ impl FaultTable {
             self.replace_book(before);
             return Err(error);
         }
-        // The measurements are of the old links.
+        // The existing measurements describe the old links.
         self.forget_measures(&mut entries);
         Ok(())
     }
@@ -144,17 +146,17 @@ impl FaultTable {
         Arc::clone(&self.book.read())
     }
 
-    /// Returns the old book.
+    /// Replaces the book, and returns the old one.
     fn replace_book(&self, book: Arc<LinkBook>) -> Arc<LinkBook> {
         std::mem::replace(&mut *self.book.write(), book)
     }
 
-    /// Active and recently healed faults, with the newest evidence.
+    /// Returns a receiver for the active and recently healed faults, with their newest evidence.
     pub fn watch(&self) -> watch::Receiver<Vec<Fault>> {
         self.seen.subscribe()
     }
 
-    /// Applies a fault by hand. Returns its id once it is in force.
+    /// Applies a manual fault, and returns its id once it is in force.
     pub async fn add(&self, shape: Shape, lasts: Option<Duration>) -> Result<String> {
         let effect = Effect::of(&shape.kind(), None);
         self.confirm_settings(suspended_by(&effect)).await;
@@ -173,7 +175,7 @@ impl FaultTable {
         Ok(id)
     }
 
-    /// Applies faults of an experiment, in one change. Safe to repeat.
+    /// Applies faults of an experiment in one change. This is idempotent.
     pub async fn ensure(&self, owner: &str, mut wanted: Vec<Wanted>) -> Result<()> {
         let suspended: Vec<String> =
             wanted.iter().flat_map(|wanted| suspended_by(&wanted.effect)).cloned().collect();
@@ -185,9 +187,11 @@ impl FaultTable {
         self.apply(&mut entries, wanted.into_iter().map(new).collect()).await
     }
 
-    /// Adopts, all at once, the faults that another process applied. One whose time is over, or whose lease may
-    /// have expired meanwhile, is over. To be called before any other change, also without faults: until then
-    /// the backend leaves all faults in force.
+    /// Adopts the faults that another process applied, in one change. A fault counts as ended if its time is
+    /// over, or if its lease may have expired meanwhile.
+    ///
+    /// Call this before any other change, even if there are no faults to adopt. Until then, the backend
+    /// leaves all existing faults in force.
     pub async fn adopt(&self, left: Vec<Adopted>) -> Result<()> {
         let mut entries = self.entries.lock().await;
         let now_ms = unix_ms();
@@ -206,7 +210,7 @@ impl FaultTable {
         self.tell_ends(&entries)
     }
 
-    /// Begins all of these faults together, or none.
+    /// Applies either all of these faults together, or none of them.
     async fn apply(&self, entries: &mut Entries, mut faults: Vec<Fault>) -> Result<()> {
         if faults.is_empty() {
             return Ok(());
@@ -230,7 +234,7 @@ impl FaultTable {
         entries.active.extend(faults);
         if let Err(error) = self.apply_all(entries).await {
             entries.active.truncate(before);
-            // A part of them may be in force.
+            // Some of the faults may already be in force, so undo them.
             if let Err(error) = self.apply_all(entries).await {
                 tracing::warn!(%error, "cannot undo faults that could not be applied; they expire with their lease");
             }
@@ -249,12 +253,13 @@ impl FaultTable {
         Ok(self.backend.end_at(ends::ends(&entries.active))?)
     }
 
-    /// The change of links that an effect makes, with nodes by index.
+    /// Returns how an effect changes links, with nodes identified by index.
     fn change(&self, effect: &Effect<String>) -> Result<Option<LinkFault>> {
         effect.link().map(|link| self.book().fault(&link.link_sets, link.links)).transpose()
     }
 
-    /// Heals the active faults that `which` selects, and returns them as they were. Safe to repeat.
+    /// Heals the active faults that `which` selects, and returns them as they were before the heal. This is
+    /// idempotent.
     pub async fn heal(&self, which: impl Fn(&Fault) -> bool) -> Result<Vec<Fault>> {
         let mut entries = self.entries.lock().await;
         self.remove(&mut entries, which).await
@@ -275,7 +280,7 @@ impl FaultTable {
             entries.active.extend(ended);
             return Err(error);
         }
-        // Only now is the last rule removed.
+        // The heal counts from this moment, because only now has the last rule been removed.
         let now = unix_ms();
         entries.healed[healed..].iter_mut().for_each(|fault| fault.healed_at_ms = Some(now));
         let excess = entries.healed.len().saturating_sub(MAX_HEALED);
@@ -284,29 +289,30 @@ impl FaultTable {
         Ok(ended)
     }
 
-    /// The faults of one experiment. Never waits: a hung agent must not delay a verdict.
+    /// Returns the faults of one experiment. This never waits, because a hung agent must not delay a verdict.
     pub fn observed(&self, owner: &str) -> Vec<FaultObserved> {
         self.seen.borrow().iter().filter(|fault| fault.owner == owner).map(Fault::observed).collect()
     }
 
-    /// By node, how it has crashed when a fault of this experiment asked it to end. Never waits.
+    /// Returns how each node crashed, if it did so when a fault of this experiment asked it to shut down.
+    /// This never waits.
     pub fn crashes(&self, owner: &str) -> BTreeMap<String, String> {
         let seen = self.seen.borrow();
         seen.iter().filter(|fault| fault.owner == owner).flat_map(|fault| fault.crashes.clone()).collect()
     }
 
-    /// Never waits.
+    /// Returns the newest result of measuring the links. This never waits.
     pub fn links_seen(&self) -> LinksSeen {
         self.links_seen.borrow().clone()
     }
 
-    /// Every directed link, as configured and as measured.
+    /// Returns every directed link, as configured and as measured.
     pub async fn links(&self) -> Vec<SeenLink> {
         self.links_now().await.each().collect()
     }
 
-    /// The same without waiting: `None` during a change and until links are measured after it. Empty if no
-    /// link is shaped or cut.
+    /// Works like [`Self::links`], but never waits. Returns `None` during a change, and until the links have
+    /// been measured after it. The list is empty if no link is shaped or cut.
     pub fn measured_links(&self) -> Option<Vec<SeenLink>> {
         let entries = self.entries.try_lock().ok()?;
         let cuts = self.cuts(&entries);
@@ -317,14 +323,14 @@ impl FaultTable {
             .then(|| self.book().links(&changes(&entries.active), &cuts, &entries.links))
     }
 
-    /// Waits while a change is applied.
+    /// Returns the current state of the links. This waits while a change is being applied.
     pub async fn links_now(&self) -> LinksNow {
         let entries = self.entries.lock().await;
         let (active, cuts) = (changes(&entries.active), self.cuts(&entries));
         LinksNow { book: self.book(), active, cuts, seen: entries.links.clone() }
     }
 
-    /// The links that active faults cut.
+    /// Returns the links that active faults cut.
     fn cuts(&self, entries: &Entries) -> Vec<LinkFault> {
         self.book().cuts(cuts(&entries.active).map(|(_, cut)| cut.link_sets.as_slice()))
     }
@@ -333,7 +339,7 @@ impl FaultTable {
     pub async fn forget(&self, owner: &str) {
         let mut entries = self.entries.lock().await;
         entries.healed.retain(|fault| fault.owner != owner);
-        // At once, not with the next change: readers must no longer see them.
+        // Publish immediately instead of with the next change, because readers must stop seeing these faults.
         self.publish(&entries);
     }
 
@@ -358,7 +364,7 @@ impl FaultTable {
         let active = changes(&entries.active);
         let settings = self.settings(&entries.active);
         let concerned = settings::concerned(entries);
-        // Before the clock is changed, so that no block is dated by it.
+        // Do this before the clock is shifted, so that no block gets its timestamp from the shifted clock.
         self.doubt(entries.active.iter().filter_map(|fault| fault.effect.clock()))?;
         let desired = Desired {
             cuts: cuts(&entries.active).map(cut).collect(),
@@ -368,7 +374,7 @@ impl FaultTable {
             settings: settings.clone(),
             lease: self.lease,
         };
-        // First, so that a new fault does not end with an earlier one.
+        // Send the ends first, so that a new fault does not expire at the end of an earlier one.
         self.tell_ends(entries)?;
         self.backend.apply(desired).await?;
         settings::record(entries, &concerned, &settings);
@@ -381,7 +387,7 @@ impl FaultTable {
     }
 }
 
-/// The nodes that an effect pauses or ends, as a whole or in part.
+/// Returns the nodes in which an effect pauses or stops some or all processes.
 fn suspended_by(effect: &Effect<String>) -> &[String] {
     effect.process().map_or(&[], |suspension| &suspension.nodes)
 }

@@ -1,7 +1,8 @@
-//! Faults that kill, end or pause nodes: the requests to the backend, and their proof.
+//! Faults that kill, stop or pause nodes: the requests to the backend, and their proof.
 //!
-//! Two independent sources must agree: the backend reports the state of the process, as the kernel has it,
-//! and the observer whether the node answers. A killed or paused node that answers proves nothing.
+//! Two independent sources must agree. The backend reports the state of the process according to the kernel,
+//! and the observer reports whether the node answers. The fault is not proven while a killed or paused node
+//! still answers.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +13,17 @@ use netsplit_plan::{NodeFault, SuspensionFault};
 use super::{Entries, Fault, evidence::evidence, processes, upgrades};
 use crate::unix_ms;
 
-/// A node is silent after this time without an answer. It is called twice as often.
+/// A node counts as silent after this time without an answer. It is polled twice within this time.
 const SILENT_MS: u64 = 1_000;
-/// The same for the shortest faults, whose proof has to come before their end.
+/// The lower bound on that time for short faults, which must be proven before they end.
 const LEAST_SILENT_MS: u64 = 650;
 
-/// A paused node that another fault has kept down is started and then stopped. It may be seen running for this long.
+/// How long a node that should be paused may be seen running after another fault has kept it down. Such a
+/// node is first started, and then paused.
 const STOPPING_MS: u64 = 1_000;
 
-/// The nodes of a pause that have yet to be stopped, because another fault keeps or kept them down. Each has the time
-/// at which it was first seen released.
+/// The nodes of a pause that are not paused yet, because another fault keeps or kept them down. Each node
+/// maps to the time at which it was first seen released.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Stopping(BTreeMap<String, Option<u64>>);
 
@@ -41,7 +43,7 @@ impl Stopping {
     }
 }
 
-/// The whole desired state.
+/// Returns the suspensions of whole nodes that the active faults require.
 pub(super) fn suspensions(active: &[Fault]) -> Vec<NodeSuspension> {
     let effects =
         active.iter().filter_map(|fault| fault.effect.process()).filter(|effect| effect.process.is_none());
@@ -64,7 +66,7 @@ fn process_fault(what: NodeFault) -> ProcessFault {
     }
 }
 
-/// Judges faults by the observed state of their nodes; returns the ids of expired faults.
+/// Judges faults by the observed state of their nodes, and returns the ids of expired faults.
 pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
     let now_ms = unix_ms();
     let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
@@ -105,7 +107,8 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
     expired
 }
 
-/// No fault is proven before its nodes were seen down, so no crash in a shutdown is missed.
+/// Records the nodes that crashed while this fault shut them down. No such crash is missed, because a fault
+/// is not proven before its nodes are seen to be down.
 fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
     let Some(effect) =
         fault.effect.process().filter(|effect| process_fault(effect.what) == ProcessFault::Ended)
@@ -118,7 +121,8 @@ fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
     }
 }
 
-/// Upgrades and faults of single processes have proofs of their own.
+/// Returns the fault's suspension if it affects whole nodes. Upgrades and faults of single processes are
+/// excluded, because they have their own proofs.
 fn of_whole_nodes(fault: &Fault) -> Option<SuspensionFault<String>> {
     fault.effect.process().filter(|effect| effect.process.is_none() && effect.to.is_none()).cloned()
 }
@@ -127,7 +131,7 @@ struct Seen<'a> {
     nodes: &'a [NodeStatus],
     views: &'a [NodeView],
     now_ms: u64,
-    /// How long a node has to be without an answer.
+    /// How long a node must not answer to count as silent.
     silent_ms: u64,
 }
 
@@ -136,13 +140,14 @@ impl Seen<'_> {
         self.nodes.iter().find(|status| status.name == node)
     }
 
-    /// A node of the fault that the backend does not hold.
+    /// Returns a node of the fault that the backend does not keep suspended.
     fn released<'h>(&self, suspension: &'h SuspensionFault<String>) -> Option<&'h str> {
         let is_free = |node: &&String| self.status(node).is_none_or(|status| status.suspension.is_none());
         suspension.nodes.iter().find(is_free).map(String::as_str)
     }
 
-    /// Whether every node is as configured by a fault that was applied at `since_ms`, and what was observed.
+    /// Returns whether every node is in the state that a fault applied at `since_ms` requires, and a
+    /// description of what was observed.
     fn judge(
         &self,
         suspension: &SuspensionFault<String>,
@@ -153,7 +158,7 @@ impl Seen<'_> {
         for node in &suspension.nodes {
             match self.judge_one(node, suspension.what, since_ms) {
                 Proof::Proven => {}
-                // Until it has settled, the process may still be ending or stopping.
+                // Until the node has settled, its process may still be exiting or pausing.
                 Proof::Violated(what) if is_settled(node) => return (Proof::Violated(what), String::new()),
                 Proof::Unproven(what) | Proof::Violated(what) => drop(unproven.get_or_insert(what)),
             }
@@ -176,7 +181,7 @@ impl Seen<'_> {
         let is_running = status.state == NodeState::Running;
         if what == NodeFault::Pause {
             if status.suspension.is_some_and(ProcessFault::is_down) {
-                // Another fault has ended the process, or has resumed it so that it can end.
+                // Another fault has stopped the process, or has resumed it so that it can exit.
                 return Proof::Proven;
             }
             if !is_running {
@@ -198,7 +203,8 @@ impl Seen<'_> {
         }
     }
 
-    /// Whether the nodes of a healed fault run again, except those that another fault holds.
+    /// Checks whether the nodes of a healed fault are running again, except those that another fault has
+    /// suspended.
     fn judge_free(&self, suspension: &SuspensionFault<String>) -> Proof {
         let is_wrong = |node: &&String| {
             self.status(node).is_none_or(|status| {
@@ -218,7 +224,7 @@ mod tests {
 
     const SINCE: u64 = 100_000;
 
-    /// The proof of a fault on node `a-0`, `after_ms` after the fault was applied.
+    /// Returns the proof of a fault on node `a-0`, `after_ms` after the fault was applied.
     fn seen(status: &NodeStatus, view: &NodeView, what: NodeFault, after_ms: u64, was_proven: bool) -> Proof {
         let suspension = SuspensionFault::new(what, vec!["a-0".to_owned()]);
         let (nodes, views) = (std::slice::from_ref(status), std::slice::from_ref(view));
@@ -279,7 +285,7 @@ mod tests {
             seen(status, view, NodeFault::Pause, 2_000, proven)
         };
         assert_eq!(judge(&paused(), &NodeView { following: true, ..silent() }, false), Proof::Proven);
-        // A call from before the pause that is still open.
+        // A call from before the pause is still pending.
         let open = NodeView { answered_at_ms: None, asked_at_ms: Some(SINCE - 5), ..silent() };
         assert_eq!(judge(&paused(), &open, false), Proof::Proven);
         let answered = NodeView { answered_at_ms: silent().asked_at_ms, ..silent() };

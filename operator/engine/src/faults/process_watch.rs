@@ -1,7 +1,7 @@
-//! Whether the current process of a node has been given the settings of its faults.
+//! Tracks whether the current process of a node has received the settings of its faults.
 //!
-//! A new process starts without them. That is harmless while it only starts up, but not once it serves its API: it then
-//! takes part in the chain.
+//! A new process starts without them. That is harmless while it is starting up, but not once it serves its
+//! API, because it then takes part in the chain.
 
 use netsplit_backend::{NodeState, NodeStatus};
 
@@ -11,20 +11,22 @@ const GRACE_MS: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum ProcessWatch {
-    /// It may have its setting from an earlier operator.
+    /// Nothing is known yet. The process may have received its setting from an earlier operator.
     #[default]
     Unknown,
-    /// No process runs, or a new one has not reported. Answers until `since_ms` are those of the old one.
+    /// No process is running, or a new one has not reported yet. Answers up to `since_ms` came from the old
+    /// process.
     Starting { since_ms: u64 },
     /// A new process serves its API, and has not reported.
     Serving { since_ms: u64 },
-    /// `restarts` tells it from a successor that has started between two observations.
+    /// The process has reported its setting. `restarts` distinguishes it from a successor that started
+    /// between two observations.
     Reported { restarts: u32 },
 }
 
 impl ProcessWatch {
-    /// Takes in one observation. `answered_at_ms` is that of the node's API. Returns for how long a new process has
-    /// served without reporting its setting, if that is too long.
+    /// Records one observation. `answered_at_ms` is the time of the last answer from the node's API. Returns
+    /// how long a new process has served without reporting its setting, if that exceeds `GRACE_MS`.
     pub fn see(
         &mut self,
         status: Option<&NodeStatus>,
@@ -52,7 +54,8 @@ impl ProcessWatch {
         Some(answered_at_ms?.saturating_sub(since_ms)).filter(|served_ms| *served_ms >= GRACE_MS)
     }
 
-    /// Whether it has to confirm its setting before it is held. One that is still starting has none to lose.
+    /// Returns whether the process must confirm its setting before it is suspended. A process that is still
+    /// starting has no setting to lose.
     pub fn must_confirm(self) -> bool {
         matches!(self, Self::Serving { .. } | Self::Reported { .. })
     }
@@ -63,8 +66,9 @@ mod tests {
     use super::*;
     use crate::faults::settings::tests::status;
 
-    /// One letter for each observation, 500 ms apart: the node `r`eports, only `a`nswers on its API, is `s`ilent, or is
-    /// `d`own. `n` is an answer of a process that was restarted unseen.
+    /// Plays one observation for each letter, 500 ms apart. The node reports its setting (`r`), only answers
+    /// on its API (`a`), is silent (`s`), or is down (`d`). `n` is an answer from a process that was
+    /// restarted unnoticed.
     fn after(observations: &str) -> (bool, bool) {
         let mut watch = ProcessWatch::default();
         let mut answered_at_ms = None;

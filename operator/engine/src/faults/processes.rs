@@ -1,12 +1,13 @@
-//! Faults that kill or pause one process of nodes with sidecars: the requests to the backend, and their proof.
-//! The node may go on answering, so only the process's state counts, as its parent and the kernel report it.
+//! Faults that kill or pause one process of a node with sidecars: the requests to the backend, and their
+//! proof. The node may keep answering, so only the state of the process counts, as its parent and the kernel
+//! report it.
 
 use netsplit_backend::{CutState, NodeStatus, ProcessFault, ProcessStatus, ProcessSuspension, Proof};
 use netsplit_plan::NodeFault;
 
 use super::{Fault, evidence::evidence};
 
-/// The process that a fault hits, and its hold.
+/// Returns the process that a fault targets, and how it is suspended.
 fn target(fault: &Fault) -> Option<(&String, ProcessFault)> {
     let suspension = fault.effect.process()?;
     Some((
@@ -15,7 +16,7 @@ fn target(fault: &Fault) -> Option<(&String, ProcessFault)> {
     ))
 }
 
-/// The whole desired state.
+/// Returns the suspensions of single processes that the active faults require.
 pub(super) fn suspensions(active: &[Fault]) -> Vec<ProcessSuspension> {
     let mut suspensions = Vec::new();
     for fault in active {
@@ -29,13 +30,14 @@ pub(super) fn suspensions(active: &[Fault]) -> Vec<ProcessSuspension> {
     suspensions
 }
 
-/// Judges such a fault that is not over. `wanted` are the holds of all active faults.
+/// Judges a fault of a single process that is not over yet. `wanted` lists the suspensions of all active
+/// faults.
 pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSuspension]) {
     let Some((process, process_fault)) = target(fault) else { return };
     let is_healed = fault.healed_at_ms.is_some();
     let judge = |node: &String| match nodes.iter().find(|status| status.name == *node) {
         None => Proof::Unproven(format!("{node} is not observed")),
-        // Another fault holds all of its processes.
+        // Another fault has suspended all of the node's processes.
         Some(status) if status.suspension.is_some() => Proof::Proven,
         Some(status) if is_healed => judge_free(status, wanted),
         Some(status) => judge_suspended(status, process, process_fault),
@@ -75,7 +77,8 @@ fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault)
     }
 }
 
-/// All processes must run again, also those that have ended for want of this one.
+/// Checks whether all of the node's processes are running again, including those that exited because they
+/// depend on the suspended one.
 fn judge_free(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
     let processes = &status.runs.processes;
     let others = || wanted.iter().filter(|suspension| suspension.node == status.name);

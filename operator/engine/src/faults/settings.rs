@@ -1,7 +1,8 @@
-//! Faults that are set in nodes over their admin sockets: the settings given to each node, and their proof.
+//! Faults that change a setting in a node through its admin socket: the settings that are sent to each node,
+//! and their proof.
 //!
-//! Two sources must agree on a clock: the offset that the node reports, and the times in its status and its
-//! final blocks, compared with the observer's clock.
+//! Two sources must agree on a shifted clock. One is the offset that the node reports. The other is the times
+//! in its status and its final blocks, compared with the observer's clock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence, process_watch::ProcessWatch};
 use crate::unix_ms;
 
-/// The newest setting given to a node.
+/// The newest setting that was sent to a node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
     setting: Setting,
@@ -38,7 +39,7 @@ impl Given {
         self.setting != Setting::default()
     }
 
-    /// A sentence about a node whose report has [strayed](SettingSeen::strayed).
+    /// Describes the lost setting of a node whose report has [strayed](SettingSeen::strayed).
     pub fn describe_loss(&self, node: &str, seen: &SettingSeen) -> String {
         let what = difference(node, seen.setting(), self.setting);
         let what = what.unwrap_or_else(|| format!("{node} lost its setting for a time"));
@@ -46,7 +47,7 @@ impl Given {
     }
 }
 
-/// Whether the node runs, and no fault holds it.
+/// Returns whether the node is running, and is not suspended by a fault.
 pub(super) fn is_up(status: &NodeStatus) -> bool {
     status.suspension.is_none() && status.state == NodeState::Running
 }
@@ -64,7 +65,7 @@ fn add(setting: &mut Setting, effect: &Effect<String>) {
     }
 }
 
-/// The desired settings of all nodes; nodes without any are left out.
+/// Returns the desired settings of all nodes that have any.
 fn settings(active: &[Fault]) -> Settings {
     let mut all = Settings::new();
     for fault in active {
@@ -76,7 +77,8 @@ fn settings(active: &[Fault]) -> Settings {
     all
 }
 
-/// Nodes with a setting from an active fault, or from a healed one that is not confirmed to be unset.
+/// Returns the nodes that have a setting from an active fault, or from a healed fault whose setting is not
+/// yet confirmed to be unset.
 pub(super) fn concerned(entries: &Entries) -> BTreeSet<String> {
     let sets = |fault: &&Fault| {
         let mut setting = Setting::default();
@@ -93,7 +95,7 @@ pub(super) fn concerned(entries: &Entries) -> BTreeSet<String> {
         .collect()
 }
 
-/// Stores the settings that nodes were just given.
+/// Records the settings that were just sent to the nodes.
 pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settings: &Settings) {
     let nodes: Vec<String> = concerned.iter().chain(entries.given.keys()).cloned().collect();
     for node in nodes {
@@ -106,7 +108,8 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
 }
 
 impl Fault {
-    /// A held node contradicts no setting, but proves none either. Each node has to be measured once.
+    /// Withholds a proof until each of the fault's nodes has been measured once. A suspended node does not
+    /// contradict a setting, but does not prove it either.
     fn unless_unmeasured(&mut self, proof: Proof) -> Proof {
         let unmeasured = self.nodes().iter().find(|node| !self.measured_by_node.contains_key(*node));
         let doubt = unmeasured
@@ -118,12 +121,13 @@ impl Fault {
 }
 
 impl FaultTable {
-    /// Without an admin socket the only such fault is `join`, and the backend does that.
+    /// Returns the desired settings, which are empty if the nodes have no admin socket. The only fault with a
+    /// setting is then `join`, which the backend performs.
     pub(super) fn settings(&self, active: &[Fault]) -> Settings {
         if self.book().has_admin { settings(active) } else { Settings::new() }
     }
 
-    /// Excludes the times of these faults' nodes from every verdict.
+    /// Makes the observer ignore the timestamps of these faults' nodes, so that no verdict depends on them.
     pub(super) fn doubt<'a>(&self, clocks: impl Iterator<Item = &'a ClockFault<String>>) -> Result<()> {
         for node in clocks.flat_map(|clock| &clock.nodes) {
             self.observer.get().context("the nodes are not observed yet")?.doubt(node);
@@ -131,7 +135,7 @@ impl FaultTable {
         Ok(())
     }
 
-    /// Judges faults by the settings that nodes report; returns the ids of expired faults.
+    /// Judges faults by the settings that nodes report, and returns the ids of expired faults.
     pub(super) fn take_settings(
         &self,
         entries: &mut Entries,
@@ -167,7 +171,7 @@ impl FaultTable {
         for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
             let judged = seen.judge(&fault.effect, &entries.given, &mut BTreeMap::new());
             let Some((proof, _)) = judged else { continue };
-            // A node that answers late shows only after the heal that it had lost its setting.
+            // If a node answers late, the loss of its setting may only become visible after the heal.
             if let Some(what) = loss(fault).filter(|_| fault.violations.is_empty()) {
                 fault.violate(what);
             }
@@ -177,7 +181,7 @@ impl FaultTable {
         expired
     }
 
-    /// Unsets what a failed fault left behind, and drops nodes without settings.
+    /// Unsets the settings that a failed fault left behind, and stops tracking nodes without settings.
     pub(super) async fn settle_settings(&self, entries: &mut Entries) {
         let desired = self.settings(&entries.active);
         let is_left = |(node, given): (&String, &Given)| {
@@ -208,7 +212,7 @@ impl Seen<'_> {
         self.views.iter().find(|view| view.name == node)
     }
 
-    /// Nodes that lost their setting, each with a sentence about it.
+    /// Returns the nodes that have lost their setting, each with a description.
     fn strays(
         &self,
         all: &mut BTreeMap<String, Given>,
@@ -220,7 +224,8 @@ impl Seen<'_> {
             let answered_at_ms = self.view(node).and_then(|view| view.answered_at_ms);
             let served_ms =
                 given.process.see(self.status(node), self.read.contains_key(node), answered_at_ms, unix_ms());
-            // Also if the fault has ended meanwhile: only a report would show that the process had the setting until then.
+            // This applies even if the fault has ended meanwhile, because only a report would show that the
+            // process had the setting until then.
             if let Some(served_ms) = served_ms {
                 let served = Duration::from_millis(served_ms).as_secs_f64();
                 lost.push((
@@ -247,8 +252,10 @@ impl Seen<'_> {
         lost
     }
 
-    /// Whether every node has its setting, and what was observed; `None` for effects that set nothing or are
-    /// judged by the state of the nodes. `measured` keeps each node's last measurement for the time in which it is held.
+    /// Returns whether every node has its setting, and a description of what was observed. Returns `None` for
+    /// effects that set nothing, or that are judged by the state of the nodes.
+    ///
+    /// `measured` keeps each node's last measurement, which is used while the node is suspended.
     fn judge(
         &self,
         effect: &Effect<String>,
@@ -274,7 +281,8 @@ impl Seen<'_> {
         })
     }
 
-    /// A node's report, which must match the given setting; `None` while another fault holds the node.
+    /// Returns a node's report, or an error unless it matches the setting that was sent. Returns `None` while
+    /// another fault suspends the node.
     fn reported(&self, node: &str, given: &Given) -> Result<Option<&SettingSeen>, String> {
         let status = self.status(node).ok_or_else(|| format!("{node} is not observed"))?;
         if status.suspension.is_some() {
@@ -315,7 +323,7 @@ impl Seen<'_> {
     }
 }
 
-/// A slow disk is proven by a delayed write.
+/// Judges a slow disk, which is proven by a delayed write.
 fn judge_disk(node: &str, given: &Given, seen: &SettingSeen) -> Result<String, String> {
     let (delay_ms, writes) = (given.setting.write_delay_ms, seen.node.delayed_writes);
     if delay_ms > 0 && writes == 0 {
@@ -324,7 +332,7 @@ fn judge_disk(node: &str, given: &Given, seen: &SettingSeen) -> Result<String, S
     Ok(format!("{node}: {writes} writes delayed by {delay_ms} ms each"))
 }
 
-/// The difference between a node's setting and the one it was given.
+/// Describes the difference between the setting that a node reports and the one that it was sent.
 fn difference(node: &str, shown: Setting, given: Setting) -> Option<String> {
     let clock = (shown.offset_ms != given.offset_ms).then(|| {
         let (shown, given) = (Offset::millis(shown.offset_ms), Offset::millis(given.offset_ms));

@@ -1,4 +1,4 @@
-//! Faults by hand, as a user requests them.
+//! Manual faults, in the form in which a user requests them.
 
 use std::{fmt, time::Duration};
 
@@ -11,16 +11,16 @@ pub enum Shape {
     Partition(Vec<Vec<String>>),
     /// Cuts every link from `from` to `to`, and back unless `one_way`.
     Cut { from: Vec<String>, to: Vec<String>, one_way: bool },
-    /// Changes the same links.
+    /// Changes the quality of the links that `Cut` would cut.
     Link { from: Vec<String>, to: Vec<String>, one_way: bool, links: Links },
-    /// Stops the processes of these nodes.
+    /// Pauses the processes of these nodes.
     Pause(Vec<String>),
     /// Kills these nodes, and keeps them down.
     Kill(Vec<String>),
 }
 
-/// Selectors become nodes in a fixed order, so that the same nodes always make the same shape. Errors are
-/// sentences.
+/// The constructors resolve selectors to nodes in a fixed order, so that the same nodes always produce the
+/// same shape. Their errors are messages for the user.
 impl Shape {
     pub fn partition(testnet: &Testnet, sides: &[Vec<String>]) -> Result<Self, String> {
         let mut sides = select(testnet, sides)?;
@@ -53,7 +53,7 @@ impl Shape {
         Ok(Self::Kill(select(testnet, &[nodes.to_vec()])?.concat()))
     }
 
-    /// The same links, changed instead of cut.
+    /// Turns a cut into a fault that changes the quality of the same links.
     pub fn changed(self, links: Links) -> Result<Self, String> {
         let Self::Cut { from, to, one_way } = self else {
             return Err("to change links, name the nodes at both of their ends".to_owned());
@@ -67,7 +67,7 @@ impl Shape {
         Ok(Self::Link { from, to, one_way, links })
     }
 
-    /// The shape of a fault as an experiment has it, if a command makes such faults.
+    /// Converts a fault in the format of an experiment to a shape, if it can be applied as a manual fault.
     pub fn of(testnet: &Testnet, kind: &FaultKind) -> Result<Self, String> {
         match kind {
             FaultKind::Partition { partition, rest: None } => Self::partition(testnet, partition),
@@ -81,7 +81,8 @@ impl Shape {
         }
     }
 
-    /// Refuses a partition that leaves a node out: it would carry votes between the sides.
+    /// Returns an error for a partition that omits a node, because that node would relay votes between the
+    /// sides.
     pub fn names_every_node(&self, testnet: &Testnet) -> Result<(), String> {
         let Self::Partition(sides) = self else { return Ok(()) };
         let mut missing = node_names(testnet);
@@ -96,7 +97,7 @@ impl Shape {
         ))
     }
 
-    /// The command that makes it.
+    /// Returns the command that creates this fault.
     pub fn verb(&self) -> &'static str {
         match self {
             Self::Partition(_) => "split",
@@ -107,13 +108,15 @@ impl Shape {
         }
     }
 
-    /// What its proof takes longer: probes are as slow as the links that they measure.
+    /// Returns the extra time that the proof needs, because probes are as slow as the links that they
+    /// measure.
     pub fn probe_time(&self) -> Duration {
         let Self::Link { links, .. } = self else { return Duration::ZERO };
         links.latency.unwrap_or_default() + links.jitter.unwrap_or_default()
     }
 
-    /// The sides, and whether one direction alone is affected. `heal` finds a fault by these.
+    /// Returns the sides, and whether only one direction is affected. The `heal` command identifies a fault
+    /// by these.
     pub fn sides(&self) -> (Vec<Vec<String>>, bool) {
         match self {
             Self::Partition(sides) => (sides.clone(), false),
@@ -129,7 +132,7 @@ impl Shape {
         }
     }
 
-    /// The same fault in the types of the spec.
+    /// Converts this fault to the spec's type.
     pub fn kind(&self) -> FaultKind {
         match self.clone() {
             Self::Partition(partition) => FaultKind::Partition { partition, rest: None },

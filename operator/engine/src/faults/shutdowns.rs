@@ -1,4 +1,5 @@
-//! Faults that shut nodes down begin when those are down, so that a slow shutdown does not use up their time.
+//! Starts the duration of a fault that shuts nodes down only once they are down, so that a slow shutdown does
+//! not use up the fault's time.
 
 use netsplit_backend::{NodeState, NodeStatus};
 use netsplit_observe::NodeView;
@@ -8,8 +9,8 @@ use super::{Entries, Fault, FaultTable, upgrades};
 use crate::unix_ms;
 
 impl FaultTable {
-    /// Begins each such fault whose nodes are all down. An upgrade is handed to the backend only now, so its `for`
-    /// separates the last lines of the old version from those of the new one.
+    /// Begins each shutdown fault whose nodes are all down. An upgrade is only sent to the backend at this
+    /// point, so its `for` separates the last log lines of the old version from those of the new one.
     pub(super) async fn begin_after_shutdowns(
         &self,
         entries: &mut Entries,
@@ -38,7 +39,8 @@ fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
     fault.applied_at_ms.is_none() && fault.effect.is_shutdown() && fault.nodes().iter().all(is_down)
 }
 
-/// After a takeover, a held node counts as starting until its agent reports, though it may still be shutting down.
+/// Returns whether a node is known to be down. After a takeover, a suspended node counts as starting until
+/// its agent reports, although it may still be shutting down.
 fn is_known_to_be_down(node: &NodeStatus) -> bool {
     match node.state {
         NodeState::Running => false,

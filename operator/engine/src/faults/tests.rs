@@ -1,4 +1,4 @@
-//! Measurements find link tables that were applied wrongly.
+//! Tests that measurements detect link tables that were applied incorrectly.
 
 use std::sync::Mutex as SyncMutex;
 
@@ -13,7 +13,7 @@ use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Links that follow the table, changed by one mistake. Everything else fails.
+/// A backend whose links follow the table, except for one injected error. All other operations fail.
 #[derive(Debug)]
 struct WrongLinks {
     mistake: fn(&mut LinkRequest),
@@ -114,8 +114,8 @@ impl Backend for WrongLinks {
     }
 }
 
-/// The problem of the base links, and the state of a fault, after links were measured. From v-0 to v-1 the
-/// latency is 30 ms, and 70 ms back. The fault sets it to 73 ms from v-0 to v-2.
+/// Measures the links, and returns the problem of the base links and the state of a fault. The base latency
+/// is 30 ms from v-0 to v-1, and 70 ms back. The fault sets the latency from v-0 to v-2 to 73 ms.
 async fn measured(mistake: fn(&mut LinkRequest)) -> (Option<String>, String) {
     let text = "{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {name: t}, spec: {consensus: {bft: {blockTime: 1s}}, \
                 nodes: [{name: v, role: validator, count: 3, regions: [x, y]}], \
@@ -141,7 +141,7 @@ async fn wrongly_applied_links_are_found_by_measuring() {
     assert_eq!(base, None);
     assert!(fault.starts_with("proven: 1 links measured: 73.00 to 73.00 ms"), "{fault}");
 
-    // A mistake that a published tool has made.
+    // A published tool has had this bug.
     let (base, fault) = measured(|link| link.state.latency = link.state.latency.min(7 * MS)).await;
     assert_eq!(base.as_deref(), Some("packets from v-0 to v-1 take 7.00 ms, not 30.00 ms"));
     assert_eq!(fault, "applying: packets from v-0 to v-2 take 7.00 ms, not 73.00 ms");

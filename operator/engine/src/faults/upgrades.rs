@@ -8,7 +8,8 @@ use netsplit_observe::NodeView;
 use super::{Fault, evidence::evidence};
 use crate::{software::describe, unix_ms};
 
-/// `None` for another fault. The id is the same in each process, and differs between the faults of a run.
+/// Returns the backend's request for an upgrade, or `None` for any other fault. Every process derives the
+/// same id for a fault, and the faults of a run have different ids.
 pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     let to = fault.effect.upgrade()?.clone();
     let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
@@ -21,13 +22,14 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     })
 }
 
-/// The version that a node has reported in answer to a request after this time.
+/// Returns the version that a node has reported in answer to a request sent after `since_ms`.
 fn version_since<'a>(views: &'a [NodeView], node: &str, since_ms: Option<u64>) -> Option<&'a str> {
     let view = views.iter().find(|view| view.name == node && view.answered_at_ms > since_ms)?;
     Some(view.version.as_str()).filter(|version| !version.is_empty())
 }
 
-/// An answer from before a node's previous upgrade does not count: that upgrade's change would prove this one.
+/// Returns the version that each node reports before an upgrade. An answer from before the node's previous
+/// upgrade is ignored, because that upgrade's change of version would otherwise prove this one.
 pub(super) fn versions_before(
     nodes: &[String],
     healed: &[Fault],
@@ -45,14 +47,15 @@ pub(super) fn versions_before(
 /// What an upgrade has done to one node.
 enum Progress {
     NotStarted(String),
-    /// Its new process has the same files as the old one, and has not reported its version yet.
+    /// The new process has the same files as the old one, and has not reported its version yet.
     AwaitsVersion(String),
     Violated(String),
     Changed(String),
 }
 
 impl Progress {
-    /// The node with the lowest rank decides for the whole fault.
+    /// Returns the rank of this progress. The node with the lowest rank determines the state of the whole
+    /// fault.
     fn rank(&self) -> u8 {
         match self {
             Self::Violated(_) => 0,
@@ -69,8 +72,8 @@ impl Progress {
     }
 }
 
-/// Judges an upgrade that is not over. It ends when its nodes run again, which may be long after their release. Its
-/// proof comes later still if that takes their versions.
+/// Judges an upgrade that is not over. The upgrade ends when its nodes are running again, which may be long
+/// after they were released. Its proof comes even later if it depends on the versions that they report.
 pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], views: &[NodeView]) {
     let Some(Upgrade { id, .. }) = request(fault) else { return };
     if fault.applied_at_ms.is_none() {
@@ -143,19 +146,21 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
     }
 }
 
-/// Why the node's files and options do not prove an upgrade; `None` if they do.
+/// Returns why the node's files and options do not prove an upgrade, or `None` if they do.
 fn sameness(node: &str, before: &Runs, runs: &Runs) -> Option<String> {
     if before.is_same(runs) {
         return Some(format!("it had no effect: {node} ran {} before, too", describe(runs)));
     }
-    // Another file is meant as another version: new options must not hide a build that was not replaced.
+    // A different path is meant to be a different version, so new options must not hide that the build was
+    // not replaced.
     runs.is_copy_of(before).then(|| {
         let [new, old] = [runs, before].map(|it| if it.image.is_empty() { &it.program } else { &it.image });
         format!("{node} has no new version: {new} is the same as {old}")
     })
 }
 
-/// `a-0, a-1: from ... to ...`, with each change once.
+/// Describes the changes as `a-0, a-1: from ... to ...`, grouping consecutive nodes that have the same
+/// change.
 fn changes(nodes: &[String], each: impl Iterator<Item = String>) -> String {
     let all: Vec<(&String, String)> = nodes.iter().zip(each).collect();
     let alike = |group: &[(&String, String)]| {
@@ -182,7 +187,7 @@ mod tests {
         }
     }
 
-    /// An upgrade that has ended `a-0` at 100 ms and has released it, and the id of its request.
+    /// Returns an upgrade that stopped `a-0` at 100 ms and has since released it, and the id of its request.
     fn released() -> (Fault, u64) {
         let kind = FaultKind::Upgrade { upgrade: vec!["a-0".to_owned()], to: Box::default(), in_turn: None };
         let mut fault = Fault::new("e", "up", Effect::of(&kind, None), None);

@@ -13,8 +13,8 @@ use crate::unix_ms;
 const TICK: Duration = Duration::from_millis(100);
 /// How often links are measured while there are no faults.
 const CALM_TICK: Duration = Duration::from_secs(1);
-/// After links were measured, the pause is this many times as long as that took, up to [`CALM_TICK`]: very
-/// many links take a while.
+/// The pause after measuring the links is this multiple of the time that the measurement took, up to
+/// [`CALM_TICK`]. Measuring very many links is slow.
 const MEASURE_REST: u32 = 9;
 
 impl FaultTable {
@@ -61,7 +61,7 @@ impl FaultTable {
             let started = Instant::now();
             if shaped && started >= measure_from {
                 let measured = self.backend.links().await;
-                // Once: a machine that is lost stays so for minutes.
+                // Warn only once, because a lost machine stays unreachable for minutes.
                 if let (true, Err(error)) = (was_measured, &measured) {
                     tracing::warn!(%error, "cannot measure the links");
                 }
@@ -87,7 +87,8 @@ impl FaultTable {
         entries.given.is_empty() && entries.active.iter().chain(&entries.healed).all(is_of_links)
     }
 
-    /// To be called before evidence is judged, too: a fault that has ended by itself at its time is not violated.
+    /// Heals the faults that are due. Call this before judging evidence, too, so that a fault that has ended
+    /// by itself on time does not count as violated.
     async fn heal_due(&self, entries: &mut Entries) {
         let now = Instant::now();
         let is_due = |fault: &Fault| fault.applied_at_ms.and(fault.until).is_some_and(|(at, _)| at <= now);
@@ -96,8 +97,8 @@ impl FaultTable {
         }
     }
 
-    /// Judges the faults by an observation. `generation` was in force when it began: after a change, what it
-    /// says about nodes is outdated.
+    /// Judges the faults by an observation that began in `generation`. If the desired state has changed
+    /// since, the observation's data about nodes is outdated and is ignored.
     async fn take(&self, observed: Observed, generation: u64, views: &[NodeView]) {
         let Observed { cuts, nodes, settings } = observed;
         let mut entries = self.entries.lock().await;
@@ -119,7 +120,7 @@ impl FaultTable {
             (Err(error), _) | (_, Err(error)) => tracing::warn!(%error, "cannot observe the nodes"),
             (Ok(_), Ok(_)) => {}
         }
-        // An expired fault is dropped: the next change would apply it again unnoticed.
+        // Remove expired faults, or the next change would silently apply them again.
         if !expired.is_empty()
             && let Err(error) = self.remove(&mut entries, |fault| expired.contains(&fault.id)).await
         {
@@ -129,7 +130,8 @@ impl FaultTable {
     }
 }
 
-/// The pause after measurements that `took` so long. Bounded, since this process may have been stopped.
+/// Returns the pause after a measurement of duration `took`. The pause is capped, because this process may
+/// have been stopped during the measurement.
 fn rest_after(took: Duration) -> Duration {
     took.saturating_mul(MEASURE_REST).min(CALM_TICK)
 }

@@ -1,4 +1,4 @@
-//! Whether measured links are as the spec and the faults configure them.
+//! Judges whether the measured links are as the spec and the faults configure them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,19 +14,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{LinkBook, Pair, by_name, covers, pairs};
 
-/// Probes needed to measure a link's latency.
+/// The number of probes that are needed to measure a link's latency.
 const LATENCY_SAMPLES: usize = 25;
-/// Probes needed to measure the shares of packets that are lost, duplicated or reordered.
+/// The number of probes that are needed to measure the shares of lost, duplicated and reordered packets.
 const SHARE_SAMPLES: u64 = 60;
-/// The error of such a share that a busy machine may cause.
+/// The error in such a share that a busy machine may cause.
 const SHARE_SLACK: f64 = 0.02;
-/// The accepted probability that a share of a fault's link looks wrong by chance, which delays the proof.
+/// The accepted probability that a share on a fault's link looks wrong by chance. Such a false alarm only
+/// delays the proof.
 pub(super) const DOUBT: f64 = 1e-4;
-/// The same for all shares of all links without faults, where it ends the run.
+/// The accepted probability that any share on any link without faults looks wrong by chance. Such a false
+/// alarm ends the run.
 const ALARM: f64 = 1e-9;
-/// Measured shares per link.
+/// The number of shares that are measured per link.
 const SHARES: usize = 3;
-/// Links that a review names, at most.
+/// The maximum number of links that a review lists.
 const MAX_NAMED: usize = 20;
 
 /// How many links of a testnet are as configured.
@@ -34,12 +36,12 @@ const MAX_NAMED: usize = 20;
 pub struct Review {
     /// How a link without faults differs from its configuration.
     pub base_problem: Option<String>,
-    /// Present if all links without faults that differ are only slightly late.
+    /// The kind of lateness, if all links without faults that differ are only slightly late.
     pub base_lateness: Option<Lateness>,
     pub measured: usize,
-    /// Measured links that do not contradict their configuration.
+    /// The number of measured links that do not contradict their configuration.
     pub as_configured: usize,
-    /// The first of the others.
+    /// The first few links that do contradict it.
     pub off: Vec<OffLink>,
 }
 
@@ -48,14 +50,16 @@ pub struct Review {
 pub struct OffLink {
     pub from: NodeIndex,
     pub to: NodeIndex,
-    /// How it differs, as one sentence.
+    /// How the link differs, as one sentence.
     pub problem: String,
 }
 
 impl LinkBook {
-    /// Whether every link of a fault is as the active faults configure it. The same shows that a healed fault
-    /// is gone. Links that are cut are skipped. A link that differs makes the fault unproven, not violated:
-    /// the cause may be a short load on the machine, and a lasting difference ends the run anyway.
+    /// Checks whether every link of a fault is as the active faults configure it. The same check shows that a
+    /// healed fault is gone. Links that are cut are skipped.
+    ///
+    /// A link that differs makes the fault unproven, not violated. The cause may be a brief load on the
+    /// machine, and a lasting difference ends the run anyway.
     pub fn judge(
         &self,
         of: &LinkFault,
@@ -79,7 +83,7 @@ impl LinkBook {
         unproven.map_or(Proof::Proven, Proof::Unproven)
     }
 
-    /// Reviews all links, also with few measurements. A link that is cut counts as configured.
+    /// Reviews all links, even those with few measurements. A link that is cut counts as being as configured.
     pub fn review(&self, active: &[LinkFault], cuts: &[LinkFault], seen: &LinksEvidence) -> Review {
         let touched: BTreeSet<Pair> = active.iter().flat_map(pairs).collect();
         let chance = ALARM / (self.names.len().pow(2) * SHARES) as f64;
@@ -111,14 +115,16 @@ impl LinkBook {
         review
     }
 
-    /// For a link without faults that differs from its configuration: `Some` if it is only slightly late.
+    /// Returns the kind of lateness if a link without faults differs from its configuration only by being
+    /// slightly late.
     fn lateness(&self, pair: Pair, link: &LinkEvidence, chance: f64) -> Option<Lateness> {
         let (from, to) = pair;
         let latency = self.expected.latency(&[], from, to);
         let jitter = self.expected.jitter(&[], from, to);
         let tolerance = expected::tolerance(latency);
         let most = self.block_time / LATE_LINK_PARTS;
-        // A wrong table of the agent would make packets late, too, so it is compared with the spec directly.
+        // An error in the agent's table would also make packets late, so compare the table with the spec
+        // directly.
         let set = self.base.link(from, to);
         let has_settings = set.latency.unwrap_or_default().abs_diff(latency) <= tolerance
             && set.jitter.unwrap_or_default().abs_diff(jitter) <= tolerance;
@@ -153,7 +159,8 @@ impl LinkBook {
         doubt.map_or(Proof::Proven, Proof::Unproven)
     }
 
-    /// How a link differs from its configuration. A share counts only if `chance` or less would explain it.
+    /// Describes how a link differs from its configuration. A share counts as different only if the
+    /// probability of seeing it by accident is below `chance`.
     pub(super) fn contradiction(
         &self,
         pair: Pair,
@@ -167,7 +174,7 @@ impl LinkBook {
             .or_else(|| self.off_rate(pair, active, link))
     }
 
-    /// Which measurement is still missing, since too few probes arrived.
+    /// Describes the measurement that is still missing because too few probes have arrived.
     pub(super) fn missing_measure(
         &self,
         pair: Pair,
@@ -283,7 +290,7 @@ impl LinkBook {
         })
     }
 
-    /// The measurements of a fault's links, as one sentence.
+    /// Describes the measurements of a fault's links in one sentence.
     pub fn words(&self, of: &LinkFault, seen: &LinksEvidence) -> String {
         let wanted: BTreeSet<(&str, &str)> =
             pairs(of).map(|(from, to)| (self.names[from].as_str(), self.names[to].as_str())).collect();
@@ -322,15 +329,16 @@ impl LinkBook {
     }
 }
 
-/// `LEAST to MOST`, or one value if they are written alike; `None` without a value.
+/// Formats values as `LEAST to MOST`, or as one value if both are written alike. Returns `None` if there are
+/// no values.
 fn span<T: Ord>(values: impl Iterator<Item = T> + Clone, write: impl Fn(T) -> String) -> Option<String> {
     let least = write(values.clone().min()?);
     let most = write(values.max()?);
     Some(if least == most { least } else { format!("{least} to {most}") })
 }
 
-/// Whether the share `count / of` contradicts the configured one: by Chernoff's bound, the probability that
-/// chance alone explains the difference is below `chance`.
+/// Returns whether the share `count / of` contradicts the configured one. It does if, by Chernoff's bound,
+/// the probability of such a difference arising by accident is below `chance`.
 fn is_off(count: u64, of: u64, configured: f64, chance: f64) -> bool {
     if of == 0 {
         return false;
@@ -340,13 +348,13 @@ fn is_off(count: u64, of: u64, configured: f64, chance: f64) -> bool {
     of as f64 * divergence(seen, nearest) > -chance.ln()
 }
 
-/// The Kullback-Leibler divergence of two Bernoulli distributions.
+/// Returns the Kullback-Leibler divergence of two Bernoulli distributions.
 fn divergence(seen: f64, other: f64) -> f64 {
     let part = |seen: f64, other: f64| if seen > 0.0 { seen * (seen / other).ln() } else { 0.0 };
     part(seen, other) + part(1.0 - seen, 1.0 - other)
 }
 
-/// The first error of the emulation that is not among those from `before`.
+/// Returns the first error of the link emulation that is not in `before`.
 pub fn emulation_fault(before: &[String], seen: &LinksEvidence) -> Option<String> {
     seen.faults.iter().find(|fault| !before.contains(fault)).cloned()
 }

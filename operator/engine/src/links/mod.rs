@@ -1,7 +1,8 @@
 //! Shaped links: the requests to the backend, and whether the measured links are as configured.
 //!
-//! Requests come from the link tables ([`netsplit_plan::faulted_links`]), expected measurements from the spec
-//! and the faults ([`netsplit_plan::expected`]). A mistake in the tables is therefore found by measuring.
+//! Requests come from the link tables ([`netsplit_plan::faulted_links`]), while the expected measurements
+//! come from the spec and the faults ([`netsplit_plan::expected`]). Measuring therefore detects an error in
+//! the tables.
 
 mod judge;
 mod summary;
@@ -28,12 +29,12 @@ pub struct LinkBook {
     names: Vec<String>,
     indices: BTreeMap<String, NodeIndex>,
     base: Base,
-    /// The requests for links that the base shapes.
+    /// The requests for the links that are shaped even without faults.
     base_rows: Arc<[LinkRequest]>,
     expected: Expected,
     seed: u64,
     block_time: Duration,
-    /// Faults can be set in its nodes.
+    /// Whether the nodes have an admin socket, through which faults can change their settings.
     pub(crate) has_admin: bool,
 }
 
@@ -45,11 +46,11 @@ pub struct SeenLink {
     pub from: String,
     pub to: String,
     pub configured: Links,
-    /// Whether an active fault changes it.
+    /// Whether an active fault changes the link.
     pub changed: bool,
-    /// Whether an active fault cuts it, in which case it carries nothing.
+    /// Whether an active fault cuts the link, in which case it carries nothing.
     pub cut: bool,
-    /// `None`: it is not shaped, and therefore not measured.
+    /// The link's measurement, or `None` if it is not shaped and therefore not measured.
     pub measured: Option<LinkEvidence>,
     /// How the measurement differs from the configuration.
     pub problem: Option<String>,
@@ -58,7 +59,7 @@ pub struct SeenLink {
 }
 
 impl SeenLink {
-    /// Why it is not known to be as configured.
+    /// Returns why the link is not known to be as configured.
     pub fn doubt(&self) -> Option<&String> {
         self.problem.as_ref().or(self.awaited.as_ref())
     }
@@ -82,12 +83,12 @@ impl LinkBook {
         }
     }
 
-    /// Whether any link is shaped without faults.
+    /// Returns whether any link is shaped even without faults.
     pub fn has_base(&self) -> bool {
         !self.base.is_empty()
     }
 
-    /// The configured state of a link without faults.
+    /// Returns the configured state of a link without faults.
     pub fn base(&self, from: NodeIndex, to: NodeIndex) -> Links {
         self.base.link(from, to)
     }
@@ -113,8 +114,8 @@ impl LinkBook {
         cuts.filter_map(|link_sets| self.fault(link_sets, Links::default()).ok()).collect()
     }
 
-    /// The whole desired state: the base, the links that active faults change, and the links of `healing`
-    /// faults, which are measured until they are back at their base.
+    /// Returns the whole desired state of the links. It consists of the base, the links that active faults
+    /// change, and the links of `healing` faults, which are measured until they are back at their base.
     pub fn request(&self, active: &[LinkFault], healing: &[LinkFault], lease: Duration) -> LinksRequest {
         let clear: BTreeSet<Pair> = healing
             .iter()
@@ -132,7 +133,7 @@ impl LinkBook {
         LinksRequest { seed: self.seed, base, faulted, lease }
     }
 
-    /// Every directed link, as configured and as measured.
+    /// Returns every directed link, as configured and as measured.
     pub fn links(&self, active: &[LinkFault], cuts: &[LinkFault], seen: &LinksEvidence) -> Vec<SeenLink> {
         self.each_link(active, cuts, seen).collect()
     }
@@ -169,7 +170,8 @@ impl LinkBook {
     }
 }
 
-/// The links at one moment. It holds no lock: N nodes have N * (N - 1) links, which take a while to judge.
+/// A copy of the links' state at one moment. It keeps nothing locked, because N nodes have `N * (N - 1)`
+/// links, which take a while to judge.
 #[derive(Debug)]
 pub struct LinksNow {
     pub(crate) book: Arc<LinkBook>,
@@ -179,7 +181,7 @@ pub struct LinksNow {
 }
 
 impl LinksNow {
-    /// Every directed link, as configured and as measured.
+    /// Returns every directed link, as configured and as measured.
     pub fn each(&self) -> impl Iterator<Item = SeenLink> {
         self.book.each_link(&self.active, &self.cuts, &self.seen)
     }

@@ -9,12 +9,12 @@ use super::SeenLink;
 #[derive(Clone, Debug, Default)]
 pub struct LinkSummary {
     pub total: usize,
-    /// Without those that are cut.
+    /// The number of measured links, excluding those that are cut.
     pub measured: usize,
     pub as_configured: usize,
     pub cut: usize,
-    /// At most [`Self::WORST`]: links that are not as configured, then those that a fault cuts or changes,
-    /// then the others; in each group the one that differs most comes first.
+    /// At most [`Self::WORST`] links. Links that are not as configured come first, then those that a fault
+    /// cuts or changes, and then the others. Within each group, the link that differs most comes first.
     pub worst: Vec<SeenLink>,
 }
 
@@ -39,7 +39,7 @@ impl LinkSummary {
     }
 }
 
-/// How far a link's latency is from the configured one, as a multiple of the tolerance.
+/// Returns how far a link's latency is from the configured one, as a multiple of the tolerance.
 fn off(link: &SeenLink, measured: &LinkEvidence) -> f64 {
     let configured = link.configured.latency.unwrap_or_default();
     let tolerance = expected::tolerance(configured).as_micros() as f64;

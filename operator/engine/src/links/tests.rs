@@ -1,3 +1,5 @@
+//! Tests of the requests for shaped links, and of how their measurements are judged.
+
 use netsplit_backend::{Counters, FASTEST_MEASURED, Proof};
 use netsplit_plan::experiment::Lateness;
 use netsplit_spec::BaseLinks;
@@ -17,7 +19,7 @@ fn testnet(fields: &str) -> Testnet {
     }
 }
 
-/// A book of the nodes a, b and c.
+/// Returns a book for the nodes a, b and c.
 fn book(base: Option<Links>) -> LinkBook {
     let mut testnet = testnet("nodes: [{name: a, role: validator, count: 3}]");
     testnet.links = base.map(|links| BaseLinks { links, ..BaseLinks::default() });
@@ -35,7 +37,7 @@ fn from_a_to(to: &[&str]) -> Vec<LinkSet<String>> {
     vec![LinkSet { from: vec!["a".into()], to: to.iter().map(|name| (*name).to_owned()).collect() }]
 }
 
-/// `percent` of the probes arrived.
+/// Returns the evidence for a link on which `percent` of the probes arrived.
 fn seen(from: &str, to: &str, ms: i64, percent: u64) -> LinkEvidence {
     LinkEvidence {
         from: from.into(),
@@ -95,7 +97,7 @@ fn a_fault_is_proven_when_each_of_its_links_is_as_configured() {
     let active = [fault.clone()];
     let judge = |links| book.judge(&fault, &active, &[], &evidence(links));
     assert_eq!(judge(vec![seen("a", "b", 80, 100), seen("a", "c", 81, 99)]), Proof::Proven);
-    // The directions exchanged, as by a wrong table.
+    // The directions are swapped, as they would be by a wrong table.
     assert!(matches!(judge(vec![seen("b", "a", 80, 100), seen("c", "a", 80, 100)]), Proof::Unproven(_)));
     let wrong = judge(vec![seen("a", "b", 80, 100), seen("a", "c", 7, 100)]);
     assert_eq!(wrong, Proof::Unproven("packets from a to c take 7.00 ms, not 80.00 ms".into()));
@@ -240,7 +242,7 @@ fn the_jitter_must_be_as_configured() {
         Some("packets from a to b deviate by 0.04 ms in the median, which does not fit a jitter of 10.00 ms")
     );
     assert!(problem(&[], 20, Some(16_000)).is_some());
-    // No latency is negative, which limits the jitter of a link with 4 ms.
+    // A delay cannot be negative, which limits the jitter of a link with a latency of 4 ms.
     assert_eq!(problem(std::slice::from_ref(&fault), 4, Some(2_000)), None);
     assert!(problem(&[fault], 4, Some(10_000)).is_some());
 }
@@ -263,7 +265,7 @@ fn one_link_of_9900_that_is_2_ms_off_is_found() {
     assert_eq!(wrong.as_deref(), Some("packets from n-70 to n-78 take 22.00 ms, not 20.00 ms"));
 }
 
-/// Also with very many links, chance alone raises no alarm.
+/// Even with very many links, chance alone raises no alarm.
 #[test]
 fn a_share_is_off_when_chance_does_not_explain_it() {
     let mut testnet = testnet("nodes: [{name: n, role: validator, count: 100}]");
@@ -275,13 +277,14 @@ fn a_share_is_off_when_chance_does_not_explain_it() {
         let link = LinkEvidence { sent, received: sent - lost, ..seen("n-0", "n-1", 20, 100) };
         book.review(&[], &[], &evidence(vec![link])).base_problem
     };
-    // One link in 140,000 loses seven of seventy: with a hundred nodes, one in every fourteenth run.
+    // One link in 140,000 loses seven of seventy probes. With a hundred nodes, that happens in every
+    // fourteenth run.
     assert_eq!([(70, 7), (130, 0), (500, 15)].map(|(sent, lost)| problem(sent, lost)), [None, None, None]);
     assert!(problem(30, 25).is_some());
     assert!(problem(500, 75).is_some());
 }
 
-/// Links take turns to measure their rate. One that waits for its turn raises no alarm.
+/// Links take turns to measure their rate. A link that is still waiting for its turn raises no alarm.
 #[test]
 fn a_base_rate_is_judged_once_it_is_known() {
     let book = book(Some(Links { rate: Some(1_000_000), ..latency(10) }));
@@ -293,7 +296,7 @@ fn a_base_rate_is_judged_once_it_is_known() {
     assert!(problem(Some(3_000_000)).is_some());
 }
 
-/// The two directions between regions differ, and exchanging them is found.
+/// The two directions between regions differ, and swapping them is detected.
 #[test]
 fn each_direction_between_two_regions_has_its_own_latency() {
     let matrix = "[{from: x, to: y, latency: 30ms}, {from: y, to: x, latency: 70ms}]";

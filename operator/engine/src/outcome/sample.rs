@@ -17,7 +17,7 @@ fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult 
     }
 }
 
-/// A split for 10 s of four nodes, half a minute long.
+/// Returns a passed run of 30 s with a split of 10 s.
 pub fn passed() -> RunOutcome {
     let link = |from: &str, to: &str| LinkOutcome {
         from: from.to_owned(),

@@ -10,24 +10,24 @@ use crate::{
     world::{BLOCK_MS, Defect, Ending, Exit, Load, NODES, Process, QUORUM, STEP_MS, VALIDATORS, What, World},
 };
 
-/// Of the blocks that were final before the run.
+/// The height of the last block that was final before the run.
 pub const FIRST_HEIGHT: u64 = 20;
 
 #[derive(Clone, Copy, Default)]
 pub struct Node {
-    /// Of its highest final block.
+    /// The height of the node's highest final block.
     pub height: u64,
-    /// Of its highest block, final or not.
+    /// The height of the node's highest block, final or not.
     pub head: u64,
-    /// A fault has ended its process.
+    /// Whether a fault has stopped the node's process.
     pub is_killed: bool,
     pub is_crashed: bool,
     pub is_paused: bool,
     pub restarts: u32,
     started_ms: u64,
-    /// How its process has ended, if it is down after a shutdown.
+    /// How the process exited, if the node is down after a shutdown.
     shutdown: Option<Ending>,
-    /// Its blocks above this height are a branch of its own.
+    /// The height above which the node's blocks form a branch of its own.
     strays_above: Option<u64>,
 }
 
@@ -47,7 +47,7 @@ impl Node {
 
 pub struct Chain {
     pub world: World,
-    /// The highest block, final or not.
+    /// The height of the highest block, final or not.
     pub top: u64,
     made_ms: u64,
     pub nodes: [Node; NODES],
@@ -55,7 +55,7 @@ pub struct Chain {
     pub history: History,
 }
 
-/// The id of a block or a transfer.
+/// Returns the id of a block or a transfer.
 pub fn id(tag: u8, number: u64) -> Id {
     let mut id = [tag; 32];
     id[1..9].copy_from_slice(&number.to_be_bytes());
@@ -70,7 +70,7 @@ fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
     faults.iter().any(|what| what.separates(one, other))
 }
 
-/// By node, whether it runs on the side of a quorum.
+/// Returns for each node whether it is running and can reach a quorum.
 pub fn can_go_on(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
     let runs = |node| !is_suspended(faults, node) && !is_lost(node);
     let voters =
@@ -99,7 +99,7 @@ impl Chain {
         }
     }
 
-    /// Whether splits cut nothing.
+    /// Returns whether splits fail to cut any link at this time.
     pub fn leaks(&self, now_ms: u64) -> bool {
         matches!(self.world.defect, Some(Defect::Leak { at_ms }) if at_ms <= now_ms)
     }
@@ -112,7 +112,7 @@ impl Chain {
         self.faults.iter().collect()
     }
 
-    /// The branch that a node's block at that height belongs to; 0 is the common one.
+    /// Returns the branch that a node's block at this height belongs to. The common branch is 0.
     pub fn branch_of(&self, node: usize, height: u64) -> u8 {
         let is_forker = matches!(self.world.defect, Some(Defect::Fork { node: it, .. }) if it == node);
         let has_forked = is_forker && self.history.fork.is_some_and(|(_, from)| height >= from);
@@ -123,13 +123,13 @@ impl Chain {
         id(self.branch_of(node, height), height)
     }
 
-    /// The heights of the blocks that a node shows before they are final. Only miners show any.
+    /// Returns the heights of the blocks that a node reports before they are final. Only miners report any.
     pub fn shown_unfinal(&self, index: usize) -> Range<u64> {
         let node = self.nodes[index];
         if self.world.depth > 0 { node.height + 1..node.head + 1 } else { 0..0 }
     }
 
-    /// These are in force from now on.
+    /// Replaces the set of active faults.
     pub fn set_faults(&mut self, faults: Vec<What>, now_ms: u64) {
         for index in 0..NODES {
             let is_killed = faults.iter().any(|what| what.ends(index));
@@ -163,7 +163,7 @@ impl Chain {
         self.nodes[index].shutdown = Some(own.ending);
     }
 
-    /// What a node does with a transfer that it gets now.
+    /// Returns what a node does with a transfer that it receives now.
     pub fn fate(&self, node: usize, nonce: u64, now_ms: u64) -> Fate {
         match (self.world.load, &self.world.defect) {
             (Some(Load::SomeDuplicates), _) if nonce.is_multiple_of(7) => Fate::RefusedAsDuplicate,
@@ -180,7 +180,7 @@ impl Chain {
         }
     }
 
-    /// A node makes a transfer itself, in answer to a call from `sent_ms`.
+    /// Lets a node create a transfer itself, in answer to a call that was sent at `sent_ms`.
     pub fn make_transfer(&mut self, node: usize, sent_ms: u64, now_ms: u64) -> Transfer {
         let nonce = self.history.transfers.len() as u64;
         let fate = self.fate(node, nonce, now_ms);
@@ -189,7 +189,7 @@ impl Chain {
         transfer
     }
 
-    /// To be called every [`STEP_MS`].
+    /// Advances the chain by one step. Call this every [`STEP_MS`].
     pub fn advance(&mut self, now_ms: u64) {
         // Only a process that has run for some steps can crash.
         if let Some(Defect::Crash { node, at_ms }) = self.world.defect {
@@ -239,7 +239,7 @@ impl Chain {
         }
         let epochs = (self.top - self.world.depth - FIRST_HEIGHT) / self.world.epoch;
         let final_height = FIRST_HEIGHT + epochs * self.world.epoch;
-        // Between two steps, so that no block has the very time of a fault.
+        // Blocks become final between two steps, so that none has exactly the same time as a fault.
         self.history.finals[index]
             .extend((node.height + 1..=final_height).map(|height| (height, now_ms - 1)));
         node.height = final_height;

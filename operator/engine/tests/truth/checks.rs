@@ -1,4 +1,4 @@
-//! A check of the user's own in a world: what there is to find, and what hides it.
+//! Models a user's check in a world: the flaw that the check should find, and what can hide the flaw.
 
 use std::{ops::Range, time::Duration};
 
@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::world::{NEVER, NODES, STEP_MS, instant, stretch};
 
-/// When nodes log the line that `seen` looks for, and by when they have to.
+/// The time at which nodes log the line that `seen` looks for. `SEEN_MS` is the deadline for that line.
 pub const READY_MS: u64 = 4_000;
 pub const SEEN_MS: u64 = 6_000;
 const BOUND: f64 = 0.0;
@@ -33,11 +33,13 @@ pub enum Kind {
 #[derive(Clone, Debug)]
 pub struct Check {
     pub kind: Kind,
-    /// The one that is flawed or hidden, if any is.
+    /// The node that is flawed or hidden, if any is.
     node: usize,
-    /// From then on it is as the check forbids. For `seen`, its line comes so much too late.
+    /// The time from which the node violates the check. For `seen`, this is how much too late the line is
+    /// logged.
     pub flawed_ms: Option<u64>,
-    /// Its lines are lost, its series or blocks are missing, all answers are empty, or no script starts.
+    /// The period in which evidence is missing: log lines are lost, series or blocks are missing, all answers
+    /// are empty, or no script starts.
     pub hidden: Option<Range<u64>>,
 }
 
@@ -101,7 +103,7 @@ impl Check {
         node == self.node && self.hidden.as_ref().is_some_and(|hidden| hidden.contains(&now_ms))
     }
 
-    /// When a node logs the line of the pattern.
+    /// Returns when a node logs the line that matches the pattern.
     pub fn line_ms(&self, node: usize) -> Option<u64> {
         let flawed_ms = self.flawed_ms.filter(|_| node == self.node);
         if self.kind == Kind::Seen {
@@ -128,7 +130,8 @@ impl Check {
         (!self.is_hidden(self.node, now_ms)).then(|| self.is_flawed(self.node, now_ms).into())
     }
 
-    /// What an operator that began at `since_ms` has to tell the state machine; `answers` is by node.
+    /// Returns what an operator that started at `since_ms` reports to the state machine. `answers` says for
+    /// each node whether it answers.
     pub fn news(&self, since_ms: u64, now_ms: u64, is_due: bool, answers: &[bool]) -> Vec<Checked> {
         let log = |node: usize| {
             let line_ms = self

@@ -20,7 +20,7 @@ const PROOF_TAKES_MS: u64 = 750;
 struct Player {
     chain: Chain,
     now_ms: u64,
-    /// By node, how many of its blocks of the run the observer has got.
+    /// The number of each node's blocks of the run that the observer has received.
     reported: [usize; NODES],
     load: Option<Load>,
 }
@@ -114,7 +114,7 @@ impl Player {
         }
     }
 
-    /// As the engine works them out from the nodes that it follows.
+    /// Calculates the branches from the followed nodes, as the engine does.
     fn branches(&self, nodes: &[NodeObserved]) -> Branches {
         let followed = || nodes.iter().filter(|node| node.following);
         let finals = || followed().map(|node| node.final_height);

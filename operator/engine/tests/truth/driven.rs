@@ -34,15 +34,16 @@ use crate::{
     world::{NODES, STEP_MS, What, World},
 };
 
-/// When a world begins, so that a node's clock can be behind.
+/// The time at which a world begins. It is above zero, so that a node's clock can be behind.
 const EPOCH_MS: u64 = 1_000_000;
 const LEASE: Duration = Duration::from_secs(30);
 /// A state is stored at least this often, as on a cluster.
 const STORE_EVERY_MS: u64 = 2_000;
-/// A restart is recorded from when its nodes are seen down, at most this long after they are.
+/// A restart is recorded from when its nodes are seen to be down, which is at most this long after they went
+/// down.
 const SEEN_DOWN_WITHIN_MS: u64 = 500;
 
-/// The time of the world.
+/// Returns the time since the world began.
 fn now_ms() -> u64 {
     unix_ms() - EPOCH_MS
 }
@@ -50,7 +51,7 @@ fn now_ms() -> u64 {
 struct Model {
     chain: Chain,
     faults: Faults,
-    /// What was in force at each step.
+    /// The faults that were active at each step.
     steps: Vec<Step>,
 }
 
@@ -59,14 +60,14 @@ struct Step {
     faults: Vec<What>,
 }
 
-/// The model, for all who act on it.
+/// The model, shared by all tasks that act on it.
 struct Shared {
     model: Mutex<Model>,
     changed: watch::Sender<()>,
 }
 
 impl Shared {
-    /// As of now.
+    /// Locks the model, after removing the faults that have expired.
     fn model(&self) -> MutexGuard<'_, Model> {
         let mut model = self.model.lock().expect("no test has panicked");
         if model.faults.expire() {
@@ -92,8 +93,8 @@ impl Shared {
     }
 }
 
-/// What an operator leaves to the next one. As the run's journal it also reports the model's host, since the engine
-/// measures none under virtual time.
+/// The state that an operator leaves to its successor. As the run's journal, it also reports the model's
+/// host, because the engine does not measure the host under virtual time.
 #[derive(Clone)]
 struct Stored {
     state: Arc<Mutex<Option<State>>>,
@@ -154,7 +155,7 @@ pub fn play(world: &World) -> Played {
     })
 }
 
-/// One operator, until the verdict or until that time. Returns whether there is a verdict.
+/// Runs one operator until there is a verdict, or until `until_ms`. Returns whether there is a verdict.
 async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms: u64) -> bool {
     let spec = testnet(world);
     let plan = plan_testnet(&spec);
@@ -198,8 +199,8 @@ fn testnet(world: &World) -> Testnet {
     }
 }
 
-/// A backend is not told which fault holds a node. So the faults' times are taken from the record, and are held
-/// against what was in force at each step.
+/// Builds the result of a world. A backend does not know which fault suspends a node, so the faults' times
+/// come from the judge's record, and are checked against the faults that were active at each step.
 fn played(world: &World, model: &mut Model, state: State) -> Played {
     let mut history = std::mem::take(&mut model.chain.history);
     history.end_ms = state.last_step_ms() - EPOCH_MS;

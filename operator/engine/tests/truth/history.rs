@@ -4,22 +4,22 @@ use crate::world::{Exit, NODES, What, World};
 
 #[derive(Debug, Default)]
 pub struct History {
-    /// `None` if the run has ended in its baseline.
+    /// The end of the baseline, or `None` if the run ended during it.
     pub baseline_end_ms: Option<u64>,
     pub end_ms: u64,
-    /// By node: its final blocks of the run, as (height, time).
+    /// The blocks that each node finalized during the run, as (height, time).
     pub finals: [Vec<(u64, u64)>; NODES],
-    /// By fault.
+    /// The time at which each fault was applied.
     pub applied_ms: Vec<Option<u64>>,
     pub healed_ms: Vec<Option<u64>>,
     pub crashed_ms: Option<u64>,
-    /// By node: the exits of its processes in shutdowns, the oldest first.
+    /// The exits of each node's processes during shutdowns, oldest first.
     pub exits: [Vec<Exit>; NODES],
     pub has_crashed_in_shutdown: bool,
     /// When the first block that differs was made, and its height.
     pub fork: Option<(u64, u64)>,
     pub has_leaked: bool,
-    /// In the order in which nodes first answered them.
+    /// The transfers, in the order in which nodes first answered them.
     pub transfers: Vec<Transfer>,
 }
 
@@ -27,11 +27,11 @@ pub struct History {
 pub struct Transfer {
     pub account: u8,
     pub nonce: u64,
-    /// The node that got it, and when.
+    /// The node that received the transfer.
     pub node: usize,
     pub sent_ms: u64,
     pub fate: Fate,
-    /// Of its block.
+    /// The height of the transfer's block.
     pub height: Option<u64>,
 }
 
@@ -49,7 +49,7 @@ pub enum Fate {
 }
 
 impl History {
-    /// The faults in force at that time, but for one.
+    /// Returns the faults that were active at `at_ms`, other than the one with index `except`.
     pub fn in_force<'w>(&self, world: &'w World, at_ms: u64, except: Option<usize>) -> Vec<&'w What> {
         let is_in_force = |n: usize| {
             self.applied_ms[n].is_some_and(|from| from <= at_ms)
@@ -61,7 +61,7 @@ impl History {
 }
 
 impl Fate {
-    /// The node's error message, if it has refused the transfer.
+    /// Returns the node's error message, if it has refused the transfer.
     pub fn error(self) -> Option<&'static str> {
         match self {
             Self::Taken | Self::Lost => None,

@@ -1,10 +1,13 @@
-//! The judge against a truth that it cannot see: random experiments on a model chain, under virtual time.
+//! Tests the judge against a ground truth that it cannot see, by running random experiments on a model chain
+//! under virtual time.
 //!
-//! [`world`] draws what happens, the [`chain`] lives through it and keeps its [`history`], and the [`reference`]
-//! reads from that history which verdicts and reason codes are right. They share no code with the judge. A world is
-//! played against the state machine ([`direct`]) or through the whole engine ([`driven`]), and the [`tally`] prints
-//! what the worlds have covered. `NETSPLIT_WORLDS` sets how many worlds are tried; `NETSPLIT_WORLD` tries the one of
-//! that seed.
+//! [`world`] generates a random scenario, and the [`chain`] simulates it and records its [`history`]. The
+//! [`reference`] derives the correct verdicts and reason codes from that history. These modules share no code
+//! with the judge.
+//!
+//! A world is played either against the state machine alone ([`direct`]) or through the whole engine
+//! ([`driven`]), and the [`tally`] prints what the worlds have covered. `NETSPLIT_WORLDS` sets the number of
+//! worlds to test, and `NETSPLIT_WORLD` tests only the world with that seed.
 
 mod chain;
 mod checks;
@@ -27,16 +30,17 @@ use crate::{
 };
 
 const WORLDS: u64 = 2_000;
-/// The engine is tried on one world in so many: it takes about that much longer.
+/// How many times slower a world is to play through the engine. The engine gets that many times fewer worlds.
 const ENGINE_COSTS: u64 = 20;
-/// Extended worlds in which the judge or the reference has been wrong. They are too rare for the default number.
+/// The seeds of extended worlds that have revealed an error in the judge or the reference. Such worlds are
+/// too rare to occur among the default number.
 const RARE_WORLDS: [u64; 20] = [
     11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 45_372, 59_832, 95_626, 226_187, 250_945,
     284_646, 293_727, 332_429, 384_844, 398_582, 431_329, 442_920, 471_415,
 ];
-/// The same for basic worlds.
+/// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
-/// Far beyond every limit of a run.
+/// The timeout for a world, which is far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
 /// A world that has reached its verdict.
@@ -45,7 +49,7 @@ struct Played {
     state: State,
     /// The judge's time at the beginning of the world.
     epoch_ms: u64,
-    /// When other faults were in force than the record says.
+    /// A description of the first step at which the active faults differed from the judge's record.
     misrecorded: Option<String>,
 }
 
@@ -87,7 +91,8 @@ fn compare(seed: u64, world: &World, played: &Played) -> Trial {
     }
 }
 
-/// Each of `expected_codes` must occur in some verdict, or the worlds no longer reach that rule.
+/// Plays a number of worlds, and checks their verdicts. Each of `expected_codes` must occur in some verdict,
+/// which ensures that the worlds still exercise that rule.
 fn try_worlds(
     title: &str,
     worlds: u64,

@@ -1,8 +1,8 @@
-//! Which verdicts and reason codes are right, by what has happened in a world.
+//! Derives the correct verdicts and reason codes from what has happened in a world.
 //!
-//! The reference follows docs/internals/verdicts.md and reads nothing of the judge's state. Each code that it
-//! allows has a cause in the world, such as an operator that was away. If the judge disagrees, look for such
-//! a cause. Never copy one of the judge's thresholds into the reference.
+//! The reference follows `docs/internals/verdicts.md`, and reads nothing of the judge's state. Each code that
+//! it allows has a cause in the world, such as a period without an operator. If the judge disagrees, look for
+//! such a cause. Never copy one of the judge's thresholds into the reference.
 
 mod checks;
 mod delays;
@@ -19,7 +19,7 @@ use crate::{
     world::{Expect, STEP_MS, World},
 };
 
-/// Within this of a limit, either verdict is right.
+/// Either verdict is correct if a time is this close to a limit.
 const SLACK_MS: u64 = STEP_MS;
 
 /// What a finding requires of the verdict.
@@ -57,11 +57,11 @@ pub enum Mistake {
 
 #[derive(Debug)]
 pub struct Reference {
-    /// In the order of the experiment's expectations.
+    /// The finding for each of the experiment's expectations, in their order.
     expectations: Vec<Finding>,
-    /// Only those that say anything, with their subject.
+    /// The non-empty findings about the whole run, each with its subject.
     run: Vec<(&'static str, Finding)>,
-    /// The faults are sound, and the record is unbroken.
+    /// Whether the faults are sound and the record is unbroken.
     is_sound: bool,
     /// Codes that are true of the world, but justify no verdict.
     remarks: Vec<Reason>,
@@ -75,7 +75,8 @@ impl Finding {
         self
     }
 
-    /// A violation fails the run, unless something excuses it. It never passes.
+    /// Records a violation. A run with a violation must fail unless something excuses it, and must never
+    /// pass.
     fn violated(self, is_violated: bool, is_excused: bool) -> Self {
         self.require(if is_excused { Demand::NoPass } else { Demand::Failure }, is_violated)
     }
@@ -167,7 +168,8 @@ impl Reference {
         (!has_right_codes || !self.explains_failed_expectations(verdict)).then_some(Mistake::WrongCode)
     }
 
-    /// An expectation may fail only for its own miss, or for something that fails every run.
+    /// Checks that each failed expectation failed because of its own miss, or because of something that fails
+    /// every run.
     fn explains_failed_expectations(&self, verdict: &Verdict) -> bool {
         let results = verdict.expectations.iter().zip(&self.expectations);
         results.filter(|(result, _)| result.outcome == Outcome::Failed).all(|(result, own)| {

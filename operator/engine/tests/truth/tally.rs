@@ -1,4 +1,4 @@
-//! Counts how many worlds each target covers, and how many miss it.
+//! Counts, for each kind of wrong verdict, the worlds in which it could occur and those in which it did.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -6,7 +6,7 @@ use netsplit_plan::experiment::{Phase, Reason};
 
 use crate::reference::Mistake;
 
-/// Wrong verdicts of each kind that a failure names.
+/// The maximum number of wrong verdicts of each kind that a failing test lists.
 const SHOWN: usize = 8;
 
 /// A world whose verdict was compared with the reference.
@@ -19,7 +19,7 @@ pub struct Trial {
     pub must_fail: bool,
     pub has_defect: bool,
     pub has_quiet_host: bool,
-    /// With a description, whose first line names the seed.
+    /// The error in the verdict, with a description whose first line names the seed.
     pub mistake: Option<(Mistake, String)>,
 }
 
@@ -50,7 +50,7 @@ impl Tally {
         let least = self.trials.len() / if self.trials.len() < 1_000 { 20 } else { 10 };
         for phase in [Phase::Passed, Phase::Failed, Phase::Invalid] {
             let count = self.count(|trial| trial.phase == phase);
-            // Invalid is what a good judge avoids.
+            // A good judge avoids Invalid, so fewer such verdicts are required.
             let least = if phase == Phase::Invalid { self.trials.len() / 20 } else { least };
             assert!(count > least, "{}: only {count} worlds are {phase}", self.title);
         }

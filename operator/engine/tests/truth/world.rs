@@ -16,7 +16,7 @@ pub use self::{
 use crate::checks::Check;
 
 pub const NODES: usize = 5;
-/// The first nodes; the last one is a full node.
+/// The number of validators, which are the first nodes. The last node is a full node.
 pub const VALIDATORS: usize = 4;
 pub const QUORUM: usize = 3;
 pub const STEP_MS: u64 = 250;
@@ -24,7 +24,7 @@ pub const BLOCK_MS: u64 = 500;
 pub const BASELINE_MS: u64 = 2_000;
 pub const STALL_MS: u64 = 1_000;
 pub const HONEST_PEER_MS: u64 = 5_000;
-/// For nine transfers in ten.
+/// The limit on the 90th percentile of the latency.
 pub const LATENCY_MS: u64 = 6_000;
 /// The end of something that never ends.
 pub const NEVER: u64 = u64::MAX;
@@ -35,7 +35,7 @@ pub enum What {
     /// Like a kill, but the nodes shut down by themselves.
     Restart(Vec<usize>),
     Pause(Vec<usize>),
-    /// These from all others.
+    /// Separates these nodes from all others.
     Split(Vec<usize>),
 }
 
@@ -50,14 +50,14 @@ pub struct Fault {
 pub enum Expect {
     Progress,
     Agreement,
-    /// This and the next two have the index of a fault.
+    /// `Stall`, `Recover` and `Converge` contain the index of a fault.
     Stall(usize),
     Recover(usize),
     Converge(usize),
-    /// The index of a node.
+    /// The node with this index must have an honest peer.
     HonestPeer(usize),
     Latency,
-    /// Transfers a second, of the ten that the load offers.
+    /// The required transfers per second, out of the ten that the load offers.
     Throughput(u32),
 }
 
@@ -94,7 +94,7 @@ pub enum Defect {
     },
     /// No block is made.
     Stall(Range<u64>),
-    /// Nodes take transfers, and no block has them.
+    /// Nodes accept transfers, but no block includes them.
     LosesTransfers(Range<u64>),
     /// The first `nodes` nodes refuse all transfers.
     RefusesTransfers {
@@ -107,7 +107,7 @@ pub enum Defect {
     },
 }
 
-/// A load of ten transfers a second. Only a defect makes nodes refuse transfers in other ways than these.
+/// A load of ten transfers per second. Any refusal other than those listed here is caused by a defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Load {
     /// netsplit signs the transfers and may send them again, as on the built-in chain. With all other loads the nodes
@@ -128,37 +128,37 @@ pub struct Break {
 
 #[derive(Clone, Debug)]
 pub struct World {
-    /// A block is final when so many follow it.
+    /// A block is final when this many blocks follow it.
     pub depth: u64,
-    /// So many blocks become final together.
+    /// The number of blocks that become final together.
     pub epoch: u64,
-    /// The blocks of the current epoch that exist when the world begins.
+    /// The number of blocks of the current epoch that exist when the world begins.
     pub first_slot: u64,
-    /// Whether nodes tell when a block became final.
+    /// Whether nodes report when a block became final.
     pub tells_times: bool,
-    /// By how much each node's clock is ahead of the observer's.
+    /// How far each node's clock is ahead of the observer's.
     pub clock_offsets_ms: [i64; NODES],
-    /// How a correct node ends after SIGTERM.
+    /// How a correct node exits after SIGTERM.
     pub shutdown: Ending,
-    /// The first node has crashed in a shutdown before the run, and its backend still lists that exit.
+    /// Whether the first node crashed in a shutdown before the run, and its backend still lists that exit.
     pub has_old_crash: bool,
     pub load: Option<Load>,
     pub faults: Vec<Fault>,
     pub settle_ms: u64,
     pub allows_exits: bool,
     pub expect: Vec<Expect>,
-    /// It follows those.
+    /// A user's check, which comes after `expect` in the list of expectations.
     pub check: Option<Check>,
     pub defect: Option<Defect>,
     pub overload: Option<Overload>,
-    /// Of a node's block stream.
+    /// An interruption of a node's block stream.
     pub stream_break: Option<Break>,
-    /// No operator runs; the next one begins with the stored state.
+    /// A period in which no operator runs. The next operator resumes from the stored state.
     pub takeover: Option<Range<u64>>,
 }
 
 impl What {
-    /// Whether it leaves the node without a process.
+    /// Returns whether this fault leaves the node without a process.
     pub fn ends(&self, node: usize) -> bool {
         matches!(self, Self::Kill(nodes) | Self::Restart(nodes) if nodes.contains(&node))
     }
@@ -177,7 +177,7 @@ impl What {
 }
 
 impl World {
-    /// The time between two steps of finality of the undisturbed chain.
+    /// Returns the time between two increases of the final height while the chain is undisturbed.
     pub fn pause_ms(&self) -> u64 {
         self.epoch * BLOCK_MS
     }
@@ -186,7 +186,7 @@ impl World {
         self.pause_ms() + 2_500
     }
 
-    /// The limit of `recover` and of `converge`.
+    /// Returns the limit of `recover` and `converge`.
     pub fn recover_ms(&self) -> u64 {
         self.pause_ms() + 3_500
     }
@@ -195,12 +195,13 @@ impl World {
         self.defect.is_some() || self.check.as_ref().is_some_and(Check::has_flaw)
     }
 
-    /// Whether the overload keeps a node from getting blocks at that time; without a node, the chain from making any.
+    /// Returns whether the overload keeps a node from receiving blocks at `at_ms`. If `node` is `None`,
+    /// returns whether it keeps the chain from making blocks.
     pub fn is_delayed(&self, node: Option<usize>, at_ms: u64) -> bool {
         self.overload.as_ref().is_some_and(|overload| overload.delay_of(node).contains(&at_ms))
     }
 
-    /// Whether the defect or the overload keeps the chain from making blocks at that time.
+    /// Returns whether the defect or the overload keeps the chain from making blocks at `at_ms`.
     pub fn is_halted(&self, at_ms: u64) -> bool {
         matches!(&self.defect, Some(Defect::Stall(during)) if during.contains(&at_ms))
             || self.is_delayed(None, at_ms)

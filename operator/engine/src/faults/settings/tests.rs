@@ -1,3 +1,5 @@
+//! Tests of the proofs of faults that change a setting in a node.
+
 use netsplit_backend::{NodeReport, ProcessFault};
 use netsplit_observe::ToldTime;
 use netsplit_plan::DiskFault;
@@ -82,7 +84,7 @@ fn a_clock_is_proven_by_its_report_and_by_the_times_of_status_and_blocks() {
     }
 }
 
-/// A node that a fault holds reports nothing; a node that ended by itself proves nothing.
+/// A node that a fault has suspended reports nothing. A node that exited by itself proves nothing.
 #[test]
 fn a_setting_is_not_judged_while_another_fault_suspends_its_node() {
     let view = view((AT - 1, 0), (AT - 1, 0));
@@ -116,7 +118,7 @@ fn a_setting_is_not_proven_before_each_of_its_nodes_was_measured() {
     assert!(!fault.observed().is_proof_pending);
 }
 
-/// Nodes that are held or down have time to report it.
+/// Nodes that are suspended or down get more time to report their setting.
 #[test]
 fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     let lease = Duration::from_secs(15);

@@ -8,7 +8,8 @@ use crate::{
     world::{NODES, STEP_MS, name},
 };
 
-/// Much sooner than the real load, so that short worlds have lost transfers, too.
+/// The time after which a transfer counts as lost. It is much shorter than in the real load, so that short
+/// worlds have lost transfers, too.
 const GIVE_UP_MS: u64 = 4_000;
 
 #[derive(Default)]
@@ -16,14 +17,14 @@ pub struct Load {
     pub observed: LoadObserved,
     pub accepted: Accepted,
     pub committed_by_height: Vec<CommittedAt>,
-    /// Places among the history's transfers.
+    /// The indices of the pending transfers in the history.
     pending: Vec<usize>,
-    /// By node, for how long it has been paused.
+    /// How long each node has been paused.
     hangs_ms: [u64; NODES],
 }
 
 impl Load {
-    /// To be called every [`STEP_MS`], after the chain has advanced.
+    /// Advances the load by one step. Call this every [`STEP_MS`], after the chain has advanced.
     pub fn advance(&mut self, chain: &mut Chain, now_ms: u64) {
         for index in 0..NODES {
             let node = chain.nodes[index];

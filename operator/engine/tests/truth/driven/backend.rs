@@ -54,7 +54,7 @@ impl Faults {
             .collect()
     }
 
-    /// Ends what has reached its end; returns whether there was anything.
+    /// Removes the faults that have reached their end, and returns whether there were any.
     pub fn expire(&mut self) -> bool {
         let before = self.cuts.len() + self.suspensions.len();
         let now = Instant::now().into_std();
@@ -83,7 +83,7 @@ impl ModelBackend {
         Self { shared: Arc::clone(shared), has_applied: false.into(), is_deposed: false.into() }
     }
 
-    /// Tasks that remain of its operator change nothing from now on.
+    /// Prevents the remaining tasks of this backend's operator from changing anything.
     pub fn depose(&self) {
         self.is_deposed.store(true, Ordering::Relaxed);
     }
@@ -95,7 +95,7 @@ impl ModelBackend {
         Ok(self.shared.model())
     }
 
-    /// A leak counts once an operator can have seen it.
+    /// Returns the evidence for all cuts. A leak counts as soon as an operator could have seen it.
     fn cuts(&self) -> Result<Vec<CutEvidence>, BackendError> {
         let mut model = self.model()?;
         let leaks = model.chain.leaks(now_ms());
@@ -153,7 +153,7 @@ impl Backend for ModelBackend {
             let fault = suspensions.entry(index(&wanted.node)).or_insert(wanted.fault);
             *fault = wanted.fault.max(*fault);
         }
-        // The first change adopts the holds of the operator before.
+        // The first change adopts the suspensions of the previous operator.
         let has_applied = self.has_applied.swap(true, Ordering::Relaxed);
         let is_dead = |node: &usize| {
             model.chain.nodes[*node].is_crashed && !model.faults.suspensions.contains_key(node)

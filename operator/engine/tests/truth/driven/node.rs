@@ -21,7 +21,7 @@ use crate::{
     world::{Expect, Load, NODES, name},
 };
 
-/// As the built-in chain's client has it.
+/// The timeout of a call, as in the built-in chain's client.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
 const ADDRESSES: [&str; NODES] = ["0", "1", "2", "3", "4"];
 
@@ -90,7 +90,7 @@ impl Launch for Nodes {
     }
 }
 
-/// One for each node. A transfer is its id.
+/// A wallet with one account for each node. A transfer consists only of its id.
 struct Accounts;
 
 impl Wallet for Accounts {
@@ -124,7 +124,7 @@ impl Client {
         ClientError::Unreachable { node: self.name.clone(), call: "a call", source: "no answer".into() }
     }
 
-    /// A paused node answers when it is resumed, unless the call has given up.
+    /// Makes a call to the node. A paused node answers when it is resumed, unless the call has timed out.
     async fn call<T>(&self, answer: impl FnOnce(&mut Chain) -> T) -> Result<T, ClientError> {
         let node = || self.shared.model().chain.nodes[self.index];
         let mut changed = self.shared.changed.subscribe();
@@ -140,7 +140,7 @@ impl Client {
         chain.block_id(self.index, height)
     }
 
-    /// A time of the world by this node's clock.
+    /// Converts a time of the world to this node's clock.
     fn time(&self, chain: &Chain, at_ms: u64) -> Option<u64> {
         let world = &chain.world;
         world
@@ -148,7 +148,7 @@ impl Client {
             .then(|| (EPOCH_MS + at_ms).saturating_add_signed(world.clock_offsets_ms[self.index]))
     }
 
-    /// `None` while the node does not have it.
+    /// Returns the block at this height, or `None` while the node does not have it.
     fn block(&self, height: u64) -> Option<Result<BlockSeen, ClientError>> {
         let chain = &self.shared.model().chain;
         let node = chain.nodes[self.index];

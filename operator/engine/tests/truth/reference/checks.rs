@@ -1,4 +1,4 @@
-//! The user's own checks.
+//! The reference for the user's own checks.
 
 use netsplit_plan::experiment::Reason;
 
@@ -19,7 +19,8 @@ pub fn check(past: &Past<'_>, check: &Check) -> Finding {
     let needs_one_operator = matches!(kind, Kind::Never | Kind::Durability);
     let is_taken_over = past.world.takeover.as_ref().is_some_and(|away| is_early(away.start));
     let is_unseen_at_end = check.hidden.as_ref().is_some_and(|hidden| hidden.contains(&past.end_ms));
-    // The line of `seen` comes late, while a wrong answer stays, as far as it can be seen. The other checks are not about time.
+    // An overload can delay the line of `seen`, whereas a wrong answer persists, as far as it can be
+    // observed. The other checks do not depend on timing.
     let is_excused = match kind {
         Kind::Seen => past.is_excused(0..SEEN_MS, false),
         Kind::Query => past.is_excused(past.settled_ms..past.end_ms, is_violated && !is_unseen_at_end),
@@ -51,7 +52,7 @@ fn failure(kind: Kind) -> Reason {
     }
 }
 
-/// The code of a check that could not see what it is about.
+/// Returns the reason code for a check whose evidence is missing.
 pub fn missing_evidence(kind: Kind) -> Reason {
     match kind {
         Kind::Never | Kind::Seen => Reason::LogNotWhole,

@@ -13,20 +13,22 @@ use crate::{
     world::{Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
 };
 
-/// A node's unfinal blocks and peers are not streamed, but requested twice a second, so changes are seen later.
+/// The slack for a node's unfinal blocks and peers. They are polled twice a second instead of streamed, so
+/// changes are seen later.
 const POLLED_SLACK_MS: u64 = 1_000;
 
-/// A time in which the run has waited for a block or a peer.
+/// A period in which the run waited for a block or a peer.
 pub struct Wait {
     pub time: Range<u64>,
     /// The steps that count against the limit, each with whether the overload caused the delay in it.
     counted: Vec<(u64, bool)>,
-    /// It has not ended, and never would have.
+    /// Whether the wait has not ended, and never would have.
     is_for_good: bool,
 }
 
 impl Wait {
-    /// A wait for a block of a node, or of any node. A fault that affects the node pauses its limit.
+    /// Creates the wait for a block of one node, or of any node. The limit is paused while a fault affects
+    /// the node.
     pub fn for_block(past: &Past<'_>, node: Option<usize>, time: Range<u64>, is_over: bool) -> Self {
         let counts = |at_ms: &u64| node.is_none_or(|node| past.could_go_on(*at_ms)[node]);
         let counted = steps(time.clone()).filter(counts);
@@ -42,7 +44,7 @@ impl Wait {
         self.counted.len() as u64 * STEP_MS > limit_ms
     }
 
-    /// When it exceeded a limit even without the time that the overload has cost.
+    /// Returns when the wait exceeded the limit, not counting the time that the overload cost.
     pub fn own_miss_ms(&self, limit_ms: u64) -> Option<u64> {
         let mut own = self.counted.iter().filter(|(_, is_delayed)| !is_delayed);
         own.nth((limit_ms / STEP_MS) as usize).map(|(at_ms, _)| at_ms + STEP_MS)
@@ -81,7 +83,8 @@ pub fn progress(past: &Past<'_>) -> Finding {
         .may_be_invalid(&[Reason::HostOverloaded], waits.iter().any(is_within_lag))
 }
 
-/// Whether the only new block in time came so soon after the heal that a delayed observer cannot tell it from an older one.
+/// Returns whether the only new block within the limit came so soon after the heal that a delayed observer
+/// cannot distinguish it from an older one.
 fn rests_on_lagged_block(past: &Past<'_>, fault: usize) -> bool {
     past.history.healed_ms[fault].is_some_and(|healed_ms| {
         let unclear_until_ms = healed_ms + past.read_lag_ms(healed_ms).unwrap_or(0) + SLACK_MS;
@@ -97,7 +100,8 @@ pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
         .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
 }
 
-/// A node of the model shares a new block with the others exactly when it finalizes one.
+/// Returns the finding for `converge`. A node of the model shares a new block with the others exactly when it
+/// finalizes one.
 pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
     let Some(healed_ms) = past.history.healed_ms[fault] else { return Finding::default() };
     let slack_ms = if past.world.depth > 0 { POLLED_SLACK_MS } else { SLACK_MS };
@@ -120,12 +124,12 @@ pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
         )
 }
 
-/// By node, the wait for a final block that is higher than all before the heal.
+/// Returns each node's wait for a final block that is higher than all blocks before the heal.
 fn waits_after(past: &Past<'_>, healed_ms: u64) -> Vec<Wait> {
     waits_above(past, past.final_height_before(healed_ms), healed_ms)
 }
 
-/// By node, the wait from the heal for a final block above this height.
+/// Returns each node's wait, starting at the heal, for a final block above `height`.
 fn waits_above(past: &Past<'_>, height: u64, healed_ms: u64) -> Vec<Wait> {
     let wait = |node: usize| {
         let back_ms = past.passed_ms(node, height).map(|at_ms| at_ms + 1);
@@ -155,7 +159,8 @@ pub fn honest_peer(past: &Past<'_>, node: usize) -> Finding {
     judge(0).and(as_seen).may_fail(Reason::NoHonestPeer, past.history.crashed_ms.is_some())
 }
 
-/// The times without an honest peer. A peer that stays for at most `unseen_ms` does not end such a time.
+/// Returns the periods without an honest peer. A peer that stays for at most `unseen_ms` does not end such a
+/// period.
 fn waits_for_peer(past: &Past<'_>, node: usize, unseen_ms: u64) -> Vec<Wait> {
     let mut waits: Vec<Wait> = Vec::new();
     for at_ms in steps(past.from_ms..past.end_ms) {

@@ -1,4 +1,4 @@
-//! The load: `latency`, `throughput`, and whether any transfer was accepted.
+//! The reference for the load: `latency`, `throughput`, and whether any transfer was accepted.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use crate::{
     world::{BLOCK_MS, LATENCY_MS, NODES, STEP_MS},
 };
 
-/// docs/internals/verdicts.md lets a node refuse transfers for so long after a fault.
+/// How long a node may refuse transfers after a fault, according to `docs/internals/verdicts.md`.
 const AFTER_FAULT_MS: u64 = 5_000;
 
 pub fn acceptance(past: &Past<'_>) -> Finding {
@@ -117,7 +117,7 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
         .may_be_invalid(&[Reason::LoadNotSent], may_be_missed && has_sent_too_few)
 }
 
-/// Whether none of the transfers since the baseline was final when `settle` ended.
+/// Returns whether none of the transfers sent since the baseline was final when `settle` ended.
 pub fn is_none_final(past: &Past<'_>) -> bool {
     !past.history.transfers.iter().any(|transfer| {
         transfer.sent_ms > past.from_ms + SLACK_MS
@@ -125,7 +125,7 @@ pub fn is_none_final(past: &Past<'_>) -> bool {
     })
 }
 
-/// How long a transfer has waited for finality. One that the node did not take has not waited.
+/// Returns how long a transfer waited for finality, or 0 if the node refused or lost it.
 fn took_ms(past: &Past<'_>, transfer: &Transfer) -> u64 {
     if transfer.fate != Fate::Taken {
         return 0;
@@ -133,7 +133,8 @@ fn took_ms(past: &Past<'_>, transfer: &Transfer) -> u64 {
     past.final_ms(transfer).unwrap_or(past.end_ms).saturating_sub(transfer.sent_ms)
 }
 
-/// Whether the transfer was refused although no fault was near, and its node had got over the earlier ones.
+/// Returns whether the transfer was refused although there was no fault around that time, and its node had
+/// recovered from earlier faults.
 fn is_refused_without_fault(past: &Past<'_>, transfer: &Transfer) -> bool {
     if transfer.fate != Fate::Refused {
         return false;
@@ -145,9 +146,11 @@ fn is_refused_without_fault(past: &Past<'_>, transfer: &Transfer) -> bool {
     !past.had_fault(&(since_ms..sent_ms + BLOCK_MS))
 }
 
-/// Transfers that are due at a killed or paused node are not sent, and others are turned away for a reason that is not
-/// the chain's fault. They would have been slow if they were due in a long silence of the chain, or if they had waited
-/// for the paused node and then taken as long as the slowest one.
+/// Returns whether the transfers that were not sent might have been slow.
+///
+/// Transfers that are due at a killed or paused node are not sent, and others are rejected for a reason that
+/// is not the chain's fault. They would have been slow if they were due during a long silence of the chain,
+/// or if they had waited for the paused node and then taken as long as the slowest transfer.
 fn could_unsent_be_slow(past: &Past<'_>, slowest_ms: u64) -> bool {
     let suspends_any = |at_ms: u64| {
         let faults = past.faults_at(at_ms);
@@ -179,7 +182,7 @@ fn longest_hang_ms(past: &Past<'_>, node: usize) -> u64 {
     longest_ms
 }
 
-/// Ascending.
+/// A list of times in ascending order.
 struct Times(Vec<u64>);
 
 impl Times {

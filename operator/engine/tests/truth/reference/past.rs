@@ -19,11 +19,11 @@ pub struct Past<'a> {
     /// When `settle` ended. No run passes earlier.
     pub settled_ms: u64,
     pub end_ms: u64,
-    /// By height, when the first node finalized it.
+    /// The time at which the first node finalized each height.
     pub firsts: BTreeMap<u64, u64>,
 }
 
-/// The beginnings of the whole steps in that time.
+/// Returns the start of each whole step in this period.
 pub fn steps(time: Range<u64>) -> impl Iterator<Item = u64> {
     (time.start..(time.end + 1).saturating_sub(STEP_MS)).step_by(STEP_MS as usize)
 }
@@ -45,12 +45,12 @@ impl<'a> Past<'a> {
         self.history.in_force(self.world, at_ms, None)
     }
 
-    /// By node, whether the faults let it make progress at that time.
+    /// Returns for each node whether the faults allowed it to make progress at `at_ms`.
     pub fn could_go_on(&self, at_ms: u64) -> [bool; NODES] {
         can_go_on(&self.faults_at(at_ms), |_| false)
     }
 
-    /// When a fault was in force; `None` if it never began.
+    /// Returns the period in which a fault was active, or `None` if it never began.
     pub fn time_of(&self, fault: usize) -> Option<Range<u64>> {
         Some(self.history.applied_ms[fault]?..self.history.healed_ms[fault].unwrap_or(self.end_ms))
     }
@@ -60,7 +60,8 @@ impl<'a> Past<'a> {
         times.any(|during| during.start < time.end && time.start < during.end)
     }
 
-    /// The times between two steps of finality, from the beginning of the world to the end of the run.
+    /// Returns the periods between two increases of the final height, from the beginning of the world to the
+    /// end of the run.
     pub fn silences(&self) -> Vec<Range<u64>> {
         let mut times = vec![0];
         times.extend(self.firsts.values().copied().filter(|at_ms| *at_ms < self.end_ms));
@@ -69,32 +70,34 @@ impl<'a> Past<'a> {
         times.windows(2).map(|pair| pair[0]..pair[1]).collect()
     }
 
-    /// When a node first had a final block above that height.
+    /// Returns when a node first had a final block above `height`.
     pub fn passed_ms(&self, node: usize, height: u64) -> Option<u64> {
         self.history.finals[node].iter().find(|(own, _)| *own > height).map(|(_, at_ms)| *at_ms)
     }
 
-    /// The highest block of the run that was final on any node before that time; 0 if there was none.
+    /// Returns the highest block of the run that was final on any node before `at_ms`, or 0 if there was
+    /// none.
     pub fn final_height_before(&self, at_ms: u64) -> u64 {
         self.firsts.iter().rfind(|(_, first_ms)| **first_ms < at_ms).map_or(0, |(height, _)| *height)
     }
 
-    /// When a transfer became final on the first node.
+    /// Returns when a transfer became final on the first node.
     pub fn final_ms(&self, transfer: &Transfer) -> Option<u64> {
         self.firsts.get(&transfer.height?).copied()
     }
 
-    /// When the block of this height was made, in a chain whose blocks are final at a depth; 0 if that was before the run.
+    /// Returns when the block at this height was made, or 0 if that was before the run. It accounts for the
+    /// depth at which blocks become final.
     pub fn made_ms(&self, height: u64) -> u64 {
         self.firsts.get(&height.saturating_sub(self.world.depth)).copied().unwrap_or(0)
     }
 
-    /// Whether the defect has stopped the chain, which will never make a block again.
+    /// Returns whether the defect has stopped the chain permanently.
     pub fn has_stopped_for_good(&self) -> bool {
         matches!(&self.world.defect, Some(Defect::Stall(during)) if during.start <= self.end_ms && during.end == NEVER)
     }
 
-    /// Whether the host was overloaded at any moment of that time, or just beside it.
+    /// Returns whether the host was overloaded at any moment of this period, or just before or after it.
     pub fn was_overloaded(&self, time: Range<u64>) -> bool {
         self.world.overload.as_ref().is_some_and(|overload| {
             overload.during.start <= time.end + 2 * SLACK_MS
@@ -102,7 +105,8 @@ impl<'a> Past<'a> {
         })
     }
 
-    /// How much later than its time netsplit may have read a block around then, if the chain does not tell that time.
+    /// Returns how late netsplit may have read a block around `at_ms`, if the chain does not report when its
+    /// blocks became final.
     pub fn read_lag_ms(&self, at_ms: u64) -> Option<u64> {
         let lag_ms = self.world.overload.as_ref()?.lag_ms();
         let applies =
@@ -110,7 +114,8 @@ impl<'a> Past<'a> {
         (applies && lag_ms > 0).then_some(lag_ms)
     }
 
-    /// Whether netsplit cannot tell, because it was held up, that a block was finalized after this time and not before.
+    /// Returns whether netsplit was delayed so much that it cannot know whether a block was finalized before
+    /// or after `at_ms`.
     pub fn has_lagged_block_after(&self, at_ms: u64) -> bool {
         self.read_lag_ms(at_ms).is_some_and(|lag_ms| {
             let unclear = at_ms.saturating_sub(SLACK_MS)..=at_ms + lag_ms + SLACK_MS;
@@ -118,14 +123,14 @@ impl<'a> Past<'a> {
         })
     }
 
-    /// Whether an overload in that time can be the reason for a miss. It can make a chain late. It cannot stop one
-    /// for good, unless it starves the nodes.
+    /// Returns whether an overload in this period can explain a miss. An overload can delay a chain, but
+    /// cannot stop it permanently unless it starves the nodes.
     pub fn is_excused(&self, time: Range<u64>, is_for_good: bool) -> bool {
         self.was_overloaded(time)
             && (!is_for_good || self.world.overload.as_ref().is_some_and(Overload::may_starve))
     }
 
-    /// For how much of that time the overload kept the chain from making blocks.
+    /// Returns for how much of this period the overload kept the chain from making blocks.
     pub fn delayed_ms(&self, time: Range<u64>) -> u64 {
         let delay = self.world.overload.as_ref().map_or(0..0, |overload| overload.delay_of(None));
         time.end.min(delay.end).saturating_sub(time.start.max(delay.start))

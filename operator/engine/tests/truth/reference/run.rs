@@ -1,4 +1,4 @@
-//! What matters in every run, whatever it expects.
+//! The findings that apply to every run, regardless of its expectations.
 
 use netsplit_plan::experiment::Reason;
 
@@ -16,7 +16,7 @@ use crate::{
 /// A node that is behind has stopped if it gains no block for at least this long.
 const STOPPED_MS: u64 = 10_000;
 
-/// Whether the faults did what the experiment says.
+/// Checks whether the faults did what the experiment specifies.
 pub fn faults(past: &Past<'_>) -> Finding {
     let has_leaked = past.history.has_leaked;
     let has_void_fault = (0..past.world.faults.len()).any(|fault| is_void(past, fault));
@@ -27,7 +27,8 @@ pub fn faults(past: &Past<'_>) -> Finding {
         .may_be_invalid(&[Reason::FaultNotApplied, Reason::FaultViolated], has_crashed_at_its_fault(past))
 }
 
-/// Whether other faults held one of its nodes all the time, so that it had no effect there.
+/// Returns whether other faults suspended one of this fault's nodes throughout, so that it had no effect on
+/// that node.
 fn is_void(past: &Past<'_>, fault: usize) -> bool {
     let Some(during) = past.time_of(fault) else { return false };
     // Faults that are planned for one instant begin and end a moment apart.
@@ -40,7 +41,7 @@ fn is_void(past: &Past<'_>, fault: usize) -> bool {
         && (0..NODES).any(|node| past.world.faults[fault].what.suspends(node) && is_covered(node))
 }
 
-/// A node crashed at the moment of the fault that was to hold it, which then could not begin.
+/// Returns whether a node crashed just when a fault was due to suspend it, so that the fault could not begin.
 fn has_crashed_at_its_fault(past: &Past<'_>) -> bool {
     let (Some(Defect::Crash { node, .. }), Some(crashed_ms)) = (&past.world.defect, past.history.crashed_ms)
     else {
@@ -53,7 +54,7 @@ fn has_crashed_at_its_fault(past: &Past<'_>) -> bool {
     })
 }
 
-/// Whether netsplit could see all that happened.
+/// Checks whether netsplit could observe everything that happened.
 pub fn record(past: &Past<'_>) -> Finding {
     let world = past.world;
     let was_away = world.takeover.as_ref().is_some_and(|away| away.start <= past.end_ms);
@@ -81,7 +82,7 @@ pub fn record(past: &Past<'_>) -> Finding {
         .may_be_invalid(&of_check, was_away || was_cut || was_hidden)
 }
 
-/// A run cannot begin on a chain that the defect or the host has stopped already.
+/// Checks the baseline. A run cannot begin on a chain that the defect or the host has already stopped.
 pub fn baseline(past: &Past<'_>) -> Finding {
     let world = past.world;
     let end_ms = past.end_ms;
@@ -119,7 +120,7 @@ pub fn forks(past: &Past<'_>) -> Finding {
         .may_be_invalid(&[Reason::HostOverloaded], final_ms.is_some() && is_excused)
 }
 
-/// Every node has to follow the chain to the end.
+/// Checks that every node followed the chain to the end.
 pub fn final_blocks(past: &Past<'_>) -> Finding {
     // Blocks that wait for finality stay uncompared if the chain does not go on.
     let has_unfinal_blocks = past.world.depth > 0 || past.world.epoch > 1;
@@ -160,7 +161,7 @@ fn following(past: &Past<'_>, node: usize) -> Finding {
         .may_be_invalid(&[Reason::HostOverloaded], has_lagged && was_overloaded)
 }
 
-/// The times without a new block in which a node fell behind, if they lasted beyond `settle`.
+/// Returns the periods without a new block in which a node fell behind, if they lasted beyond `settle`.
 fn lags(past: &Past<'_>, node: usize) -> Vec<Wait> {
     let mut lags = Vec::new();
     let mut last = (FIRST_HEIGHT, 0);

@@ -1,4 +1,4 @@
-//! The expectation `stall`.
+//! The reference for the `stall` expectation.
 
 use std::ops::Range;
 

@@ -25,8 +25,8 @@ enum Theme {
 }
 
 impl World {
-    /// A basic world. Leave its use of the generator as it is: the share of Invalid among these worlds is compared
-    /// between releases.
+    /// Draws a basic world. Do not change how this uses the random generator, because the share of Invalid
+    /// verdicts among these worlds is compared between releases.
     pub fn draw(seed: u64) -> Self {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed);
         let faults: Vec<Fault> = (0..rng.random_range(0..=3)).map(|_| fault(rng)).collect();
@@ -60,7 +60,7 @@ impl World {
         }
     }
 
-    /// As [`Self::draw`]; one world in eight has a signed load, which only the engine can send.
+    /// Works like [`Self::draw`], but one world in eight has a signed load, which only the engine can send.
     pub fn draw_with_load(seed: u64) -> Self {
         let mut world = Self::draw(seed);
         let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
@@ -74,7 +74,8 @@ impl World {
         world
     }
 
-    /// As [`Self::draw`], with a check. Few have another defect, which would hide a wrong result of the check.
+    /// Works like [`Self::draw`], but adds a check. Few of these worlds have another defect, because it would
+    /// hide a wrong result of the check.
     pub fn draw_with_check(seed: u64) -> Self {
         let world = Self::draw(seed);
         let rng = &mut ChaCha8Rng::seed_from_u64(!seed);
@@ -85,7 +86,7 @@ impl World {
         Self { check, defect: None, expect: vec![Expect::Agreement], ..world }
     }
 
-    /// As [`Self::draw`], with one theme, and often on an overloaded host.
+    /// Works like [`Self::draw`], but adds one theme, and often an overloaded host.
     pub fn draw_extended(seed: u64) -> Self {
         let rng = &mut ChaCha8Rng::seed_from_u64(seed ^ (1 << 62));
         let themes = [
@@ -101,7 +102,7 @@ impl World {
         let theme = pick(rng, &themes);
         let mut world =
             if theme == Theme::CheckOnBusyHost { Self::draw_with_check(seed) } else { Self::draw(seed) };
-        // A broken record allows Invalid, and so would hide a judge that escapes into it.
+        // A broken record allows Invalid, and would therefore hide a judge that returns Invalid too readily.
         if rng.random_bool(0.6) {
             world.stream_break = None;
             world.takeover = None;
@@ -138,7 +139,7 @@ impl World {
 
     fn add_load(&mut self, rng: &mut ChaCha8Rng) {
         self.load = Some(pick(rng, &[Load::Accepted, Load::RefusedWhenCutOff, Load::SomeDuplicates]));
-        // Long enough for a rate, also without faults.
+        // This is long enough to measure a rate, even without faults.
         self.settle_ms = 6_000;
         // The next operator would start another load. The worlds with a signed load cover that.
         self.takeover = None;
@@ -157,7 +158,7 @@ impl World {
         }
     }
 
-    /// A node stops around the end of `settle`, often after it has met `recover`.
+    /// Makes a node stop around the end of `settle`, often after it has met `recover`.
     fn add_late_freeze(&mut self, rng: &mut ChaCha8Rng) {
         let heals = self.faults.iter().map(|fault| fault.at_ms + fault.lasts_ms);
         let at_ms = heals.max().unwrap_or(BASELINE_MS) + STEP_MS * rng.random_range(2..12);
@@ -198,7 +199,7 @@ impl World {
         }
     }
 
-    /// The expectation is often the only one, so that the misses of others do not hide its result.
+    /// Adds an expectation, and often removes all others, so that their misses do not hide its result.
     fn add_expectation(&mut self, rng: &mut ChaCha8Rng, expect: Expect) {
         let keeps_others = rng.random_bool(0.4);
         self.expect.retain(|other| keeps_others && *other != expect);
@@ -213,7 +214,7 @@ impl World {
         rng.random_range(0..self.faults.len())
     }
 
-    /// Moves everything but the faults, which follow the end of the baseline by themselves.
+    /// Postpones all events except the faults, which are already timed from the end of the baseline.
     fn postpone_events(&mut self, by_ms: u64) {
         let postpone = |during: &mut Range<u64>| {
             *during = during.start + by_ms..during.end.saturating_add(by_ms);
@@ -249,7 +250,7 @@ pub fn pick<T: Copy>(rng: &mut ChaCha8Rng, choices: &[T]) -> T {
     choices[rng.random_range(0..choices.len())]
 }
 
-/// After the baseline.
+/// Returns a random time after the baseline.
 pub fn instant(rng: &mut ChaCha8Rng) -> u64 {
     STEP_MS * rng.random_range(11..56)
 }
@@ -259,13 +260,13 @@ pub fn stretch(rng: &mut ChaCha8Rng) -> Range<u64> {
     from_ms..from_ms + STEP_MS * rng.random_range(1..28)
 }
 
-/// A stretch that begins early in the run, and may never end.
+/// Returns a period that begins early in the run, and may never end.
 fn stretch_or_rest(rng: &mut ChaCha8Rng) -> Range<u64> {
     let from_ms = STEP_MS * rng.random_range(11..28);
     from_ms..if rng.random_bool(0.4) { NEVER } else { from_ms + STEP_MS * rng.random_range(4..48) }
 }
 
-/// One or two, ascending.
+/// Returns one or two nodes, in ascending order.
 fn nodes(rng: &mut ChaCha8Rng) -> Vec<usize> {
     let mut nodes: Vec<usize> = (0..rng.random_range(1..=2)).map(|_| rng.random_range(0..NODES)).collect();
     nodes.sort_unstable();
@@ -273,7 +274,7 @@ fn nodes(rng: &mut ChaCha8Rng) -> Vec<usize> {
     nodes
 }
 
-/// Few times, so that faults often begin or end at one instant.
+/// Draws a fault. There are few possible times, so that faults often begin or end at the same instant.
 fn fault(rng: &mut ChaCha8Rng) -> Fault {
     let nodes = nodes(rng);
     let what = match rng.random_range(0..3) {

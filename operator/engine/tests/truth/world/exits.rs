@@ -1,4 +1,4 @@
-//! The ways in which a process ends when its node shuts down.
+//! The ways in which a process exits when its node shuts down.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -8,7 +8,7 @@ const SIGABRT: i32 = 6;
 const SIGKILL: i32 = 9;
 const SIGSEGV: i32 = 11;
 const SIGTERM: i32 = 15;
-/// A shell adds this to the signal that has ended its child.
+/// A shell exits with this number plus the signal that killed its child.
 const BY_SIGNAL: i32 = 128;
 
 const CORRECT: [Ending; 5] = [
@@ -87,7 +87,7 @@ impl Ending {
         matches!(self, Self::Panic(_)).then(|| "thread 'main' panicked at src/main.rs:1:1:".to_owned())
     }
 
-    /// In the words of a backend.
+    /// Returns the exit status as a backend words it.
     pub fn status(self) -> String {
         match self {
             Self::Code(code) | Self::Panic(code) => format!("exited ({code})"),

@@ -33,7 +33,7 @@ enum Processors {
     Enough,
     /// If the victim is one node, only that node is starved.
     Starved,
-    /// The kernel does not report it.
+    /// The kernel does not report how long the nodes wait.
     Unknown,
 }
 
@@ -65,19 +65,20 @@ impl Overload {
         Self { during, victim, processors, sign: pick(rng, &[Sign::Pressure, Sign::Steal, Sign::Lag]) }
     }
 
-    /// When it keeps a node from getting blocks; without a node, when it keeps the chain from making any. The block
-    /// that is under way when the overload begins still arrives.
+    /// Returns the period in which the overload keeps a node from receiving blocks. If `node` is `None`,
+    /// returns the period in which it keeps the chain from making blocks. The block that is in progress when
+    /// the overload begins still arrives.
     pub fn delay_of(&self, node: Option<usize>) -> Range<u64> {
         let is_victim = self.victim == Victim::Chain || node.map(Victim::Node) == Some(self.victim);
         if is_victim { self.during.start + BLOCK_MS..self.during.end } else { 0..0 }
     }
 
-    /// Whether nodes are starved, or that cannot be measured.
+    /// Returns whether nodes are starved, or whether that cannot be measured.
     pub fn may_starve(&self) -> bool {
         self.processors != Processors::Enough
     }
 
-    /// How long it holds netsplit up.
+    /// Returns how long the overload delays netsplit.
     pub fn lag_ms(&self) -> u64 {
         if matches!(self.sign, Sign::Lag) { LAG_MS } else { 0 }
     }
@@ -94,7 +95,7 @@ impl Overload {
         }
     }
 
-    /// What the kernel has measured of a node in that time.
+    /// Returns the node's wait for a processor in this period, as the kernel would measure it.
     pub fn cpu_wait(&self, node: usize, time: Range<u64>) -> CpuWait {
         if self.processors == Processors::Unknown {
             return CpuWait::default();
