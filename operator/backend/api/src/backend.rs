@@ -23,29 +23,30 @@ use crate::{
     software::{Runs, Upgrade},
 };
 
-/// A byte stream in both directions to a node's port.
+/// A bidirectional byte stream to a node's port.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + ?Sized> Connection for T {}
 
 /// A TCP connection made inside the testnet's network.
 pub type NodeStream = Box<dyn Connection>;
 
-/// A node's address and directory: known before it starts, because configuration files name them.
+/// A node's address and directory. They are known before the node starts, because configuration files refer
+/// to them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodePlace {
     pub name: String,
     pub address: IpAddr,
-    /// The node's working directory. Relative paths of its files and command start here.
+    /// The node's working directory. Relative paths in its files and its command are resolved against it.
     pub directory: PathBuf,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeState {
-    /// Its process does not exist yet.
+    /// The node's process does not exist yet.
     Starting,
     Running,
-    /// Ended by itself or by `stop`; one field is set.
+    /// The process has exited, by itself or because of `stop`. Exactly one field is set.
     Exited {
         code: Option<i32>,
         signal: Option<i32>,
@@ -57,7 +58,7 @@ pub enum NodeState {
 }
 
 impl NodeState {
-    /// Whether its process has aborted, or has done what the processor refuses.
+    /// Checks whether the process crashed, as shown by a signal such as SIGABRT or SIGSEGV.
     pub fn is_crash(&self) -> bool {
         matches!(*self, Self::Exited { code, signal } if netsplit_node_shim::is_crash(code, signal))
     }
@@ -81,21 +82,21 @@ impl fmt::Display for NodeState {
 pub struct NodeStatus {
     pub name: String,
     pub state: NodeState,
-    /// The last process, also after it has ended.
+    /// The id of the node's latest process, even if that process has exited.
     pub pid: Option<u32>,
     pub address: IpAddr,
-    /// Requested restarts; no node restarts by itself.
+    /// The number of requested restarts. A node never restarts by itself.
     pub restarts: u32,
-    /// Whether the kernel reports its process as stopped, by a fault or by another program.
+    /// Whether the kernel reports the node's process as stopped, by a fault or by another program.
     pub paused: bool,
-    /// The state in which [`Backend::apply`] holds it.
+    /// The fault with which [`Backend::apply`] has suspended the node, if any.
     #[serde(rename = "held", default, with = "crate::serde_fault::option")]
     pub suspension: Option<ProcessFault>,
     #[serde(default)]
     pub runs: Runs,
 }
 
-/// A request to hold one node.
+/// A request to suspend one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeSuspension {
@@ -105,7 +106,7 @@ pub struct NodeSuspension {
 }
 
 impl NodeSuspension {
-    /// The strongest hold of each node, when several faults hold it.
+    /// Returns the strongest fault of each node, since several faults may suspend the same node.
     pub fn strongest(suspensions: Vec<Self>) -> BTreeMap<String, ProcessFault> {
         ProcessFault::strongest(suspensions.into_iter().map(|Self { node, fault }| (node, fault)))
     }
@@ -113,23 +114,26 @@ impl NodeSuspension {
 
 /// A node's answer on its admin socket.
 pub use netsplit_proto::admin::Clock as NodeReport;
-/// The settings that faults make in a node over its admin socket, such as the offset of its clock. Backends
-/// do not read the fields, so a new field needs no change here. `lease_ms` is 0 until the node is called.
+/// The settings that faults apply to a node over its admin socket, such as the offset of its clock. Backends
+/// do not read the fields, so a new field needs no change here. `lease_ms` is 0 until the request is sent to
+/// the node.
 pub use netsplit_proto::admin::SetClockRequest as Setting;
 
-/// By node name. Nodes with default settings are left out.
+/// The desired settings, by node name. Nodes with default settings are left out.
 pub type Settings = BTreeMap<String, Setting>;
 
-/// By node name.
+/// The reported settings, by node name.
 pub type SettingsSeen = BTreeMap<String, SettingSeen>;
 
 /// The settings that a node reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettingSeen {
-    /// The node's answer, without the time that its lease has left. The setting is filled in for nodes of older releases.
+    /// The node's answer, without the remaining time of its lease. For nodes of older releases, which report
+    /// only a clock offset, the setting is derived from that offset.
     pub node: NodeReport,
-    /// The node lost the given setting: the lease was not renewed, or another program changed it. It is not
-    /// set again until the desired setting changes, and stays reported until a new setting follows the default one.
+    /// Whether the node lost the setting that was sent to it, because the lease was not renewed or another
+    /// program changed it. The setting is not sent again until the desired setting changes. The loss is
+    /// reported until the node has returned to the default setting and then receives a new one.
     pub strayed: bool,
 }
 
@@ -145,7 +149,8 @@ impl SettingSeen {
         self.node.setting.unwrap_or_default()
     }
 
-    /// Whether the node has this setting now. An earlier loss is reported by itself, and must not block a heal.
+    /// Checks whether the node has this setting now. An earlier loss is ignored, because it is reported
+    /// separately and must not block a heal.
     pub fn shows(&self, setting: Setting) -> bool {
         self.setting() == setting
     }
@@ -158,7 +163,7 @@ pub struct LinkSet {
     pub to: Vec<String>,
 }
 
-/// One fault of directed cuts, which ends when its lease is not renewed.
+/// A fault that cuts directed links. It ends when its lease is not renewed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CutRequest {
     pub id: String,
@@ -184,7 +189,7 @@ pub struct CutEvidence {
 pub struct LinkRequest {
     pub from: String,
     pub to: String,
-    /// The link's number in its testnet. With the seed it determines the random decisions.
+    /// The link's number in its testnet. Together with the seed, it determines the link's random decisions.
     pub number: u32,
     pub state: LinkState,
 }
@@ -193,9 +198,10 @@ pub struct LinkRequest {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinksRequest {
     pub seed: u64,
-    /// The quality without faults. It is part of every request, and shared to make that cheap.
+    /// The quality of the links without faults. It is part of every request, and is shared to make that
+    /// cheap.
     pub base: Arc<[LinkRequest]>,
-    /// Replaces the same links of `base` until the lease ends.
+    /// The links that faults change. They replace the same links in `base` until the lease expires.
     pub faulted: Vec<LinkRequest>,
     pub lease: Duration,
 }
@@ -214,27 +220,28 @@ pub struct LinkEvidence {
     pub to: String,
     pub sent: u64,
     pub received: u64,
-    /// Received probes that were duplicated.
+    /// The number of received probes that were duplicated.
     #[serde(default)]
     pub duplicated: u64,
-    /// Received probes that overtook others, since they did not wait for the latency.
+    /// The number of received probes that overtook others, because they skipped the link's latency.
     #[serde(default)]
     pub reordered: u64,
-    /// One way, without jitter, in microseconds; absent until a probe arrived.
+    /// The one-way latency without jitter, in microseconds. It is `None` until a probe has arrived.
     pub latency_us: Option<i64>,
-    /// The number of probes in `latency_us`.
+    /// The number of probes from which `latency_us` was computed.
     pub samples: usize,
-    /// The median deviation of these probes from their median, in microseconds: half of the link's jitter.
-    /// Absent with too few probes.
+    /// The median absolute deviation of those probes, in microseconds, which is half of the link's jitter. It
+    /// is `None` if there are too few probes.
     #[serde(default)]
     pub spread_us: Option<i64>,
-    /// The measured rate in bits a second; absent if it cannot be measured, or with too few probes.
+    /// The measured rate in bits per second. It is `None` if it cannot be measured or there are too few
+    /// probes.
     #[serde(default)]
     pub rate: Option<u64>,
-    /// The part of `latency_us` by which the agent released packets late, since the machine was busy.
+    /// The part of `latency_us` that is due to the agent releasing packets late because the machine was busy.
     #[serde(default)]
     pub late_us: i64,
-    /// Counts of the nodes' packets.
+    /// The counters of the nodes' own packets.
     pub counters: Counters,
 }
 
@@ -245,7 +252,8 @@ pub struct LinksEvidence {
     pub links: Vec<LinkEvidence>,
     /// Errors of the emulation itself, as sentences.
     pub faults: Vec<String>,
-    /// Whether the faults' lease ended before it was renewed, so that the links are back at their base.
+    /// Whether the faults' lease expired before it was renewed, so that the links are back at their base
+    /// quality.
     pub lease_ended: bool,
 }
 
@@ -253,17 +261,17 @@ pub struct LinksEvidence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeSignal {
-    /// SIGTERM: an orderly end.
+    /// SIGTERM, which requests a graceful shutdown.
     Terminate,
-    /// SIGKILL: a crash.
+    /// SIGKILL, which simulates a crash.
     Kill,
-    /// SIGSTOP: a hang.
+    /// SIGSTOP, which simulates a hang.
     Pause,
-    /// SIGCONT.
+    /// SIGCONT, which resumes a paused process.
     Resume,
 }
 
-/// The three streams of a command run beside a node.
+/// The three standard streams of a command that runs in a node's network.
 #[derive(Debug)]
 pub struct ExecStdio {
     pub stdin: OwnedFd,
@@ -273,7 +281,7 @@ pub struct ExecStdio {
     pub tty: bool,
 }
 
-/// How a command ended; one field is set.
+/// The exit status of a command. Exactly one field is set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecExit {
     pub code: Option<i32>,
@@ -282,27 +290,29 @@ pub struct ExecExit {
 
 /// A place that runs a testnet and applies its faults.
 ///
-/// All methods may be called at the same time from any task. `stop` ends everything; dropping the value does
-/// the same without the grace period.
+/// All methods may be called concurrently from any task. `stop` shuts everything down. Dropping the backend
+/// does the same, but without the grace period.
 #[async_trait]
 pub trait Backend: Send + Sync + fmt::Debug {
-    /// Where nodes with these names will run. The same names always get the same places.
+    /// Returns where nodes with these names will run. The same names always get the same places.
     fn places(&self, nodes: &[String]) -> Result<Vec<NodePlace>, BackendError>;
 
-    /// Builds the network, writes the files and starts every node. Once per backend. Faults that were applied
-    /// before affect the nodes' first packet.
-    /// Called again, it ends the nodes that are left out, and restarts those whose files have changed.
+    /// Builds the network, writes the files and starts every node. Faults that were applied earlier affect
+    /// the nodes from their first packet on.
+    ///
+    /// A later call shuts down the nodes that are left out, and restarts those whose files have changed.
     async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError>;
 
     async fn nodes(&self) -> Result<Vec<NodeStatus>, BackendError>;
 
-    /// The resident bytes of those nodes that run, by name; `None` if this backend does not see their processes.
+    /// Returns the resident memory of each running node in bytes, by name. Returns `None` if this backend
+    /// cannot see the nodes' processes.
     async fn memory(&self, _nodes: &[NodeStatus]) -> Option<BTreeMap<String, u64>> {
         None
     }
 
-    /// Running totals of how long each node has waited for a processor, by name. Only the difference between two calls
-    /// means something. The totals of a node that cannot be measured are absent, or do not grow.
+    /// Returns running totals of how long each node has waited for a processor, by name. Only the difference
+    /// between two calls is meaningful. If a node cannot be measured, its totals are absent or do not grow.
     async fn cpu_waits(&self) -> Result<BTreeMap<String, CpuWait>, BackendError> {
         Ok(BTreeMap::new())
     }
@@ -310,40 +320,43 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// Opens a TCP connection to a node's port. Cuts do not affect it.
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError>;
 
-    /// Applies the whole desired state; faults that it leaves out are healed. Returns once each new fault is
-    /// in force, except orderly ends of processes. A fault that is not in force in time is undone. Each fault
-    /// ends when its lease is not renewed.
+    /// Applies the whole desired state, and heals the faults that it leaves out.
+    ///
+    /// Returns once each new fault is in force, but does not wait for graceful shutdowns. A fault that does
+    /// not take effect in time is undone. Each fault ends when its lease is not renewed.
     async fn apply(&self, desired: Desired) -> Result<(), BackendError>;
 
     /// Renews the leases of all faults in force. The error names those that had expired.
     async fn renew(&self) -> Result<(), BackendError>;
 
-    /// From now on no lease outlasts these ends, so that faults end in time while this process is away. Ends
-    /// that move to later take effect with the next change. A backend whose testnet ends with this process may
-    /// ignore them.
+    /// Limits all leases to these end times, so that faults end on time even while this process is not
+    /// running. If an end time moves later, that takes effect with the next change. A backend may ignore this
+    /// call if its testnet ends with this process.
     fn end_at(&self, _ends: Ends) -> Result<(), BackendError> {
         Ok(())
     }
 
-    /// The observed state of all faults except shaped links.
+    /// Returns the observed state of all faults except shaped links.
     async fn observe(&self) -> Observed;
 
-    /// The same while no fault is about a node: nodes and settings may be left empty.
+    /// Works like [`Self::observe`], but may leave the nodes and settings empty. It is meant for times when
+    /// no fault targets a node.
     async fn observe_cuts(&self) -> Observed {
         self.observe().await
     }
 
-    /// Measures the shaped links. Separate from [`Self::observe`], since it is slow with very many links.
+    /// Measures the shaped links. This is separate from [`Self::observe`] because it is slow with very many
+    /// links.
     async fn links(&self) -> Result<LinksEvidence, BackendError>;
 
-    /// Runs a command in a node's network until it ends. Dropping the future kills it.
+    /// Runs a command in a node's network until it exits. Dropping the future kills the command.
     async fn exec(&self, node: &str, argv: Vec<String>, stdio: ExecStdio) -> Result<ExecExit, BackendError>;
 
-    /// Passes on what a node logs from now on, over all its restarts, until `asks` is closed.
+    /// Passes everything that a node logs from now on to `sink`, across restarts, until `asks` is closed.
     async fn follow_log(&self, node: &str, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError>;
 
-    /// Runs a user's program, where no fault affects it. No process of it outlives this call, also if that is
-    /// dropped. Fails if it did not start, or if its end is not known.
+    /// Runs a user's script where no fault affects it. None of the script's processes outlives this call,
+    /// even if the future is dropped. Fails if the script did not start, or if its exit status is unknown.
     async fn run_script(
         &self,
         script: &ScriptRequest,
@@ -352,17 +365,18 @@ pub trait Backend: Send + Sync + fmt::Debug {
 
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError>;
 
-    /// Ends a node's process if it runs (SIGTERM, then SIGKILL at the deadline) and starts it again with its
-    /// data. Refused for a node that is held.
+    /// Shuts a node down if it is running (SIGTERM, then SIGKILL at the deadline), and starts it again with
+    /// its data. Fails if the node is suspended.
     async fn restart(&self, node: &str) -> Result<(), BackendError>;
 
-    /// These nodes run something else from their next start on, also after the testnet was stopped, until they
-    /// are given another program or image. The caller holds them down meanwhile. No data is touched.
+    /// Makes these nodes run other software from their next start on. The upgrade survives a stop of the
+    /// testnet, and lasts until the nodes are configured with another program or image. The caller keeps the
+    /// nodes down during the call. Their data is not touched.
     async fn upgrade(&self, _nodes: &[String], _to: &Upgrade) -> Result<(), BackendError> {
         Err(BackendError::Refused("these nodes cannot be upgraded".to_owned()))
     }
 
-    /// Ends all nodes (SIGTERM, then SIGKILL at the deadline), the network and the backend itself.
+    /// Shuts down all nodes (SIGTERM, then SIGKILL at the deadline), the network and the backend itself.
     async fn stop(&self) -> Result<(), BackendError>;
 }
 
@@ -371,13 +385,13 @@ pub trait Backend: Send + Sync + fmt::Debug {
 pub enum BackendError {
     #[error("no node is called {0:?}")]
     UnknownNode(String),
-    /// The request is wrong, for the reason in the sentence.
+    /// The request is invalid, and the message says why.
     #[error("{0}")]
     Invalid(String),
-    /// This machine lacks what every testnet needs.
+    /// This machine is missing something that every testnet needs.
     #[error("{0}")]
     Machine(Refusal),
-    /// The cluster refuses the request; the sentence names what to enable.
+    /// The cluster refuses the request, and the message says what to enable.
     #[error("{0}")]
     Refused(String),
     #[error("cannot connect to port {port} of {node}")]
@@ -387,7 +401,7 @@ pub enum BackendError {
         #[source]
         source: io::Error,
     },
-    /// The error of the process that handled the request.
+    /// The process that handled the request reported this error.
     #[error("{0}")]
     Failed(String),
     /// The testnet is gone, or this process no longer controls it.

@@ -5,48 +5,49 @@ use std::{path::PathBuf, time::Duration};
 use netsplit_node_shim::cpu_wait::CpuWait;
 use tokio::sync::watch;
 
-/// How much of a log's beginning [`LogSink::opened`] gets.
+/// The maximum number of bytes from the beginning of a log that [`LogSink::opened`] receives.
 pub const LOG_BEGINNING_BYTES: u32 = 256 << 10;
 
-/// Takes what a node logs. No method may block.
+/// A receiver of a node's log. No method may block.
 pub trait LogSink: Send + Sync {
-    /// Each line from now on is passed, and no earlier one. `beginning` has the first 256 KiB of the log, or `None` if
-    /// nothing was ever logged.
+    /// Reports that the log is open. Every later line is passed to the sink, and no earlier one. `beginning`
+    /// contains the first 256 KiB of the log, or is `None` if nothing was ever logged.
     fn opened(&self, beginning: Option<&[u8]>);
 
-    /// The next bytes, which need not end with a line.
+    /// Receives the next bytes, which may end in the middle of a line.
     fn text(&self, bytes: &[u8]);
 
-    /// Lines may be missing here.
+    /// Reports that lines may be missing at this point.
     fn lost(&self, why: String);
 
-    /// All has been passed, or told as lost, that was logged before this number was [asked](LogAsks).
+    /// Reports that the [flush request](LogAsks) with this number is complete. Everything that was logged
+    /// before the request has been passed to the sink or reported as lost.
     fn whole(&self, number: u64);
 }
 
-/// A rising number. With each new one, a log is to be read up to its end.
+/// The number of the latest flush request. Each time it increases, the log must be read up to its end.
 pub type LogAsks = watch::Receiver<u64>;
 
-/// A program of the user's.
+/// A request to run a user's script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptRequest {
-    /// Program and arguments.
+    /// The program and its arguments.
     pub words: Vec<String>,
-    /// On one machine: where it runs, and where a relative path of its program begins.
+    /// The script's working directory on the local backend. A relative program path is resolved against it.
     pub folder: Option<PathBuf>,
-    /// In a pod: its image, and its user unless that is the image's.
+    /// The image of the script's pod on Kubernetes. `user`, if set, overrides the image's user.
     pub image: Option<String>,
     pub user: Option<u32>,
-    /// From its start.
+    /// The time limit, counted from the script's start.
     pub deadline: Option<Duration>,
     pub testnet: String,
     pub nodes: Vec<String>,
-    /// Of each node.
+    /// The port on which each node serves its API.
     pub api_port: u16,
     pub metrics_port: u16,
 }
 
-/// `HOST:PORT` of a node's two ports, as a script reaches them.
+/// The `HOST:PORT` addresses at which a script reaches a node's API and metrics.
 #[derive(Debug)]
 pub struct Reached {
     pub api: String,
@@ -54,7 +55,8 @@ pub struct Reached {
 }
 
 impl ScriptRequest {
-    /// `reached` has an entry for each node. docs/reference/custom-checks.md lists the variables.
+    /// Returns the script's environment variables, which docs/reference/custom-checks.md lists. `reached`
+    /// must have an entry for each node.
     pub fn environment(&self, reached: &[Reached]) -> Vec<(String, String)> {
         let apis: Vec<&str> = reached.iter().map(|node| node.api.as_str()).collect();
         let mut all = vec![
@@ -71,27 +73,29 @@ impl ScriptRequest {
     }
 }
 
-/// Takes what a script does. No method may block.
+/// A receiver of a script's output and progress. No method may block.
 pub trait ScriptSink: Send + Sync {
-    /// Its process exists.
+    /// Reports that the script's process has started.
     fn started(&self);
 
-    /// The next bytes of its standard output and error.
+    /// Receives the next bytes of the script's standard output and standard error.
     fn wrote(&self, bytes: &[u8]);
 
-    /// Asked at its deadline. If so, it is not killed, and runs until it ends or the caller gives it up. A backend that
-    /// cannot measure whether the script is starved does not ask.
+    /// Returns whether the script may run past its deadline. If so, it is not killed, and runs until it exits
+    /// or the caller cancels it. The backend calls this at the deadline, and only if it can measure whether
+    /// the script is starved.
     fn may_overrun(&self) -> bool;
 
-    /// It still runs after its deadline, and has waited for a processor for so long since.
+    /// Reports that the script is still running after its deadline, and how long it has waited for a
+    /// processor since then.
     fn overruns(&self, waited: CpuWait);
 }
 
-/// How a script that was started has ended.
+/// The outcome of a script that was started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScriptExit {
-    /// As a shell has it: 128 more than a signal that ended it.
+    /// The script exited with this code. As in a shell, a signal is reported as 128 plus its number.
     Code(i32),
-    /// It was killed at its deadline.
+    /// The script was killed at its deadline.
     Late,
 }

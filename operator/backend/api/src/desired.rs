@@ -13,23 +13,24 @@ use crate::backend::{
 };
 use crate::software::ProcessSuspension;
 
-/// All active faults together. What is left out is healed.
+/// The set of all active faults. A fault that is left out is healed.
 #[derive(Debug, Clone, Default)]
 pub struct Desired {
     pub cuts: Vec<CutRequest>,
     pub links: LinksRequest,
-    /// Nodes whose processes are paused or down; all others run.
+    /// The nodes to pause or keep down. All other nodes run.
     pub suspensions: Vec<NodeSuspension>,
-    /// Single processes of nodes with sidecars, under the same lease. Backends apply them before the other parts.
+    /// The individual processes to suspend in nodes with sidecars. They have the same lease as `suspensions`.
+    /// Backends apply them before the other parts.
     pub processes: Vec<ProcessSuspension>,
-    /// Settings in nodes; all other nodes have none.
+    /// The settings to apply to nodes. All other nodes have the default settings.
     pub settings: Settings,
-    /// The lease of holds and settings. Cuts and links carry their own.
+    /// The lease of the suspensions and settings. Cuts and links carry their own.
     pub lease: Duration,
 }
 
 impl Desired {
-    /// Whether there is no fault and no shaped link.
+    /// Checks whether there are no faults and no shaped links.
     pub fn is_empty(&self) -> bool {
         let Self { cuts, links, suspensions, processes, settings, .. } = self;
         cuts.is_empty()
@@ -40,19 +41,20 @@ impl Desired {
     }
 }
 
-/// When parts of the desired state end at the latest. A part that is left out lasts as long as its lease.
+/// The latest times at which parts of the desired state end. A part that is left out lasts as long as its
+/// lease.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ends {
-    /// By the cut's id.
+    /// The end of each cut, by the cut's id.
     pub cuts: BTreeMap<String, Instant>,
-    /// Of all faulted links.
+    /// The common end of all faulted links.
     pub links: Option<Instant>,
-    /// Of its hold and its setting, by node.
+    /// The end of each node's suspension and setting, by node name.
     pub nodes: BTreeMap<String, Instant>,
 }
 
 impl Ends {
-    /// Whether some part ends sooner than it did `before`.
+    /// Checks whether any part ends sooner than it did in `before`.
     pub fn shortens(&self, before: &Self) -> bool {
         let is_sooner = |end: &Instant, before: Option<&Instant>| before.is_none_or(|before| end < before);
         self.cuts.iter().any(|(id, end)| is_sooner(end, before.cuts.get(id)))
@@ -61,39 +63,41 @@ impl Ends {
     }
 }
 
-/// The observed state of faults. Each part can fail alone: when a link agent hangs, nodes are still observed.
+/// The observed state of faults. Each part can fail independently, so nodes are still observed when a link
+/// agent hangs.
 #[derive(Debug)]
 pub struct Observed {
     /// One entry per active cut, and per cut that ended recently.
     pub cuts: Result<Vec<CutEvidence>, BackendError>,
     pub nodes: Result<Vec<NodeStatus>, BackendError>,
-    /// Of nodes that ever had a setting, except those that do not answer.
+    /// The settings of every node that has ever had one, except for nodes that do not answer.
     pub settings: Result<SettingsSeen, BackendError>,
 }
 
-/// One setter per part of a desired state. Each replaces its whole part and returns once that is in force.
-/// After a timeout it restores the part from before.
+/// One setter for each part of a desired state. Each setter replaces its whole part, and returns once the
+/// part is in force. After a timeout, it restores the previous part.
 #[async_trait]
 pub trait Parts: Sync {
     /// Starts or renews the given cuts and ends all others, in one transaction.
     async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError>;
 
-    /// Shapes only the given links. A link that stays continues its random sequence.
+    /// Shapes exactly the given links. A link that was already shaped continues its random sequence.
     async fn set_links(&self, links: LinksRequest) -> Result<(), BackendError>;
 
-    /// Holds the given nodes; all others run again with their data. Fails, and changes nothing, if a node
-    /// that was not held has no process. An orderly end may take longer than this call.
+    /// Suspends the given nodes, and lets all others run again with their data. Fails without changing
+    /// anything if one of the given nodes has no process and was not already suspended. A graceful shutdown
+    /// may outlast this call.
     async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError>;
 
-    /// Applies the given settings; all other nodes have none. A node that restarts gets its settings again.
-    /// Does not wait for nodes that are held.
+    /// Applies the given settings, and resets all other nodes to the defaults. A node that restarts receives
+    /// its settings again. This call does not wait for suspended nodes.
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError>;
 }
 
 /// Applies desired states one after the other, and skips parts that are and were empty.
 #[derive(Debug)]
 pub struct Applier {
-    /// `None`: not known, so every part is applied.
+    /// The state that was applied last. `None` means that it is unknown, so every part is applied.
     last: Mutex<Option<Last>>,
 }
 
@@ -112,12 +116,12 @@ impl Default for Applier {
 }
 
 impl Applier {
-    /// For a testnet without faults.
+    /// Creates an applier for a testnet without faults.
     pub fn new() -> Self {
         Self { last: Mutex::new(Some(Last::default())) }
     }
 
-    /// For a testnet to which another process may have applied faults.
+    /// Creates an applier for a testnet to which another process may have applied faults.
     pub fn unknown() -> Self {
         Self { last: Mutex::new(None) }
     }
@@ -131,7 +135,7 @@ impl Applier {
             suspensions: suspensions.clone(),
             settings: !settings.is_empty(),
         };
-        // After a failure in between, the applied state is not known.
+        // `last` stays `None` if a step below fails, since the applied state is then unknown.
         let (is_known, before) = (last.is_some(), last.take().unwrap_or_default());
         let concerns = |was: bool, is: bool| !is_known || was || is;
         if concerns(before.cuts, next.cuts) {
@@ -143,8 +147,8 @@ impl Applier {
         let mut applied = before.suspensions;
         let mut is_applied = false;
         if concerns(before.settings, next.settings) {
-            // A setting may end its node, so the node is held before the setting is made, and released after
-            // it is unset.
+            // A setting may make its node exit, so the node is suspended before the setting is applied, and
+            // released only after the setting is removed.
             let added: Vec<NodeSuspension> =
                 suspensions.iter().filter(|suspension| !applied.contains(suspension)).cloned().collect();
             if !added.is_empty() {
@@ -169,7 +173,7 @@ mod tests {
     use super::*;
     use crate::{ProcessFault, backend::Setting};
 
-    /// Records which parts are set, and fails when a part is set whose name is in `fails`.
+    /// Records which parts are set, and fails to set the part that `fails` names.
     #[derive(Default)]
     struct Recorder {
         calls: SyncMutex<Vec<String>>,

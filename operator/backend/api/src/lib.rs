@@ -4,7 +4,7 @@
 //! [`Observed`]. `netsplit-backend-local` implements it for one Linux machine, and
 //! `netsplit-backend-kubernetes` for a cluster. Code that works on any backend depends only on this crate.
 //!
-//! This crate knows neither plans nor chains: [`NodeArtifacts`] hold each node's name, files and command.
+//! This crate knows neither plans nor chains: [`NodeArtifacts`] contain each node's name, files and command.
 //!
 //! It also contains the code that both implementations use:
 //!

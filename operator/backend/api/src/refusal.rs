@@ -2,13 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Something that the machine, the container or the user lacks, found before anything was started.
+/// A requirement that the machine, the container or the user does not meet. It is found before anything is
+/// started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 #[error("{missing}: {fix}")]
 pub struct Refusal {
-    /// What is missing, or which setting forbids it.
+    /// A description of what is missing, or of the setting that forbids it.
     pub missing: String,
-    /// The commands and settings that allow it.
+    /// The commands or settings that fix the problem.
     pub fix: String,
 }
 

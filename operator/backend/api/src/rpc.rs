@@ -1,4 +1,4 @@
-//! Frames of [`netsplit_links::frame`] for async tasks.
+//! Sends and receives the frames of [`netsplit_links::frame`] from async tasks.
 
 use std::{
     io,
@@ -16,7 +16,7 @@ use tokio::{
     time::timeout,
 };
 
-/// A link agent that does not answer within this time hangs.
+/// The time after which a link agent that has not answered is considered to hang.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const ANSWER_PARTS: u32 = 4;
 
@@ -28,12 +28,12 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Needs a running runtime.
+    /// Creates a caller. It must be called inside a Tokio runtime.
     pub fn new(socket: OwnedFd) -> io::Result<Self> {
         Ok(Self { channel: Channel::new(socket)?, assembly: Assembly::default() })
     }
 
-    /// After an error the agent must be replaced.
+    /// Sends a request and waits for the answer. After an error, the agent must be replaced.
     pub async fn ask<A: DeserializeOwned>(
         &mut self,
         request: &impl Serialize,
@@ -47,7 +47,8 @@ impl Caller {
             frame::decode(&frame.bytes).map_err(|error| error.to_string())
         };
         let mut exchange = pin!(exchange);
-        // If this process was stopped, a timeout fires at once when it resumes. That costs only one part.
+        // If this process was stopped, a timeout fires as soon as it resumes. The wait is split into parts so
+        // that this uses up only one of them.
         for _ in 0..ANSWER_PARTS {
             if let Ok(answer) = timeout(ANSWER_TIMEOUT / ANSWER_PARTS, exchange.as_mut()).await {
                 return answer;
@@ -57,16 +58,16 @@ impl Caller {
     }
 }
 
-/// One end of a message socket. Any task may send; one receives.
+/// One end of a message socket. Any task may send, but only one may receive.
 #[derive(Debug)]
 pub struct Channel {
     socket: AsyncFd<OwnedFd>,
-    /// Locked for a whole message, so that the packets of two messages are not mixed.
+    /// A lock that covers the sending of a whole message, so that the packets of two messages are not mixed.
     sending: Mutex<()>,
 }
 
 impl Channel {
-    /// Needs a running runtime.
+    /// Creates a channel. It must be called inside a Tokio runtime.
     #[expect(
         deprecated,
         reason = "its replacement is unsafe for the sake of types that lie about their descriptor; `OwnedFd` does not"
@@ -78,8 +79,8 @@ impl Channel {
         Ok(Self { socket: AsyncFd::with_interest(socket, interest)?, sending: Mutex::new(()) })
     }
 
-    /// Sends a message. A cancelled call may send half of it, so cancellable callers send from their own
-    /// task.
+    /// Sends a message. A cancelled call may send half of it, so a caller that can be cancelled must send
+    /// from a separate task.
     pub async fn send(&self, message: &[u8], fds: &[OwnedFd]) -> io::Result<()> {
         let mut packets = Packets::new(message)?;
         let _sending = self.sending.lock().await;
@@ -97,7 +98,8 @@ impl Channel {
         }
     }
 
-    /// Receives a message; `None` when the other end is closed. When cancelled, `assembly` keeps the pieces.
+    /// Receives a message, or returns `None` once the other end is closed. If the call is cancelled,
+    /// `assembly` keeps the pieces that have arrived.
     pub async fn receive(&self, assembly: &mut Assembly) -> io::Result<Option<Frame>> {
         loop {
             let received = self

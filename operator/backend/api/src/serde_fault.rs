@@ -1,4 +1,5 @@
-//! Serializes [`ProcessFault`]. The type cannot derive this itself, because the node shim must not depend on serde.
+//! Serializes [`ProcessFault`]. The type cannot derive this itself, because the node shim must not depend on
+//! serde.
 
 use netsplit_node_shim::ProcessFault;
 use serde::{Deserialize, Serialize};

@@ -1,9 +1,10 @@
-//! Applies a fault's settings to a node, such as the offset of its clock, over the Unix socket on which it
-//! serves `netsplit.admin.v1`. On one machine the supervisor does this, in a pod the agent beside the node.
+//! Applies a fault's settings to a node, such as the offset of its clock, over the Unix socket on which the
+//! node serves `netsplit.admin.v1`. The local backend does this in the supervisor, and the Kubernetes backend
+//! in the agent of the node's pod.
 //!
-//! The node enforces the lease. It is renewed only when the caller renews the setting, and only while the
-//! node still has it: a lost setting must be observed, not silently applied again. That also holds
-//! when a busy node answers late, and has to be connected to again.
+//! The node enforces the lease. The lease is renewed only when the caller renews the setting, and only while
+//! the node still has that setting: a lost setting must be observed, not silently applied again. The same is
+//! true when a busy node answers late and the connection has to be opened again.
 
 use std::{
     fs, io,
@@ -35,11 +36,11 @@ use crate::backend::{Setting, SettingSeen};
 const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// The timeout of one call. The node only reads some numbers.
 const CALL_LIMIT: Duration = Duration::from_secs(1);
-/// How often a node with a setting is read.
+/// The polling interval for a node that has a setting.
 const BUSY: Duration = Duration::from_millis(100);
-/// How often a node is read before any setting is desired.
+/// The polling interval before any setting is desired.
 const IDLE: Duration = Duration::from_secs(1);
-/// Limits the node's answer, which holds a few numbers.
+/// The maximum size of the node's answer, which contains only a few numbers.
 const ANSWER_BYTES: usize = 4 << 10;
 /// The shortest lease that a node accepts.
 const LEAST_LEASE: Duration = Duration::from_millis(1);
@@ -51,23 +52,24 @@ struct Desired {
 }
 
 impl Desired {
-    /// Whether a node that was given this must still have it. Its lease is rounded down to milliseconds.
+    /// Checks whether a node that received this setting must still have it. The node's lease is rounded down
+    /// to milliseconds.
     fn is_leased(self) -> bool {
         Instant::now() + LEAST_LEASE < self.until
     }
 }
 
-/// Applies settings to a node through all its processes, and reads them back.
+/// Applies settings to a node across its restarts, and reads them back.
 #[derive(Debug)]
 pub struct NodeSetting {
-    /// `None`: not known yet, so the node is not changed.
+    /// The desired setting. `None` means that it is not known yet, so the node is not changed.
     desired: watch::Sender<Option<Desired>>,
     seen: watch::Receiver<Option<SettingSeen>>,
     _task: AbortOnDropHandle<()>,
 }
 
 impl NodeSetting {
-    /// Needs a running runtime.
+    /// Starts a task that follows the node at this admin socket. It must be called inside a Tokio runtime.
     pub fn follow(socket: PathBuf) -> Self {
         let (desired, changes) = watch::channel(None);
         let (sees, seen) = watch::channel(None);
@@ -75,12 +77,12 @@ impl NodeSetting {
         Self { desired, seen, _task: AbortOnDropHandle::new(task) }
     }
 
-    /// Replaces the desired setting. The same setting again renews its lease.
+    /// Replaces the desired setting. Passing the same setting again renews its lease.
     pub fn set(&self, setting: Setting, lease: Duration) {
         self.desired.send_replace(Some(Desired { setting, until: Instant::now() + lease }));
     }
 
-    /// `None` while the node does not answer.
+    /// Returns the setting that the node reports, or `None` while the node does not answer.
     pub fn seen(&self) -> Option<SettingSeen> {
         *self.seen.borrow()
     }
@@ -111,7 +113,7 @@ async fn follow(
 ) {
     let mut last: Option<(SocketFile, Applied)> = None;
     loop {
-        // Fails until the node runs.
+        // Connecting fails until the node is running.
         if let Ok((file, stream)) = SocketFile::connect(&socket).await {
             let of_same_process = last.take().filter(|(earlier, _)| earlier.inode == file.inode);
             let mut applied = of_same_process.map(|(_, applied)| applied).unwrap_or_default();
@@ -128,7 +130,8 @@ async fn follow(
 /// Identifies a process of the node, because each one creates its own socket.
 struct SocketFile {
     inode: u64,
-    /// While the file is open, its inode number cannot be given to the socket of the next process.
+    /// The open socket file. Keeping it open prevents the next process's socket from reusing the inode
+    /// number.
     _open: fs::File,
 }
 
@@ -144,18 +147,18 @@ impl SocketFile {
 /// What is known about the setting of one process. It outlives a connection.
 #[derive(Default)]
 struct Applied {
-    /// The newest setting given to the process.
+    /// The latest setting that was sent to the process.
     given: Option<Desired>,
     strayed: bool,
 }
 
-/// Calls to one process of the node, over one connection.
+/// A client for one process of the node, over one connection.
 struct Conversation<'a> {
     admin: AdminClient<Channel>,
     applied: &'a mut Applied,
 }
 
-/// Calls one process until it is gone, or answers too late.
+/// Polls and updates one process until it is gone or answers too late.
 async fn converse(
     stream: UnixStream,
     applied: &mut Applied,
@@ -163,7 +166,8 @@ async fn converse(
     sees: &watch::Sender<Option<SettingSeen>>,
 ) -> Result<(), Status> {
     let mut stream = Some(stream);
-    // Only once: a second connection would reach a new process, which has no setting yet.
+    // The connector works only once, since a second connection could reach a new process that has no setting
+    // yet.
     let connector = service_fn(move |_: Uri| {
         let stream = stream.take().map(TokioIo::new);
         async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
@@ -184,7 +188,8 @@ async fn converse(
         };
         let shown = Some(SettingSeen { strayed: node.applied.strayed, ..shown });
         sees.send_if_modified(|seen| std::mem::replace(seen, shown) != shown);
-        // A node without settings stays so, also after a restart: it is not read until a setting is desired.
+        // A node without settings keeps the defaults even after a restart, so it is not polled until a
+        // setting is desired.
         let is_unset = |desired: Desired| {
             desired.setting == Setting::default()
                 && shown.is_some_and(|seen| seen.setting() == desired.setting)
@@ -202,7 +207,7 @@ async fn converse(
 }
 
 impl Conversation<'_> {
-    /// Applies the desired setting, unless the node has lost it; returns the node's setting.
+    /// Applies the desired setting unless the node has lost it, and returns the setting that the node has.
     async fn keep(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
         let left = desired.until.saturating_duration_since(Instant::now());
         let may_set = desired.setting == Setting::default() || left >= LEAST_LEASE;
@@ -227,8 +232,9 @@ impl Conversation<'_> {
         Ok(shown)
     }
 
-    /// Reads a setting once more before it is replaced. Its loss stays reported until the node has been without any
-    /// setting, because the engine does not look while it changes one, and may undo that change at once.
+    /// Reads the current setting once more before it is replaced. If it was lost, the loss is reported until
+    /// the node has returned to the default setting. This is needed because the engine does not observe the
+    /// node while it changes a setting, and may undo that change at once.
     async fn end_given(&mut self) -> Result<(), Status> {
         let Some(given) = self.applied.given else { return Ok(()) };
         let is_lost = given.setting != Setting::default()

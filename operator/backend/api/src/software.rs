@@ -1,4 +1,4 @@
-//! What a node runs: its program and image, their upgrade, and its single processes.
+//! What a node runs: its program and image, their upgrades, and its individual processes.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -9,10 +9,11 @@ use netsplit_node_shim::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What nodes run from their next start on. What it leaves out is as they were first given it.
+/// The software that nodes run from their next start on. Anything that is left out stays as originally
+/// configured.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upgrade {
-    /// Comes back as [`Runs::upgrade`]; never 0 of a real one.
+    /// The id that is reported back in [`Runs::upgrade`]. It is never 0 for a real upgrade.
     pub id: u64,
     pub program: Option<String>,
     pub image: Option<String>,
@@ -21,48 +22,52 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// The part that the sandbox, the shim or the launcher applies when it starts the process.
+    /// Returns the part of the upgrade that the sandbox, the shim or the launcher applies when it starts the
+    /// process.
     pub fn of_command(&self) -> upgrade::Upgrade {
         let Self { id, program, args, environment, .. } = self.clone();
         upgrade::Upgrade { id, program, args, environment }
     }
 
-    /// See [`Runs::options`].
+    /// Returns the variables and arguments as the text of [`Runs::options`].
     pub fn options(&self) -> String {
         let variables = self.environment.iter().map(|(name, value)| format!("{name}={value}"));
         variables.chain(self.args.iter().cloned()).collect::<Vec<_>>().join(" ")
     }
 }
 
-/// What a node's last process was started with. A text is empty if it is not known.
+/// The software with which a node's latest process was started. A string is empty if its value is unknown.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Runs {
     pub program: String,
     pub image: String,
-    /// Of the image, or else of the program's file: `sha256:...`.
+    /// The digest of the image, or of the program's file if there is no image, as `sha256:...`.
     pub digest: String,
-    /// On one machine, the digests of its sidecars' programs and of the scripts that its commands name, by path.
+    /// The digests of the sidecars' programs and of the scripts that the node's commands name, by path. Only
+    /// the local backend sets them.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
     /// The variables and arguments that an upgrade has added.
     pub options: String,
-    /// The id of that upgrade; 0 without one.
+    /// The id of that upgrade, or 0 if there is none.
     pub upgrade: u64,
-    /// Why the newest upgrade cannot start, as a sentence.
+    /// The reason why the newest upgrade cannot start, as a sentence.
     pub refusal: Option<String>,
-    /// Of a running node with sidecars.
+    /// The individual processes, if the node is running and has sidecars.
     pub processes: Vec<ProcessStatus>,
-    /// The exits of the node's processes, oldest first. They stay after a restart, until another process exits.
+    /// The exits of the node's processes, oldest first. They are kept after a restart, until another process
+    /// exits.
     #[serde(skip)]
     pub exits: Vec<Exit>,
-    /// The pod's agent has yet to report them, so `exits` may lack earlier ones.
+    /// Whether the pod's agent has yet to report the exits, so that earlier ones may be missing from `exits`.
     #[serde(skip)]
     pub are_exits_unknown: bool,
 }
 
 impl Runs {
-    /// A copy of a program is the same program. In an image its path tells which one it is.
+    /// Checks whether both run the same software. A copy of a program counts as the same program. Within an
+    /// image, the path identifies the program.
     pub fn is_same(&self, other: &Self) -> bool {
         self.digest == other.digest
             && self.options == other.options
@@ -70,8 +75,8 @@ impl Runs {
             && other.changed_file(self).is_none()
     }
 
-    /// The path of a sidecar's program or of a script that is not what the node ran `before`. A file that was not
-    /// there before counts only if an upgrade names it, since the node may have written it.
+    /// Returns the path of a sidecar's program or of a script that differs from what the node ran `before`. A
+    /// new file counts only if an upgrade names it, since the node may have written it.
     pub fn changed_file(&self, before: &Self) -> Option<&str> {
         let (path, _) = self.files.iter().find(|(path, digest)| match before.files.get(*path) {
             Some(known) => known != *digest,
@@ -80,7 +85,7 @@ impl Runs {
         Some(path)
     }
 
-    /// Whether it is the same program or image under another name.
+    /// Checks whether this is the same program or image as `other`, under a different name.
     pub fn is_copy_of(&self, other: &Self) -> bool {
         let is_renamed = match self.image.as_str() {
             "" => Path::new(&self.program) != Path::new(&other.program),
@@ -90,7 +95,8 @@ impl Runs {
     }
 }
 
-/// A malformed record has no exits. The node's own status still shows a crash signal then.
+/// Decodes the record of a node's exits. A malformed record yields no exits, but the node's own status still
+/// shows a crash signal in that case.
 pub fn decode_exits(text: &str) -> Vec<Exit> {
     exits::decode(text).unwrap_or_else(|| {
         tracing::debug!("the record of a node's exits is malformed");
@@ -104,17 +110,18 @@ pub fn decode_exits(text: &str) -> Vec<Exit> {
 pub struct ProcessStatus {
     pub name: String,
     pub runs: bool,
-    /// Whether the kernel reports it as stopped.
+    /// Whether the kernel reports the process as stopped.
     pub paused: bool,
     #[serde(rename = "held", default, with = "crate::serde_fault::option")]
     pub suspension: Option<ProcessFault>,
-    /// Its hold has ended with its lease.
+    /// Whether the process's suspension ended because its lease expired.
     pub has_lapsed: bool,
     pub restarts: u32,
 }
 
 impl ProcessStatus {
-    /// Those in the text, if the process with this id has written it. Empty for a node without sidecars.
+    /// Returns the processes that `text` lists, provided that the process with the id `launcher` wrote it.
+    /// The result is empty for a node without sidecars.
     pub fn all(text: &str, launcher: Option<u32>) -> Vec<Self> {
         let status = |process: processes::Process| Self {
             name: process.name,
@@ -129,7 +136,8 @@ impl ProcessStatus {
     }
 }
 
-/// A request to hold one process of a node with sidecars: [`ProcessFault::Paused`] or [`ProcessFault::Killed`].
+/// A request to suspend one process of a node with sidecars, with [`ProcessFault::Paused`] or
+/// [`ProcessFault::Killed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProcessSuspension {
     pub node: String,
@@ -138,7 +146,7 @@ pub struct ProcessSuspension {
 }
 
 impl ProcessSuspension {
-    /// By process, the strongest hold on this node.
+    /// Returns the strongest fault of each process of this node, by process name.
     pub fn of_node(suspensions: &[Self], node: &str) -> BTreeMap<String, ProcessFault> {
         let own = suspensions.iter().filter(|suspension| suspension.node == node);
         ProcessFault::strongest(own.map(|suspension| (suspension.process.clone(), suspension.fault)))

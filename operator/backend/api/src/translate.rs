@@ -47,7 +47,8 @@ impl Names {
         Ok(Cut { id: request.id.clone(), link_sets, lease: request.lease })
     }
 
-    /// `known_base`: the request's base with addresses, if it was translated before.
+    /// Translates a request into a link table. `known_base` is the request's base with addresses, if it has
+    /// been translated before.
     pub fn link_table(
         &self,
         request: &LinksRequest,

@@ -11,7 +11,7 @@ use netsplit_node_shim::launch;
 /// One file of a node.
 #[derive(Clone, PartialEq, Eq)]
 pub struct NodeFile {
-    /// Relative to the node's directory; no `..`.
+    /// The path relative to the node's directory. It must not contain `..`.
     pub path: PathBuf,
     pub contents: Vec<u8>,
     /// Unix permission bits, such as `0o600` for a key.
@@ -30,21 +30,22 @@ impl fmt::Debug for NodeFile {
 pub struct NodeArtifacts {
     pub node: String,
     pub files: Vec<NodeFile>,
-    /// Program and arguments. A program without `/` is searched for.
+    /// The program and its arguments. A program without a `/` is looked up in the search path.
     pub command: Vec<String>,
     /// Environment variables; they replace inherited ones.
     pub environment: Vec<(String, String)>,
-    /// The Unix socket on which it serves `netsplit.admin.v1`, relative to its directory.
+    /// The Unix socket on which the node serves `netsplit.admin.v1`, relative to the node's directory.
     pub admin_socket: Option<PathBuf>,
-    /// Its one file is a launch file, and the backend has the command that reads it.
+    /// Whether the node's only file is a launch file. The backend then supplies the command that reads it.
     pub is_launched: bool,
 }
 
-/// Where a launch file is, in its node's directory.
+/// The path of the launch file, relative to the node's directory.
 pub const LAUNCH_FILE: &str = ".netsplit/launch";
 
 impl NodeArtifacts {
-    /// The same node, started by the launcher, which runs `init` in a new directory first.
+    /// Converts the node into one that the launcher starts. If the node's directory is new, the launcher runs
+    /// the `init` commands first.
     #[must_use]
     pub fn launched(
         self,
@@ -78,7 +79,8 @@ impl NodeArtifacts {
         }
     }
 
-    /// The same node with the same files. If it has sidecars, the launcher starts them and the node.
+    /// Adds sidecars to the node, which keeps its files. If there are any, the launcher starts them and the
+    /// node.
     #[must_use]
     pub fn beside(mut self, sidecars: Vec<launch::Sidecar>) -> Self {
         if !sidecars.is_empty() {
@@ -89,18 +91,19 @@ impl NodeArtifacts {
         self
     }
 
-    /// What its launcher reads, if it has one.
+    /// Returns the decoded launch file, if the node has one.
     pub fn launch(&self) -> Option<launch::Launch> {
         launch::Launch::decode(&self.files.iter().find(|file| file.path == Path::new(LAUNCH_FILE))?.contents)
     }
 
-    /// The first word of the node's own command.
+    /// Returns the first word of the node's own command.
     pub fn program(&self) -> Option<String> {
         self.command.first().cloned().or_else(|| self.launch()?.command.into_iter().next())
     }
 }
 
-/// It may hold keys, and is yet replaced when it changes.
+/// Builds the launch file. It may contain keys, but its mode is not private, because a private file is not
+/// replaced when it changes.
 fn launch_file(launch: &launch::Launch) -> NodeFile {
     NodeFile { path: LAUNCH_FILE.into(), contents: launch.encode(), mode: 0o640 }
 }

@@ -1,3 +1,5 @@
+//! Tests of how settings are applied to a simulated node, renewed, and reported as lost.
+
 use std::sync::{Arc, Mutex};
 
 use netsplit_proto::admin::admin_server::{Admin, AdminServer};
@@ -9,13 +11,13 @@ use super::*;
 
 const LEASE: Duration = Duration::from_secs(30);
 
-/// A node's process that only has a clock, and never ends a lease.
+/// A simulated node process that has only a clock, and never lets a lease expire.
 #[derive(Debug, Clone, Default)]
 struct Process {
     offset_ms: Arc<Mutex<i64>>,
-    /// The offsets and leases that it was given, in order.
+    /// The offsets and leases that the process received, in order.
     given: Arc<Mutex<Vec<(i64, u64)>>>,
-    /// It answers no call while this is locked.
+    /// A lock that simulates a pause: the process does not answer `get_clock` while it is locked.
     pause: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -52,7 +54,7 @@ impl Admin for Process {
     }
 }
 
-/// Ends the connections when dropped, as the end of a process does.
+/// A guard that closes the connections when it is dropped, as the exit of a process does.
 struct Life(Option<Runtime>);
 
 impl Drop for Life {
@@ -111,7 +113,8 @@ fn shows(node: &NodeSetting, offset_ms: i64) -> bool {
     node.seen() == Some(seen(offset_ms, false))
 }
 
-/// A node whose process has confirmed an offset of 2 s. The process runs until the last value is dropped.
+/// Returns a node whose process has confirmed an offset of 2 s. The process runs until the last value of the
+/// tuple is dropped.
 async fn two_seconds_ahead(lease: Duration) -> (NodeSetting, Process, (Life, Folder)) {
     let folder = Folder::new();
     let (process, life) = folder.start();
@@ -150,7 +153,7 @@ async fn a_lease_is_renewed_only_when_the_setting_is_renewed() {
     assert_eq!(process.offsets(), [2_000, 2_000]);
 }
 
-/// Setting it again in the same process would hide the gap in the fault.
+/// Applying the setting again in the same process would hide the gap in the fault.
 #[tokio::test]
 async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
     let (node, process, _alive) = two_seconds_ahead(LEASE).await;
@@ -158,12 +161,12 @@ async fn a_clock_that_lost_its_setting_is_reported_and_not_set_again() {
     let strayed = |offset_ms| Some(seen(offset_ms, true));
     until("it is seen", || node.seen() == strayed(0)).await;
     node.set(clock(2_000), LEASE);
-    // Also when the setting returns by itself.
+    // The loss is still reported if the setting returns by itself.
     process.set(2_000);
     until("it is seen", || node.seen() == strayed(2_000)).await;
     sleep(3 * BUSY).await;
     assert_eq!(process.offsets(), [2_000]);
-    // As when a second fault is added, and then both are healed.
+    // These offsets occur when a second fault is added, and then both are healed.
     for offset_ms in [2_500, 2_000, 0] {
         node.set(clock(offset_ms), LEASE);
         until("the loss is still reported", || node.seen() == strayed(offset_ms)).await;
@@ -202,7 +205,7 @@ async fn a_setting_that_is_lost_just_before_it_is_replaced_is_reported() {
     }
 }
 
-/// Nodes of earlier releases let their lease run out in a pause.
+/// Nodes of earlier releases let their lease expire while they are paused.
 #[tokio::test]
 async fn a_node_that_resumes_without_its_setting_is_reported_and_one_that_has_it_is_renewed() {
     const SHORT_LEASE: Duration = Duration::from_secs(2);
