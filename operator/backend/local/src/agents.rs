@@ -1,7 +1,7 @@
-//! Keeps a link agent running, and restores the state of one that died in its successor.
+//! Keeps a link agent running. When an agent dies, its state is restored in a new one.
 //!
-//! One task owns the agent, and stores the desired cuts with the ends of their leases. A new agent gets only
-//! the rest of each lease, so that no fault lasts longer than the supervisor renews it.
+//! One task owns the agent, and stores the desired cuts with the expiry times of their leases. A new agent
+//! receives only the remainder of each lease, so that no fault lasts longer than the supervisor renews it.
 
 use std::{
     collections::BTreeMap,
@@ -29,15 +29,15 @@ use tracing::warn;
 
 use super::AGENT_COMMAND;
 
-/// The first pause before a new agent is started. It doubles up to the longest.
+/// The initial delay before a new agent is started. It doubles each time, up to `LONGEST_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// After an agent has run for this time, the pause is the first one again.
+/// The time for which an agent must have run before the delay is reset to `FIRST_PAUSE`.
 const PROVEN_LIFE: Duration = Duration::from_secs(10);
 const QUEUE: usize = 64;
-/// Namespaces sent in one message.
+/// The maximum number of namespaces that are sent in one message.
 const NODES_PER_MESSAGE: usize = 64;
-/// How many agents may fail over one command.
+/// The number of agents on which a command is tried before it fails.
 const ATTEMPTS: u32 = 3;
 
 #[derive(Debug)]
@@ -144,11 +144,12 @@ struct AgentTask {
     ports: PeerPorts,
     nodes: Vec<(IpAddr, OwnedFd)>,
     desired: Vec<Desired>,
-    /// `None` until links are set.
+    /// The desired links, or `None` until links are set.
     links: Option<DesiredLinks>,
-    /// Failures of agents during a cut, which a new agent does not know.
+    /// The agent failures that happened during each cut, by the cut's id. A new agent does not know about
+    /// them.
     notes: BTreeMap<String, Vec<String>>,
-    /// How many agents died while they shaped links.
+    /// The number of agents that died while they were shaping links.
     lost: u32,
 }
 
@@ -162,7 +163,7 @@ impl Running {
         let (ours, theirs) = frame::pair()?;
         let options = Options { family, ports, ..Options::default() };
         frame::send(ours.as_fd(), &frame::encode(&options)?, &[])?;
-        // The running program, even if its file was replaced.
+        // `/proc/self/exe` is the running program, even if its file has been replaced.
         let child = Command::new("/proc/self/exe")
             .arg0("netsplit")
             .arg(AGENT_COMMAND)
@@ -272,7 +273,7 @@ impl AgentTask {
                 }
             };
             match self.perform(agent, &mut command).await {
-                // The caller may have given up.
+                // The caller may have cancelled the call.
                 Ok(answer) => drop(reply.send(Ok(answer))),
                 Err(Broken::Refused(sentence)) => drop(reply.send(Err(sentence))),
                 Err(Broken::Agent(reason)) => {
@@ -309,7 +310,7 @@ impl AgentTask {
                 self.set(agent, cuts).await
             }
             Order::SetLinks(update) => {
-                // As in `set`, before the agent's lease starts.
+                // As in `set`, the deadline is computed before the agent's lease starts.
                 let deadline = Instant::now() + update.lease();
                 // The agent has the unchanged part of the base from an earlier command, or from its start.
                 let request = Request::SetLinks { update: update.clone() };
@@ -355,7 +356,8 @@ impl AgentTask {
     }
 
     async fn set(&mut self, agent: &mut Running, cuts: Vec<Cut>) -> Result<Answer, Broken> {
-        // Taken before the kernel's lease starts, so that the rest of a lease is never too long.
+        // The time is read before the kernel's lease starts, so that the remainder of a lease is never too
+        // long.
         let now = Instant::now();
         let response =
             agent.call(&Request::SetCuts { cuts: cuts.clone() }, &[]).await.map_err(Broken::Agent)?;
@@ -365,7 +367,7 @@ impl AgentTask {
         Ok(Answer::Done)
     }
 
-    /// A lease that has expired is not renewed, also not with a new agent.
+    /// Renews the lease of the faulted links. An expired lease is not renewed, not even with a new agent.
     async fn renew_links(&mut self, agent: &mut Running) -> Result<(), Broken> {
         let now = Instant::now();
         let Some(links) = self.links.as_mut().filter(|links| !links.table.faulted().is_empty()) else {

@@ -1,4 +1,4 @@
-//! The part of the local backend in the supervisor: a client of the sandbox.
+//! The part of the local backend that runs in the supervisor. It is a client of the sandbox.
 
 use std::{
     collections::BTreeSet,
@@ -63,12 +63,13 @@ pub struct LocalBackend {
     sandbox_pid: u32,
     rootless: bool,
     network: Network,
-    /// Whether this machine reaches the nodes' addresses, or why not.
+    /// The link over which this machine reaches the nodes' addresses, or the reason why there is none.
     uplink: Result<Uplink, String>,
     pub(super) places: Mutex<Names>,
-    /// Every node that was ever placed, by the number of its address: a node keeps it while others come and go.
+    /// Every node that has ever been placed, in the order of their addresses. A node keeps its address while
+    /// others are added and removed.
     placed: Mutex<Vec<String>>,
-    /// The base that the sandbox has; `None` if that is not known.
+    /// The base links that the sandbox has, or `None` if they are unknown.
     pub(super) applied_base: tokio::sync::Mutex<Option<AppliedBase>>,
     pub(super) settings: AllSettings,
     software: Software,
@@ -137,32 +138,33 @@ impl LocalBackend {
         })
     }
 
-    /// Whether this machine reaches the nodes' addresses directly; the error is the reason why not.
+    /// Checks whether this machine reaches the nodes' addresses directly. The error says why it does not.
     pub fn answers_host(&self) -> Result<(), &str> {
         self.uplink.as_ref().map(|_| ()).map_err(String::as_str)
     }
 
-    /// The number of the nodes' block of addresses; `None` if this machine does not reach them.
+    /// Returns the number of the nodes' address block, or `None` if this machine does not reach the nodes.
     pub fn block(&self) -> Option<u8> {
         self.uplink.is_ok().then(|| self.network.number())
     }
 
-    /// Limits [`Backend::stop`] to one grace period in all. For a testnet whose data is about to be deleted.
+    /// Limits [`Backend::stop`] to one grace period in total. This is meant for a testnet whose data is about
+    /// to be deleted.
     pub fn hurry(&self) {
         self.is_hurried.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the testnet runs in a user namespace.
+    /// Checks whether the testnet runs in a user namespace.
     pub fn is_rootless(&self) -> bool {
         self.rootless
     }
 
-    /// The process id of the sandbox, with which the whole testnet ends.
+    /// Returns the process id of the sandbox. The whole testnet ends when that process does.
     pub fn sandbox_pid(&self) -> u32 {
         self.sandbox_pid
     }
 
-    /// The process id of the link agent, if one runs.
+    /// Returns the process id of the link agent, if one is running.
     pub async fn agent_pid(&self) -> Result<Option<u32>, BackendError> {
         match self.client.call(Request::AgentPid, Vec::new()).await?.0 {
             Response::Pid(pid) => Ok(pid),
@@ -170,12 +172,12 @@ impl LocalBackend {
         }
     }
 
-    /// The log with a node's standard output and error, over all restarts.
+    /// Returns the path of the log that contains a node's standard output and error, across all restarts.
     pub fn log_path(&self, node: &str) -> PathBuf {
         self.config.state_dir.join("logs").join(format!("{node}.log"))
     }
 
-    /// Waits for the end of the sandbox, and returns how it ended.
+    /// Waits until the sandbox has exited, and returns a description of its exit.
     pub async fn gone(&self) -> String {
         let mut gone = self.client.gone();
         let reason = gone.wait_for(Option::is_some).await.map(|reason| reason.clone());
@@ -193,12 +195,12 @@ impl LocalBackend {
         }
     }
 
-    /// Also writes its files.
+    /// Writes a node's files, and returns the description that the sandbox needs to start it.
     fn prepare(&self, artifacts: &NodeArtifacts) -> Result<NodeSpec, BackendError> {
         let name = &artifacts.node;
         let launch = artifacts.launch();
         let command = match artifacts.command.split_first() {
-            // The sandbox's own program, even if its file was replaced.
+            // `/proc/self/exe` is the sandbox's own program, even if its file has been replaced.
             _ if launch.is_some() => vec!["/proc/self/exe".to_owned(), LAUNCH_COMMAND.to_owned()],
             Some((program, arguments)) => [&[self.find_program(program)?], arguments].concat(),
             None => return Err(BackendError::Invalid(format!("{name} has no command"))),
@@ -245,7 +247,8 @@ impl LocalBackend {
     }
 }
 
-/// Optional: without it the nodes are reached only through the supervisor.
+/// Joins the testnet's network to the host's. This is optional: without it, the nodes are reached only
+/// through the supervisor.
 async fn join(sandbox_pid: u32, rootless: bool, family: Family, block: u8) -> Result<Uplink, String> {
     if rootless {
         return Err("only root can join a testnet's network to the host's".to_owned());
@@ -264,7 +267,8 @@ impl Drop for LocalBackend {
     }
 }
 
-/// Starts the sandbox on a thread that waits for its end, since it would end with its parent's thread.
+/// Starts the sandbox on a dedicated thread that waits for its exit, because the parent-death signal kills
+/// the sandbox when the thread that started it ends.
 async fn start_sandbox(
     exe: &Path,
     control: OwnedFd,
@@ -380,7 +384,7 @@ impl Backend for LocalBackend {
 
     async fn connect(&self, node: &str, port: u16) -> Result<NodeStream, BackendError> {
         let connect = |source| BackendError::Connect { node: node.to_owned(), port, source };
-        // Faults use the same address, so an exchanged node is found by the key that answers here.
+        // Faults use the same address, so if two nodes were mixed up, the key that answers here reveals it.
         let address = self.places.lock().address(node)?;
         let request = Request::Connect { address, port };
         let (_, fds) = self.client.call(request, Vec::new()).await.map_err(|error| match error {

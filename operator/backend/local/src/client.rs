@@ -1,5 +1,5 @@
-//! Calls to the sandbox. Each has a number, which its answer repeats. If its caller gives up, it is
-//! cancelled.
+//! Makes calls to the sandbox. Each call has an id, which its answer repeats. A call is cancelled when its
+//! caller drops it.
 
 use std::{
     collections::HashMap,
@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 
 use super::wire::{Failure, FromSandbox, Request, Response, ToSandbox};
 
-/// Calls that may wait for an answer at the same time.
+/// The maximum number of calls that may wait for an answer at the same time.
 const MAX_CALLS: usize = 4_096;
 
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Client {
     channel: Channel,
     calls: Mutex<Calls>,
     next_id: AtomicU64,
-    /// How the sandbox ended; `None` while it runs.
+    /// A description of the sandbox's exit, or `None` while it is running.
     gone: watch::Receiver<Option<String>>,
 }
 
@@ -48,7 +48,7 @@ impl Client {
         Self { channel, calls: Mutex::default(), next_id: AtomicU64::new(1), gone }
     }
 
-    /// Changes to how the sandbox ended.
+    /// Returns a receiver that gets a description of the sandbox's exit.
     pub(super) fn gone(&self) -> watch::Receiver<Option<String>> {
         self.gone.clone()
     }
@@ -59,7 +59,8 @@ impl Client {
             let Ok(FromSandbox { id, result }) = frame::decode(&frame.bytes) else { break };
             let waiting = self.calls.lock().waiting.remove(&id);
             if let Some(waiting) = waiting {
-                // The caller may have given up; then the descriptors are closed with the answer.
+                // If the caller has cancelled the call, the descriptors are closed when the answer is
+                // dropped.
                 drop(waiting.send((result, frame.fds)));
             }
         }
@@ -89,7 +90,7 @@ impl Client {
         let bytes = frame::encode(&ToSandbox::Call { id, request })
             .map_err(|error| BackendError::Failed(format!("cannot write the request: {error}")))?;
         let client = Arc::clone(self);
-        // In its own task, so that a caller that gives up cannot send half a message.
+        // A separate task sends the request, so that a cancelled call cannot send half a message.
         tokio::spawn(async move { client.channel.send(&bytes, &fds).await })
             .await
             .map_err(|error| {
@@ -111,7 +112,7 @@ impl Client {
     }
 }
 
-/// Cancels the call in the sandbox when its caller gives up.
+/// Cancels the call in the sandbox when the caller drops it.
 struct CancelGuard {
     client: Arc<Client>,
     id: u64,
@@ -124,7 +125,7 @@ impl Drop for CancelGuard {
             return;
         }
         let (client, id) = (Arc::clone(&self.client), self.id);
-        // Without a runtime the backend is being dropped, which ends the call as well.
+        // If there is no runtime, the backend is being dropped, which ends the call as well.
         if let (Ok(runtime), Ok(bytes)) =
             (tokio::runtime::Handle::try_current(), frame::encode(&ToSandbox::Cancel { id }))
         {

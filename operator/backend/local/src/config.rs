@@ -13,24 +13,26 @@ use super::files::is_program;
 /// The configuration of a local testnet.
 #[derive(Debug, Clone)]
 pub struct LocalConfig {
-    /// Holds node directories (`nodes/NAME`) and logs (`logs/NAME.log`). Created if missing.
+    /// The directory that contains the nodes' directories (`nodes/NAME`) and logs (`logs/NAME.log`). It is
+    /// created if it is missing.
     pub state_dir: PathBuf,
     /// This program, which is started again with [`SANDBOX_COMMAND`](super::SANDBOX_COMMAND).
     pub exe: PathBuf,
-    /// Searched before `PATH` for a node's program without `/`.
+    /// The directories that are searched before `PATH` for a node's program that has no `/`.
     pub program_dirs: Vec<PathBuf>,
     /// The time from SIGTERM to SIGKILL for a node without a launcher, and for all nodes after
     /// [`LocalBackend::hurry`](super::LocalBackend::hurry).
     pub grace: Duration,
-    /// Of the nodes' addresses.
+    /// The IP family of the nodes' addresses.
     pub family: Family,
-    /// The preferred block of addresses for a testnet of root, by number.
+    /// The number of the preferred address block, which is used when the testnet runs as root.
     pub block: u8,
     pub ports: PeerPorts,
 }
 
 impl LocalConfig {
-    /// The running program, its directory for node programs, 5 s of grace, IPv4, and the first block.
+    /// Creates the default configuration. It uses the running program, searches that program's directory for
+    /// node programs, and has a grace period of 5 s, IPv4 and the first address block.
     pub fn new(state_dir: PathBuf) -> io::Result<Self> {
         let exe = std::env::current_exe()?;
         let program_dirs = exe.parent().map(Path::to_path_buf).into_iter().collect();

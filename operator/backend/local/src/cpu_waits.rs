@@ -1,4 +1,4 @@
-//! How long the nodes of this machine wait for a processor.
+//! Measures how long the nodes on this machine wait for a processor.
 
 use std::{collections::BTreeMap, sync::Arc, time::Instant};
 

@@ -20,7 +20,7 @@ use super::{
 
 /// The oldest kernel on which all features are known to work.
 const OLDEST_KERNEL: (u32, u32) = (5, 10);
-/// Nodes of a large testnet.
+/// The number of nodes in a large testnet.
 const MANY_NODES: usize = 100;
 /// The free bytes that a testnet's blocks and logs need.
 const WANTED_DISK: u64 = 1 << 30;
@@ -29,7 +29,7 @@ const WANTED_DISK: u64 = 1 << 30;
 #[serde(rename_all = "camelCase")]
 pub enum CheckStatus {
     Ok,
-    /// Works, with the limit in the detail.
+    /// The feature works, with a limitation that the detail describes.
     Warn,
     /// A testnet cannot run.
     Fail,
@@ -41,9 +41,9 @@ pub enum CheckStatus {
 pub struct Check {
     pub name: String,
     pub status: CheckStatus,
-    /// The finding.
+    /// A description of what the check found.
     pub detail: String,
-    /// How to fix it; empty if the check passed.
+    /// The way to fix the problem. It is empty if the check passed.
     pub fix: String,
 }
 
@@ -52,7 +52,7 @@ fn check(name: &str, status: CheckStatus, detail: impl Into<String>, fix: &str) 
     Check { name: name.to_owned(), status, detail: detail.into(), fix }
 }
 
-/// The result of a trial; a failed one has the status `otherwise`.
+/// Converts the result of a trial into a check. A failed trial gets the status `otherwise`.
 fn tried(name: &str, result: Result<impl Into<String>, Refusal>, otherwise: CheckStatus) -> Check {
     match result {
         Ok(detail) => check(name, CheckStatus::Ok, detail, ""),
@@ -60,7 +60,7 @@ fn tried(name: &str, result: Result<impl Into<String>, Refusal>, otherwise: Chec
     }
 }
 
-/// Tries everything that a testnet needs. `config` has the program to run and the directory of testnets.
+/// Tests everything that a testnet needs. `config` names the program to run and the directory for testnets.
 pub async fn doctor(config: LocalConfig) -> Vec<Check> {
     let mut checks = vec![kernel(), files(), disk(&config.state_dir)];
     match LocalBackend::launch(config).await {
@@ -122,7 +122,7 @@ fn files() -> Check {
 }
 
 fn disk(directory: &Path) -> Check {
-    // The directory may not exist yet, so its file system is found by its closest parent.
+    // The directory may not exist yet, so its closest existing ancestor determines the file system.
     let existing = directory.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
     match statvfs(existing) {
         Ok(found) => {
@@ -140,7 +140,7 @@ fn disk(directory: &Path) -> Check {
 fn host_reach(backend: &LocalBackend) -> Check {
     match backend.answers_host() {
         Ok(()) => check("node addresses", CheckStatus::Ok, "answer from this machine", ""),
-        // No problem of the machine: loopback ports lead to every node.
+        // This is not a problem with the machine, since loopback ports lead to every node.
         Err(_) if backend.is_rootless() => {
             check("node addresses", CheckStatus::Ok, "through loopback ports (as root also directly)", "")
         }
@@ -156,7 +156,7 @@ fn host_reach(backend: &LocalBackend) -> Check {
     }
 }
 
-/// The checks in the hub's namespace, which the sandbox runs.
+/// Runs the checks that need the hub's namespace. The sandbox calls this.
 pub(super) async fn checks_in_hub() -> Vec<Check> {
     use CheckStatus::{Fail, Warn};
     let cuts = trials::cuts(Family::V4).map(|renewal| match renewal {
@@ -195,7 +195,8 @@ async fn ipv6() -> Result<&'static str, Refusal> {
     Ok("a testnet can have IPv6 addresses")
 }
 
-/// Only a warning, since testnets without such links work.
+/// Checks whether links can be shaped. A failure is only a warning, since testnets without shaped links still
+/// work.
 fn shaping() -> Check {
     const NAME: &str = "packet queue";
     match trials::shaping(Family::V4) {

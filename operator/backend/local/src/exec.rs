@@ -36,7 +36,7 @@ pub(super) async fn exec(
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| Failure::Failed(format!("cannot start {:?}: {error}", argv[0])))?;
-    // Closes our copies of the streams, so that the reader at the other end sees their end.
+    // This closes our copies of the streams, so that the reader at the other end sees the end of the file.
     drop(command);
     let group = Reap(child.id());
     let status = child

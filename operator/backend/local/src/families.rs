@@ -1,4 +1,5 @@
-//! The processes of each node. Its program may be a script around the real one, so all that it has started count.
+//! Finds the processes of each node. A node's program may be a script that wraps the real one, so all of its
+//! descendants count.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use netsplit_backend::{NodeState, NodeStatus};
 use netsplit_node_shim::kernel::ProcessTable;
 use nix::unistd::Pid;
 
-/// The processes of each node that runs, by its name. It blocks while it reads `/proc`.
+/// Returns the processes of each running node, by node name. It blocks while it reads `/proc`.
 pub(super) fn of(nodes: &[NodeStatus]) -> BTreeMap<String, Vec<Pid>> {
     let table = ProcessTable::read();
     let family = |node: &NodeStatus| {

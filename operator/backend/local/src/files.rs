@@ -1,4 +1,4 @@
-//! Writes a node's files, and tells programs and scripts from other files.
+//! Writes a node's files, and distinguishes programs and scripts from other files.
 
 use std::{
     fs,
@@ -15,7 +15,7 @@ use super::client::io_error;
 /// The first bytes of a script that names its interpreter.
 pub(super) const SHEBANG: &[u8] = b"#!";
 
-/// Whether a file begins with these bytes. One that cannot be read does not.
+/// Checks whether a file begins with these bytes. Returns `false` if the file cannot be read.
 pub(super) fn begins_with(file: &Path, bytes: &[u8]) -> bool {
     let mut start = vec![0; bytes.len()];
     fs::File::open(file).and_then(|mut opened| opened.read_exact(&mut start)).is_ok() && start == bytes
@@ -29,7 +29,7 @@ pub(super) fn is_file_name(name: &str) -> bool {
     !name.is_empty() && Path::new(name).components().eq([Component::Normal(name.as_ref())])
 }
 
-/// Writes a node's files, which must have plain relative paths. True if any has changed.
+/// Writes a node's files, which must have plain relative paths. Returns `true` if any file has changed.
 pub(super) fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result<bool, BackendError> {
     let mut is_changed = false;
     fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
@@ -43,7 +43,8 @@ pub(super) fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result
             )));
         }
         let target = directory.join(&file.path);
-        // A private file is a key, or the record of what the node signed. A node with data keeps both.
+        // A private file is a key, or the record of what the node has signed. An existing one is never
+        // replaced.
         let is_private = file.mode.trailing_zeros() >= 6;
         if is_private && fs::metadata(&target).is_ok_and(|there| there.len() > 0) {
             continue;
@@ -53,7 +54,8 @@ pub(super) fn write_files(directory: &Path, artifacts: &NodeArtifacts) -> Result
             fs::create_dir_all(parent).map_err(io_error(format!("create {}", parent.display())))?;
         }
         let write = || -> io::Result<()> {
-            // The mode applies only to a new file, so that a key is never readable by others.
+            // The mode applies only to a new file, so the old one is removed. A key is then never readable by
+            // others.
             match fs::remove_file(&target) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}

@@ -1,4 +1,5 @@
-//! Follows a node's log file. The shared lock on it [puts off its rotation](super::logs), which could lose lines.
+//! Follows a node's log file. A shared lock on the file [postpones its rotation](super::logs), which could
+//! lose lines.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -13,10 +14,12 @@ use tokio::time::sleep;
 
 use super::{client::io_error, logs::aside};
 
-/// A line is timed when it is read, so up to this much late.
+/// The polling interval. A line gets its timestamp when it is read, so the timestamp is late by up to this
+/// much.
 const EVERY: Duration = Duration::from_millis(50);
 const PIECE_BYTES: usize = 64 << 10;
-/// Of the bytes that were read last. Some lines with their times fit.
+/// The number of most recently read bytes that are kept to detect a rewritten file. It is enough for several
+/// lines with their timestamps.
 const TAIL_BYTES: u64 = 1 << 10;
 
 pub(super) async fn follow(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> Result<(), BackendError> {
@@ -28,7 +31,7 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     loop {
         match file.try_lock_shared() {
             Ok(()) => break,
-            // It is being rotated.
+            // The log is being rotated.
             Err(TryLockError::WouldBlock) => sleep(EVERY).await,
             Err(TryLockError::Error(error)) => return Err(error),
         }
@@ -50,7 +53,7 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
             offset = file.seek(SeekFrom::Start(0))?;
             tail.clear();
         }
-        // Reads of what was just written come from memory, and do not hold up the thread.
+        // Recently written data is read from memory, so these reads do not block the thread.
         while offset < length {
             let read = file.read(&mut piece)?;
             if read == 0 {
@@ -63,7 +66,7 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
             sink.text(&piece[..read]);
             tokio::task::coop::consume_budget().await;
         }
-        // At an offset of 0 nothing else shows a rotation.
+        // At offset 0, the rotated file's modification time is the only sign of a rotation.
         let newest = changed_at(&aside)?;
         if std::mem::replace(&mut rotated, newest) != newest {
             sink.lost("its log was rotated".to_owned());
@@ -74,7 +77,7 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     Ok(())
 }
 
-/// What the file has just before the offset, as far as it is there.
+/// Returns the bytes just before the offset, or as many of them as the file still has.
 fn before(file: &File, offset: u64) -> io::Result<Vec<u8>> {
     let length = offset.min(TAIL_BYTES);
     let mut bytes = vec![0; length as usize];
@@ -143,7 +146,7 @@ mod tests {
             assert_eq!(*heard.text.lock().unwrap(), b"during\n");
             assert!(heard.lost.lock().unwrap().is_empty());
 
-            // Afterwards it is longer than what was read, so its length does not show the loss.
+            // The log ends up longer than what was read, so its length does not reveal the loss.
             node.write_all(&[b'x'; 1_000]).unwrap();
             assert!(rotate(&log, 10).unwrap());
             node.write_all(&[b'y'; 100]).unwrap();

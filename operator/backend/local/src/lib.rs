@@ -8,19 +8,19 @@
 //! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
 //! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
 //!   nodes when the sandbox hangs.
-//! - The *orphan killer* ([`run_orphan_killer`]) outlives the sandbox by a moment, and kills what is left
-//!   in the nodes' namespaces.
+//! - The *orphan killer* ([`run_orphan_killer`]) outlives the sandbox by a moment, and kills what is left in
+//!   the nodes' namespaces.
 //!
 //! Namespaces have no name and no mount, so they end with the sandbox. Each process ends with its parent, by
-//! the parent-death signal, and with its control socket. Killing any of them, in any order,
-//! leaves no process and no namespace.
+//! the parent-death signal, and with its control socket. Killing any of them, in any order, leaves no process
+//! and no namespace.
 //!
-//! The program must call these functions for its hidden subcommands, such as [`SANDBOX_COMMAND`], before
-//! it starts any thread. Each has its control socket as standard input.
+//! The program must call these functions for its hidden subcommands, such as [`SANDBOX_COMMAND`], before it
+//! starts any thread. Each has its control socket as standard input.
 //!
 //! # Where to change what
 //!
-//! * `suspensions.rs` kills and pauses nodes, and keeps them down.
+//! * `suspensions.rs` suspends nodes, which means that it kills or pauses them.
 //! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
 //! * `follow.rs` follows the nodes' logs.
 //! * `script.rs` and `subreaper.rs` run a user's script.
@@ -79,22 +79,22 @@ pub use software::digest;
 pub use subreaper::run_subreaper;
 pub use watchdog::run_watchdog;
 
-/// Subcommand that must call [`run_sandbox`].
+/// The hidden subcommand that must call [`run_sandbox`].
 pub const SANDBOX_COMMAND: &str = "__inner";
-/// Subcommand that must call [`run_agent`].
+/// The hidden subcommand that must call [`run_agent`].
 pub const AGENT_COMMAND: &str = "agent";
-/// Subcommand that must call [`run_watchdog`].
+/// The hidden subcommand that must call [`run_watchdog`].
 pub const WATCHDOG_COMMAND: &str = "__watchdog";
-/// Subcommand that must call [`run_orphan_killer`].
+/// The hidden subcommand that must call [`run_orphan_killer`].
 pub const ORPHAN_KILLER_COMMAND: &str = "__sweeper";
-/// Subcommand that must call [`run_subreaper`] with the words after `--`.
+/// The hidden subcommand that must call [`run_subreaper`] with the arguments after `--`.
 pub const SCRIPT_COMMAND: &str = "__script";
-/// Subcommand that must call [`run_launcher`] with the words after `--`, if there are any.
+/// The hidden subcommand that must call [`run_launcher`] with the arguments after `--`, if there are any.
 pub const LAUNCH_COMMAND: &str = "__launch";
-/// Subcommand that must call [`run_isolated`] with the words after `--`.
+/// The hidden subcommand that must call [`run_isolated`] with the arguments after `--`.
 pub const ISOLATED_COMMAND: &str = "__isolated";
 
-/// Why the sandbox, the link agent or the watchdog ended.
+/// The error with which a helper process, such as the sandbox, the link agent or the watchdog, exits.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalError {
     #[error("cannot {what}")]
@@ -128,7 +128,8 @@ pub fn run_agent() -> Result<(), LocalError> {
     Ok(netsplit_links::agent::run(&control, options)?)
 }
 
-/// Runs a node until it ends, and returns its exit code. Without a command, the current directory has a launch file.
+/// Runs a node until it exits, and returns its exit code. If `command` is empty, the launch file in the
+/// current directory is used.
 pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     let ended = if command.is_empty() {
         launch::run(netsplit_backend::LAUNCH_FILE.as_ref())
@@ -138,7 +139,7 @@ pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     ended.map_err(LocalError::Launch)
 }
 
-/// Becomes a command in a network without any link; returns only if that fails.
+/// Replaces this process with a command that runs in a network without any links. Returns only if that fails.
 pub fn run_isolated(words: &[String]) -> LocalError {
     let Some((program, arguments)) = words.split_first() else {
         return LocalError::Launch("no command".to_owned());

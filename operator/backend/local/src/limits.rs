@@ -5,7 +5,8 @@ use std::fs;
 use netsplit_backend::Refusal;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The default of `fs.nr_open`. Also, some programs iterate over all numbers up to the limit.
+/// The highest limit of open files that is requested. It is the default of `fs.nr_open`. A higher one would
+/// also slow down programs that iterate over all descriptors up to the limit.
 const MOST_FILES: u64 = 1 << 20;
 
 /// Raises the limit of open files to the hard limit, for this process and those that it starts.
@@ -14,16 +15,16 @@ pub fn raise_open_files() {
         let wanted = hard.min(MOST_FILES);
         if soft < wanted { setrlimit(Resource::RLIMIT_NOFILE, wanted, hard) } else { Ok(()) }
     });
-    // Not fatal: `preflight` refuses a testnet that needs more.
+    // A failure is not fatal, since `preflight` refuses a testnet that needs more files.
     if let Err(errno) = raised {
         tracing::warn!(%errno, "cannot raise the limit of open files");
     }
 }
 
-/// The machine's limits; `None` if a limit cannot be read.
+/// The machine's limits. A field is `None` if its limit cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Limits {
-    /// Open files of a process, by the hard limit.
+    /// The hard limit of open files per process.
     pub(super) files: Option<u64>,
     pub(super) net_namespaces: Option<u64>,
 }
@@ -45,7 +46,7 @@ impl Limits {
                 format!("{nodes} nodes need {files} open files in one process, and the limit is {limit}");
             return Err(Refusal::new(missing, raise_files(files)));
         }
-        // One more for the hub.
+        // The hub needs one more namespace.
         let namespaces = nodes as u64 + 1;
         if let Some(limit) = self.net_namespaces.filter(|limit| *limit < namespaces) {
             let missing = format!(
@@ -58,7 +59,7 @@ impl Limits {
     }
 }
 
-/// The open files of the process that needs the most.
+/// Returns how many open files the most demanding process needs for this number of nodes.
 pub(super) fn files_of(nodes: usize) -> u64 {
     FILES + FILES_OF_A_NODE * nodes as u64
 }
@@ -66,7 +67,7 @@ pub(super) fn files_of(nodes: usize) -> u64 {
 const FILES: u64 = 200;
 const FILES_OF_A_NODE: u64 = 8;
 
-/// How to raise the limit of open files.
+/// Returns advice on how to raise the limit of open files.
 pub(super) fn raise_files(files: u64) -> String {
     format!(
         "raise the hard limit: `ulimit -n {files}` as root, `--ulimit nofile={files}` (docker, podman), `LimitNOFILE={files}` \

@@ -1,8 +1,9 @@
 //! Limits the size of the nodes' logs.
 //!
-//! A node, or its launcher, writes directly into the file, so the log does not depend on this process. A file that is too large
-//! is copied to `NAME.log.1` and truncated, and the node continues to append. Lines written between the end
-//! of the copy and the truncation are lost: those of a few microseconds, once in [`LIMIT`] bytes.
+//! A node, or its launcher, writes directly into the file, so the log does not depend on this process. A file
+//! that is too large is copied to `NAME.log.1` and truncated, and the node continues to append. Lines written
+//! between the end of the copy and the truncation are lost. That window lasts a few microseconds, and occurs
+//! once per [`LIMIT`] bytes.
 
 use std::{
     fs::{File, TryLockError},
@@ -14,11 +15,11 @@ use std::{
 
 use tracing::warn;
 
-/// The bytes after which a log is rotated. A node has up to two such files.
+/// The size in bytes above which a log is rotated. A node has up to two such files.
 pub(super) const LIMIT: u64 = 8 << 20;
-/// A log that a check [follows](super::follow) may be so many times as large.
+/// The factor by which the limit is raised while a check [follows](super::follow) the log.
 const FOLLOWED_TIMES: u64 = 32;
-/// How often sizes are checked. A log exceeds its limit by what the node writes in this time.
+/// The interval at which sizes are checked. A log can exceed its limit by what the node writes in this time.
 const EVERY: Duration = Duration::from_secs(5);
 
 /// Rotates these logs when they are too large. Runs forever.
@@ -29,7 +30,7 @@ pub(super) async fn keep(logs: Vec<PathBuf>) {
     loop {
         every.tick().await;
         let all = Arc::clone(&logs);
-        // On another thread, since this one serves requests.
+        // The rotation runs on another thread, since this one serves requests.
         let rotated = tokio::task::spawn_blocking(move || {
             for log in all.iter() {
                 if let Err(error) = rotate(log, LIMIT) {
@@ -43,7 +44,7 @@ pub(super) async fn keep(logs: Vec<PathBuf>) {
     }
 }
 
-/// Where a log is rotated to.
+/// Returns the path to which a log is rotated.
 pub(super) fn aside(log: &Path) -> PathBuf {
     log.with_added_extension("1")
 }
@@ -63,7 +64,7 @@ pub(super) fn rotate(log: &Path, limit: u64) -> io::Result<bool> {
         return Ok(false);
     }
     let mut copy = File::create(aside(log))?;
-    // Repeated until nothing is left, since the node may write during the copy.
+    // The copy is repeated until nothing is left, since the node may write during it.
     while io::copy(&mut file, &mut copy)? > 0 {}
     file.set_len(0)?;
     Ok(true)

@@ -1,4 +1,4 @@
-//! The memory that nodes hold, as the kernel counts it.
+//! Measures the memory that nodes use, as the kernel counts it.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,15 @@ use nix::unistd::Pid;
 
 use super::families;
 
-/// Resident bytes of each node that runs, with all processes that it has started. It blocks while it reads `/proc`.
+/// Returns the resident memory of each running node in bytes, including all of its descendants. It blocks
+/// while it reads `/proc`.
 pub(super) fn of(nodes: &[NodeStatus]) -> BTreeMap<String, u64> {
     let families = families::of(nodes).into_iter();
     let sums = families.map(|(name, family)| (name, family.into_iter().filter_map(resident_bytes).sum()));
     sums.filter(|(_, bytes)| *bytes > 0).collect()
 }
 
-/// `None` if the process has ended.
+/// Returns the resident memory of a process in bytes, or `None` if the process has exited.
 fn resident_bytes(pid: Pid) -> Option<u64> {
     let status = kernel::read_lossy(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;

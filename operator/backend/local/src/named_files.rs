@@ -1,8 +1,8 @@
 //! Finds the programs and scripts that a node's commands name. They are part of the node's version.
 //!
-//! Other files must stay out: a node may write to a log or a database that its command names, which would then look
-//! like a new version. Files in the node's own folder stay out, too. They come from the testnet's spec or from the
-//! node itself, and may not exist yet when its process starts.
+//! Other files must be excluded: a node may write to a log or a database that its command names, which would
+//! then look like a new version. Files in the node's own folder are excluded too. They come from the
+//! testnet's spec or from the node itself, and may not exist yet when its process starts.
 
 use std::{
     collections::BTreeSet,
@@ -13,12 +13,15 @@ use super::files::{SHEBANG, begins_with, is_program};
 
 const SCRIPT_EXTENSIONS: [&str; 14] =
     ["bash", "cjs", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "pyz", "rb", "sh", "ts"];
-/// The word after one of these is a script, whatever its name. Node.js is missing, since chains use that name too.
+/// The interpreters whose next argument counts as a script, whatever its name. Node.js is left out, because
+/// chains also call their programs `node`.
 const INTERPRETERS: [&str; 6] = ["bash", "dash", "perl", "python", "ruby", "sh"];
-/// Besides white space, these separate paths in a shell's command line, in `--script=PATH` and in a class path.
+/// The characters besides white space that separate paths in a shell's command line, in `--script=PATH` and
+/// in a class path.
 const SEPARATORS: [char; 12] = [';', '&', '|', '(', ')', '<', '>', '"', '\'', '=', ':', ','];
 
-/// `folder` is the node's own. Programs without a path are looked for in the folders of `search`.
+/// Returns the programs and scripts that the commands name, except those in `folder`, which is the node's
+/// own. Programs without a path are looked up in the folders of `search`.
 pub(super) fn find(commands: &[Vec<String>], folder: &Path, search: &[PathBuf]) -> BTreeSet<PathBuf> {
     let mut found = BTreeSet::new();
     for command in commands {
@@ -51,13 +54,15 @@ fn names_in(word: &str) -> Vec<&str> {
     parts.filter(|part| !part.is_empty()).collect()
 }
 
-/// Also with a path and a version, as in `/usr/bin/python3.12`.
+/// Checks whether a word names an interpreter. It may include a path and a version, as in
+/// `/usr/bin/python3.12`.
 fn is_interpreter(word: &str) -> bool {
     let name = word.rsplit('/').next().unwrap_or_default();
     INTERPRETERS.contains(&name.trim_end_matches(|one: char| one.is_ascii_digit() || one == '.'))
 }
 
-/// The mode does not decide: on some file systems every file is executable.
+/// Checks whether a file is a program or a script. The file's mode is ignored, because on some file systems
+/// every file is executable.
 fn is_code(file: &Path) -> bool {
     let extension = file.extension().and_then(|extension| extension.to_str());
     extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
@@ -70,7 +75,8 @@ mod tests {
 
     use super::*;
 
-    /// The names of the files that are found for one command, in which `@` stands for a folder with some files.
+    /// Returns the names of the files that are found for one command. In the command, `@` stands for a folder
+    /// with some files.
     fn found(command: &[&str]) -> Vec<String> {
         let temporary = tempfile::tempdir().unwrap();
         let root = temporary.path();

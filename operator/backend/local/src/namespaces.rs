@@ -15,12 +15,14 @@ use nix::{
 
 use super::{refusal, rights::Rights};
 
-/// Moves the calling process into a new network namespace, the hub; without the right to do so, into a new
-/// user namespace first. Returns whether it did the latter. Must be called before any thread is started,
-/// since a process with threads cannot enter a user namespace.
+/// Moves the calling process into a new network namespace, the hub. If the process does not have the right to
+/// do so, it enters a new user namespace first, and the result is `true`.
+///
+/// This must be called before any thread is started, since a process with threads cannot enter a user
+/// namespace.
 pub(super) fn enter_hub() -> Result<bool, Refusal> {
     let rights = Rights::read();
-    // Root in a container may lack a capability or be refused, while a user namespace is allowed.
+    // Root in a container may be missing a capability or be refused, and still be allowed a user namespace.
     if rights.is_root && rights.lacking().is_empty() && unshare(CloneFlags::CLONE_NEWNET).is_ok() {
         return Ok(false);
     }

@@ -5,19 +5,20 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use netsplit_links::Family;
 use serde::{Deserialize, Serialize};
 
-/// Limits open files and the time to start.
+/// The maximum number of nodes in a local testnet. It bounds the number of open files and the startup time.
 pub const MAX_NODES: usize = 1_000;
 
-/// The ranges of all testnets: private ones that are rarely used.
+/// The address ranges of all testnets. They are private ranges that are rarely used.
 const RANGE_V4: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 0);
 const RANGE_V6: Ipv6Addr = Ipv6Addr::new(0xfd6e, 0x7350, 0x6c74, 0, 0, 0, 0, 1);
-/// Six bits of an address number the testnet, and ten the place in it.
+/// The number of address blocks. Six bits of an address identify the testnet, and ten the place within it.
 const TESTNETS: u8 = 1 << 6;
 const PLACE_BITS: u32 = 10;
-/// The bits of an IPv6 address after the place: each node has its own network, as machines have.
+/// The number of bits that follow the place in an IPv6 address. Each node has its own /64 network, as real
+/// machines do.
 const INTERFACE_BITS: u32 = 64;
 
-/// One testnet's block of 1,024 addresses, or networks.
+/// One testnet's block of 1,024 IPv4 addresses or IPv6 networks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Network {
     family: Family,
@@ -25,12 +26,12 @@ pub(super) struct Network {
 }
 
 impl Network {
-    /// The block for testnets that the host does not reach, which may therefore share it.
+    /// Returns the block for testnets that the host does not reach. Such testnets can all share it.
     pub(super) fn private(family: Family) -> Self {
         Self { family, number: 0 }
     }
 
-    /// Every block once, starting with number `first`.
+    /// Returns every block once, starting with number `first`.
     pub(super) fn all_from(family: Family, first: u8) -> impl Iterator<Item = Self> {
         (0..TESTNETS).map(move |after| Self { family, number: (first % TESTNETS + after) % TESTNETS })
     }
@@ -39,12 +40,12 @@ impl Network {
         self.family
     }
 
-    /// The number of the block in its family.
+    /// Returns the number of the block within its family.
     pub(super) fn number(self) -> u8 {
         self.number
     }
 
-    /// The first address of the block, and the length of its prefix.
+    /// Returns the first address of the block, and the length of its prefix.
     pub(super) fn block(self) -> (IpAddr, u8) {
         match self.at(0) {
             IpAddr::V4(base) => (IpAddr::V4(base), (32 - PLACE_BITS) as u8),
@@ -55,17 +56,17 @@ impl Network {
         }
     }
 
-    /// Nodes count from zero, up to [`MAX_NODES`].
+    /// Returns the address of a node. `index` counts from zero, and is below [`MAX_NODES`].
     pub(super) fn node(self, index: usize) -> IpAddr {
         self.at(1 + index as u32)
     }
 
-    /// This machine, as the nodes see it.
+    /// Returns the address of this machine, as the nodes see it.
     pub(super) fn host(self) -> IpAddr {
         self.at(0x3fd)
     }
 
-    /// The source of connections from the hub.
+    /// Returns the source address of connections from the hub.
     pub(super) fn hub(self) -> IpAddr {
         self.at(0x3fe)
     }
@@ -80,7 +81,7 @@ impl Network {
         }
     }
 
-    /// Whether it shares an address with the block `base/prefix`.
+    /// Checks whether this block shares an address with the block `base/prefix`.
     pub(super) fn overlaps(self, base: IpAddr, prefix: u8) -> bool {
         let (own, length) = self.block();
         let (one, other) = (bits(own), bits(base));
@@ -90,7 +91,7 @@ impl Network {
     }
 }
 
-/// The address as a number, aligned to the highest bit.
+/// Returns the address as a number that is aligned to the highest bit.
 fn bits(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(address) => u128::from(address.to_bits()) << (u128::BITS - u32::BITS),

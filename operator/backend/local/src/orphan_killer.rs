@@ -1,8 +1,9 @@
-//! The orphan killer ends whatever is left in the nodes' networks when the sandbox is gone.
+//! The orphan killer kills whatever is left in the nodes' networks when the sandbox is gone.
 //!
-//! The parent-death signal reaches no grandchild, such as a node below a start script. So the orphan killer
-//! does not die with the sandbox: it waits for the end of its socket, and then kills every process in a namespace
-//! that it was given. It holds those namespaces, so that no other one can have their numbers.
+//! The parent-death signal does not reach grandchildren, such as a node that a start script has started. The
+//! orphan killer therefore outlives the sandbox: it waits until its socket is closed, and then kills every
+//! process in the namespaces that it was sent. It keeps those namespaces open, so that no other namespace can
+//! reuse their inode numbers.
 
 use std::{
     fs, io,
@@ -23,7 +24,8 @@ use tokio::process::{Child, Command};
 
 use super::{LocalError, ORPHAN_KILLER_COMMAND, control_socket};
 
-/// A process may start another one while it is killed, so the sweep is repeated for this long at most.
+/// The maximum time for which killing is repeated. It is repeated because a process may start another one
+/// while it is being killed.
 const SWEEP_LIMIT: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(5);
 
@@ -38,21 +40,21 @@ impl OrphanKiller {
     pub(super) fn start() -> io::Result<Self> {
         let (ours, theirs) = frame::pair()?;
         let mut command = std::process::Command::new("/proc/self/exe");
-        // In a group of its own, so that Ctrl-C does not end it before its work.
+        // It gets its own process group, so that Ctrl-C does not kill it before it has done its work.
         command.arg0("netsplit").arg(ORPHAN_KILLER_COMMAND).stdin(Stdio::from(theirs)).process_group(0);
         Ok(Self { socket: ours, child: Command::from(command).spawn()? })
     }
 
-    /// To be called before a process starts in the namespace.
+    /// Sends a namespace to the orphan killer. This must be called before a process starts in the namespace.
     pub(super) fn add(&self, namespace: BorrowedFd<'_>) -> io::Result<()> {
         frame::send(self.socket.as_fd(), b"namespace", &[namespace])
     }
 
-    /// Sweeps now, and waits for that.
+    /// Makes the orphan killer kill the remaining processes now, and waits until it has exited.
     pub(super) async fn finish(self) -> io::Result<()> {
         let Self { socket, mut child } = self;
         drop(socket);
-        // One that hangs sweeps when it runs again.
+        // If the orphan killer hangs, it does its work when it runs again.
         tokio::time::timeout(SWEEP_LIMIT, child.wait()).await?.map(drop)
     }
 }
@@ -61,7 +63,7 @@ impl OrphanKiller {
 pub fn run_orphan_killer() -> Result<(), LocalError> {
     let control = control_socket()?;
     let mut held = Vec::new();
-    // An error, too, means that the sandbox is gone.
+    // An error also means that the sandbox is gone.
     while let Ok(Some(frame)) = frame::receive(&control) {
         held.extend(frame.fds.into_iter().map(fs::File::from));
     }
@@ -75,14 +77,16 @@ pub fn run_orphan_killer() -> Result<(), LocalError> {
     Ok(())
 }
 
-/// Returns how many processes were killed. One that has ended has no namespace.
+/// Kills the processes in these namespaces, and returns how many there were. A process that has exited has no
+/// namespace, so it is not counted.
 fn sweep(namespaces: &[u64]) -> io::Result<usize> {
     let pids =
         fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
     let is_inside = |pid: &i32| {
         fs::metadata(format!("/proc/{pid}/ns/net")).is_ok_and(|found| namespaces.contains(&found.ino()))
     };
-    // In a process namespace without a /proc of its own, the numbers there are not ours to signal.
+    // In a PID namespace without its own /proc, the ids there belong to another namespace and must not be
+    // signalled.
     let is_ours = fs::read_link("/proc/self")
         .is_ok_and(|own| own.as_os_str() == std::process::id().to_string().as_str());
     Ok(pids

@@ -1,4 +1,5 @@
-//! Applies the parts of a desired state: cuts, links and holds in the sandbox, settings in the nodes.
+//! Applies the parts of a desired state: cuts, links and suspensions in the sandbox, and settings in the
+//! nodes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -26,9 +27,9 @@ impl Parts for LocalBackend {
     }
 
     async fn set_links(&self, links: LinksRequest) -> Result<(), BackendError> {
-        // Locked until the end, so that two calls are applied in order.
+        // The lock is kept until the end, so that two calls are applied in order.
         let mut applied = self.applied_base.lock().await;
-        // After a failure in between, the applied base is not known.
+        // `applied` stays `None` if a step below fails, since the applied base is then unknown.
         let known = applied.take().filter(|(base, _)| *base == links.base).map(|(_, entries)| entries);
         let is_known = known.is_some();
         let table = self.places.lock().link_table(&links, known)?;
@@ -44,7 +45,7 @@ impl Parts for LocalBackend {
 
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {
         let nodes = if settings.is_empty() { Vec::new() } else { self.nodes().await? };
-        // A held node does not answer.
+        // A suspended node does not answer.
         let answers =
             |node: &str| nodes.iter().any(|status| status.name == node && status.suspension.is_none());
         self.settings.set(settings, lease, answers).await
@@ -52,7 +53,7 @@ impl Parts for LocalBackend {
 }
 
 impl LocalBackend {
-    /// One entry per active cut, and per cut that ended recently.
+    /// Returns one entry for each active cut, and for each cut that ended recently.
     pub async fn cuts(&self) -> Result<Vec<CutEvidence>, BackendError> {
         match self.call(Request::Evidence).await? {
             Response::Evidence(evidence) => {

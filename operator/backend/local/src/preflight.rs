@@ -31,13 +31,13 @@ const PATIENCE: Duration = Duration::from_secs(20);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Demand {
     pub nodes: usize,
-    /// Of the nodes' addresses.
+    /// The IP family of the nodes' addresses.
     pub family: Family,
     /// Whether links have latency, loss or a rate.
     pub links: bool,
 }
 
-/// Tries what such a testnet needs, in namespaces that end before this returns.
+/// Tests the features that such a testnet needs, in namespaces that are removed before this returns.
 pub async fn preflight(demand: Demand) -> Result<(), Refusal> {
     Limits::read().allow(demand.nodes)?;
     let tried = tokio::task::spawn_blocking(move || ask(demand)).await;
@@ -58,7 +58,7 @@ fn ask(demand: Demand) -> io::Result<Result<(), Refusal>> {
         .stdout(Stdio::null())
         .spawn()?;
     let verdict = converse(&ours, demand);
-    // The sandbox has ended or hangs.
+    // The sandbox has either exited or hangs.
     sandbox.kill()?;
     sandbox.wait()?;
     verdict

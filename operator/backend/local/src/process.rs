@@ -1,4 +1,4 @@
-//! The nodes' processes: start, signal, end, restart.
+//! Starts, signals, shuts down and restarts the nodes' processes.
 
 use std::{
     collections::BTreeMap,
@@ -33,7 +33,7 @@ use super::{
     wire::{Failure, NodeSpec, Startup},
 };
 
-/// The longest time from SIGKILL to the end of a process.
+/// The maximum time from SIGKILL to the exit of a process.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 const GROUP_POLL: Duration = Duration::from_millis(10);
 
@@ -43,29 +43,29 @@ pub(super) struct Node {
     spec: NodeSpec,
     pub(super) namespace: OwnedFd,
     current: Mutex<Current>,
-    /// Locked during a restart or stop.
+    /// The lock that serializes restarts and the changes that faults make.
     changing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug)]
 struct Current {
-    /// The last process. It leads the process group of the node.
+    /// The id of the latest process, which leads the node's process group.
     pid: Option<u32>,
-    /// That process is a launcher, which shuts the node down and records its exits.
+    /// Whether that process is a launcher, which shuts the node down and records its exits.
     is_launcher: bool,
     output: DirectOutput,
     restarts: u32,
-    /// Of its next process.
+    /// The command and environment of the next process.
     startup: Startup,
-    /// Of its last one.
+    /// The software that the latest process was started with.
     runs: Runs,
-    /// The state in which a fault holds it.
+    /// The fault that suspends the node, if any.
     suspension: Option<ProcessFault>,
-    /// A hold has ended its process, which starts again after the heal.
+    /// Whether a fault has ended the process, which must therefore be started again after the heal.
     is_owed: bool,
-    /// That start is without its data.
+    /// Whether the node's data is wiped before that start.
     forgets: bool,
-    /// How its last process was asked to end.
+    /// The way in which the latest process was asked to exit, if it was.
     ending: Option<Cause>,
     state: watch::Sender<NodeState>,
 }
@@ -88,12 +88,12 @@ impl Node {
         }
     }
 
-    /// The folder with the reports of its launcher, and with its exits.
+    /// Returns the folder that contains the launcher's reports and the node's exits.
     fn records(&self) -> PathBuf {
         self.spec.directory.join(launch::RECORDS)
     }
 
-    /// For its next start.
+    /// Sets the upgrade for the node's next start.
     pub(super) fn upgrade(&self, to: Upgrade) {
         self.current.lock().startup.upgrade = to;
     }
@@ -106,13 +106,13 @@ impl Node {
         self.current.lock().suspension.is_some()
     }
 
-    /// The process id of a node that is paused or about to be.
+    /// Returns the process id if the node is paused or about to be paused.
     pub(super) fn paused_pid(&self) -> Option<u32> {
         let current = self.current.lock();
         current.running().filter(|_| current.suspension == Some(ProcessFault::Paused))
     }
 
-    /// Sets the hold that [`settle`] applies; returns whether it is new.
+    /// Sets the suspension that [`settle`] applies, and returns whether it has changed.
     pub(super) fn set_suspension(&self, suspension: Option<ProcessFault>) -> bool {
         std::mem::replace(&mut self.current.lock().suspension, suspension) != suspension
     }
@@ -140,7 +140,8 @@ impl Node {
         let upgrade = startup.upgrade.of_command();
         let mut words =
             if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
-        // A start script has children to account for. Other programs save the memory of a launcher for each node.
+        // A start script needs a launcher to track its children. Other programs run without one, which saves
+        // memory.
         let is_wrapped = !startup.has_launcher
             && words.first().is_some_and(|program| is_script(&spec.directory.join(program)));
         if is_wrapped {
@@ -169,7 +170,8 @@ impl Node {
             .map_err(|error| cannot(&format!("start {:?}", words[0]), &error))?;
         {
             let mut current = self.current.lock();
-            // Together with the new state, so that no status shows a restarted node with its old count.
+            // The count changes together with the state, so that no status shows a restarted node with its
+            // old count.
             current.restarts += u32::from(current.pid.is_some());
             current.pid = child.id();
             current.runs = Runs {
@@ -213,7 +215,8 @@ impl Node {
         }
     }
 
-    /// A node ends with its first process. Without a launcher, its children may still be shutting down then.
+    /// Kills the rest of the process group after the node's first process has exited. Without a launcher, the
+    /// children may still be shutting down gracefully, and are waited for.
     async fn end_group(&self, leader: Option<u32>) {
         let Some(group) = leader.map(|pid| Pid::from_raw(pid.cast_signed())) else { return };
         while self.current.lock().awaits_children() && killpg(group, None).is_ok() {
@@ -223,7 +226,7 @@ impl Node {
         killpg(group, Signal::SIGKILL).ok();
     }
 
-    /// A command with the node's directory and environment.
+    /// Builds a command with the node's directory and environment.
     pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
@@ -254,7 +257,8 @@ impl Node {
         self.is_running() && self.current.lock().ending == Some(Cause::Shutdown)
     }
 
-    /// Sends SIGTERM, unless the process was asked to end before. Returns `false` if there is no process.
+    /// Sends SIGTERM, unless the process has already been asked to exit. Returns `false` if there is no
+    /// process.
     fn request_shutdown(&self) -> Result<bool, String> {
         if self.current.lock().ending.is_some() {
             return Ok(self.is_running());
@@ -271,7 +275,7 @@ impl Node {
         })
     }
 
-    /// Returns `false` if there is no process.
+    /// Kills the node without waiting for its exit. Returns `false` if there is no process.
     fn request_kill(&self) -> Result<bool, String> {
         self.current.lock().ending = Some(Cause::Killed);
         if self.current.lock().is_launcher {
@@ -280,7 +284,7 @@ impl Node {
         self.kill(Signal::SIGKILL)
     }
 
-    /// Returns whether the process has ended within this time.
+    /// Waits up to `limit` for the process to exit, and returns whether it did.
     async fn ends_within(&self, limit: Duration) -> bool {
         let mut state = self.current.lock().state.subscribe();
         timeout(limit, state.wait_for(|state| *state != NodeState::Running)).await.is_ok()
@@ -296,7 +300,7 @@ impl Node {
         if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
     }
 
-    /// Ends the node at once, as a crash would.
+    /// Kills the node at once, as a crash would.
     async fn crash(&self) -> Result<(), String> {
         self.request_kill()?;
         if self.ends_within(control::KILL_TIME).await { Ok(()) } else { self.kill_group(Cause::Killed).await }
@@ -317,7 +321,7 @@ impl Current {
         !self.is_launcher && self.ending == Some(Cause::Shutdown)
     }
 
-    /// The pid of the running process. The kernel does not reuse it before the exit was observed.
+    /// Returns the id of the running process. The kernel does not reuse it before the exit has been observed.
     fn running(&self) -> Option<u32> {
         self.pid.filter(|_| *self.state.borrow() == NodeState::Running)
     }
@@ -331,7 +335,7 @@ fn exit(status: ExitStatus) -> ExecExit {
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
     members: BTreeMap<String, Arc<Node>>,
-    /// They have a namespace, and are not part of the testnet now.
+    /// The nodes that have a namespace, but are currently not part of the testnet.
     spare: BTreeMap<String, Arc<Node>>,
 }
 
@@ -370,7 +374,8 @@ impl Nodes {
         self.members.values()
     }
 
-    /// Makes these added nodes the testnet. Members whose files and commands are unchanged are left alone.
+    /// Makes the testnet consist of exactly these nodes, which must have been added. Members whose files and
+    /// commands are unchanged are left alone.
     pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
         let stays = |node: &Node| {
             let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current.lock().startup;
@@ -390,8 +395,8 @@ impl Nodes {
         self.iter().map(|node| node.status()).collect()
     }
 
-    /// Shuts all nodes down at the same time. A node that still runs after `limit` is killed, whatever time its
-    /// processes have left.
+    /// Shuts all nodes down concurrently. A node that is still running after `limit` is killed, even if its
+    /// grace period is not over.
     pub(super) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
         if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter(), grace)).await {
             return ended;
@@ -413,7 +418,7 @@ pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Fai
     node.spawn().map_err(Failure::Failed)
 }
 
-/// Refuses a node that a fault holds: only the heal releases it.
+/// Fails if the node is suspended, since only the heal may release it.
 fn ensure_free(node: &Node) -> Result<(), Failure> {
     if node.is_suspended() {
         return Err(Failure::Invalid(format!("a fault holds {}: heal it first", node.spec.name)));
@@ -435,8 +440,8 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Brings the process into the state of its hold, or lets it run without one. Of several calls the first
-/// applies the newest hold.
+/// Brings the process into the state that its suspension requires, or lets it run if there is none. If
+/// several calls are waiting, the first one applies the newest suspension.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
     let is_to_be_killed = node.current.lock().suspension == Some(ProcessFault::Killed);
@@ -459,7 +464,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         };
         return ended.map_err(Failure::Failed);
     }
-    // A process that ended by itself stays down, as it would without a fault.
+    // A process that exited by itself stays down, as it would without a fault.
     if std::mem::take(&mut node.current.lock().is_owed) {
         // A process that was expected to fail may still run.
         node.end(grace).await.map_err(Failure::Failed)?;

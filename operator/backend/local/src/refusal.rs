@@ -1,4 +1,4 @@
-//! Why this machine cannot run a testnet: what is missing, and how to fix it.
+//! Explains why this machine cannot run a testnet, and how to fix that.
 
 use std::io;
 
@@ -7,7 +7,8 @@ use nix::errno::Errno;
 
 use super::rights::Rights;
 
-/// The process can create neither a network namespace nor a user namespace with one.
+/// Builds the refusal for a process that can create a network namespace neither directly nor inside a user
+/// namespace.
 pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
     let lacking = rights.lacking();
     let Rights { is_root, is_filtered, forbidding, .. } = rights;
@@ -63,7 +64,8 @@ pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
     Refusal::new(missing, fixes.join("; or "))
 }
 
-/// A setting of a new network namespace, such as `net.ipv4.ip_forward`, is wrong and cannot be changed.
+/// Builds the refusal for a setting of a new network namespace, such as `net.ipv4.ip_forward`, that is wrong
+/// and cannot be changed.
 pub(super) fn of_setting(name: &str, found: &str, wanted: &str, error: &io::Error) -> Refusal {
     if error.kind() == io::ErrorKind::NotFound {
         let fix = "use a kernel that was not started with `ipv6.disable=1`, or a testnet of IPv4";
@@ -122,7 +124,7 @@ mod tests {
         ] {
             assert!(text.contains(word), "{word}: {text}");
         }
-        // The default profile of docker refuses user namespaces to those that lack the capability.
+        // Docker's default profile refuses user namespaces to processes that do not have the capability.
         let docker = Rights { is_filtered: true, ..root(NET_ADMIN) };
         let text = of_namespaces(&docker, Errno::EPERM).to_string();
         assert!(text.contains("lacks CAP_NET_ADMIN here") && text.contains("seccomp"), "{text}");

@@ -12,7 +12,7 @@ pub(super) struct Setting {
     pub(super) allows: &'static str,
 }
 
-/// The third is Debian's, the fourth Ubuntu's.
+/// The settings that can forbid namespaces. The third is specific to Debian, and the fourth to Ubuntu.
 pub(super) const SETTINGS: &[Setting] = &[
     Setting { name: "user.max_user_namespaces", forbids: "0", allows: "15000" },
     Setting { name: "user.max_net_namespaces", forbids: "0", allows: "15000" },
@@ -20,7 +20,8 @@ pub(super) const SETTINGS: &[Setting] = &[
     Setting { name: "kernel.apparmor_restrict_unprivileged_userns", forbids: "1", allows: "0" },
 ];
 
-/// The capabilities that a hub needs, by bit: to create and enter network namespaces, and to configure them.
+/// The capabilities that a hub needs, with their bit numbers. The first creates and enters network
+/// namespaces, and the second configures them.
 const NEEDED: [(&str, u32); 2] = [("SYS_ADMIN", 21), ("NET_ADMIN", 12)];
 #[cfg(test)]
 pub(super) const ALL_CAPABILITIES: u64 = (1 << 41) - 1;
@@ -31,7 +32,7 @@ pub(super) struct Rights {
     pub(super) is_root: bool,
     /// The effective capabilities, one bit each.
     pub(super) capabilities: u64,
-    /// Whether a seccomp profile filters its system calls.
+    /// Whether a seccomp profile filters the process's system calls.
     pub(super) is_filtered: bool,
     /// The [`SETTINGS`] that forbid namespaces.
     pub(super) forbidding: Vec<&'static Setting>,
@@ -63,7 +64,7 @@ impl Rights {
         }
     }
 
-    /// The missing capabilities that a hub needs, without `CAP_`.
+    /// Returns the names of the missing capabilities that a hub needs, without the `CAP_` prefix.
     pub(super) fn lacking(&self) -> Vec<&'static str> {
         let lacks = |(_, bit): &&(&str, u32)| self.capabilities & 1 << bit == 0;
         NEEDED.iter().filter(lacks).map(|(name, _)| *name).collect()
@@ -76,7 +77,7 @@ mod tests {
 
     #[test]
     fn rights_are_read_from_proc_status() {
-        // Root in a docker container, with the default capabilities and profile.
+        // This is the status of root in a Docker container with the default capabilities and profile.
         let status =
             "CapBnd:\t00000000a80425fb\nCapEff:\t00000000a80425fb\nSeccomp:\t2\nSeccomp_filters:\t1\n";
         let rights = Rights::of_status(status);

@@ -1,7 +1,7 @@
-//! The sandbox: owns the hub, the nodes' namespaces and processes, and the link agent.
+//! The sandbox owns the hub, the nodes' namespaces and processes, and the link agent.
 //!
-//! Its runtime has one thread, the process's first: programs that it starts end with their parent *thread*,
-//! which must therefore not end.
+//! Its runtime uses only the main thread. The programs that it starts are killed when their parent *thread*
+//! ends, so that thread must live as long as the process.
 
 use std::{
     collections::HashMap,
@@ -41,12 +41,12 @@ use super::{
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Runs the sandbox on standard input until the supervisor stops it or is gone. Must be called before the
-/// program starts any thread.
+/// Runs the sandbox on standard input until the supervisor stops it or is gone. This must be called before
+/// the program starts any thread.
 pub fn run_sandbox() -> Result<(), LocalError> {
     let control = control_socket()?;
     let entered = namespaces::enter_hub();
-    // After the namespaces, since a change of credentials clears the parent-death signal.
+    // This must follow entering the namespaces, since a change of credentials clears the parent-death signal.
     set_pdeathsig(Signal::SIGKILL)
         .map_err(|errno| LocalError::system("request the parent-death signal")(errno.into()))?;
     let hello = match entered {
@@ -79,11 +79,11 @@ struct Sandbox {
     nodes: Mutex<Nodes>,
     hub: OnceCell<topology::Hub>,
     suspensions: Suspensions,
-    /// From the first node on.
+    /// The orphan killer, which is started with the first node.
     orphan_killer: Mutex<Option<OrphanKiller>>,
     agents: Agents,
     channel: Channel,
-    /// Running calls, which can be cancelled.
+    /// The calls in progress, by id, so that they can be cancelled.
     running: SyncMutex<HashMap<u64, AbortHandle>>,
     stopped: tokio::sync::Notify,
 }
@@ -108,7 +108,7 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
             frame = sandbox.channel.receive(&mut assembly) => frame.map_err(LocalError::system("read the control socket"))?,
             () = sandbox.stopped.notified() => return Ok(()),
         };
-        // The supervisor is gone: this process ends at once, and all others with it.
+        // If the supervisor is gone, this process exits at once, and all others exit with it.
         let Some(Frame { bytes, fds }) = frame else { return Ok(()) };
         match frame::decode(&bytes).map_err(LocalError::Message)? {
             ToSandbox::Call { id, request } => {
@@ -136,7 +136,7 @@ impl Sandbox {
         };
         self.running.lock().remove(&id);
         let sandbox = Arc::clone(&self);
-        // In its own task, so that a cancelled call cannot send half a message.
+        // A separate task sends the answer, so that a cancelled call cannot send half a message.
         let sent = tokio::spawn(async move {
             let answer = FromSandbox { id, result };
             let bytes = frame::encode(&answer)?;
@@ -179,7 +179,8 @@ impl Sandbox {
                 self.suspensions.settle(changed, grace).await.map(|()| Response::Done)?
             }
             Request::Renew => {
-                // Before the link agent, which may be slow. If one fails, the other is renewed all the same.
+                // Suspensions are renewed first, since the link agent may be slow. If one renewal fails, the
+                // other is still done.
                 let renewed = self.suspensions.renew();
                 self.agents.renew().await.map_err(Failure::Failed)?;
                 renewed.map(|()| Response::Done)?

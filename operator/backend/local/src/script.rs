@@ -1,5 +1,5 @@
-//! Runs a user's script on this machine, in the host's network. It reaches each node through loopback ports that
-//! last as long as it does, so it needs no root, and no fault is in its way.
+//! Runs a user's script on this machine, in the host's network. The script reaches each node through loopback
+//! ports that stay open while it runs, so it does not need root and no fault affects it.
 
 use std::{
     net::Ipv4Addr,
@@ -25,13 +25,15 @@ use tokio_stream::wrappers::TcpListenerStream;
 
 use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, subreaper::ReaperEvent};
 
-/// Connections to one port at the same time; further ones wait.
+/// The maximum number of concurrent connections to one port. Further connections wait.
 const MAX_CONNECTIONS: usize = 256;
-/// For the subreaper to end all processes, and for their last output.
+/// The time that the subreaper has to kill all processes, and that their last output has to arrive.
 const END_LIMIT: Duration = Duration::from_secs(5);
-/// After a failed accept, such as without file descriptors, so that it does not spin.
+/// The pause after a failed accept, which keeps the loop from spinning when, for example, file descriptors
+/// run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Between two measurements of a script that overruns its deadline. Short, because the commands of a shell script may be.
+/// The interval between measurements of a script that overruns its deadline. It is short because the commands
+/// of a shell script may be short-lived.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(
@@ -66,7 +68,7 @@ async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port
     };
     let serve = |accepted| async move {
         match accepted {
-            // The script sees its connection closed, as by a node that is down.
+            // On an error, the script sees its connection closed, as if the node were down.
             Ok(outer) => drop(
                 pass(outer)
                     .await
@@ -81,7 +83,8 @@ async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port
     TcpListenerStream::new(listener).for_each_concurrent(MAX_CONNECTIONS, serve).await;
 }
 
-/// Starts the [subreaper](super::subreaper), which ends the script when its standard input is closed.
+/// Runs the script under the [subreaper](super::subreaper), which kills the script when the subreaper's
+/// standard input is closed.
 async fn run_script(
     script: &ScriptRequest,
     reached: &[Reached],
@@ -94,7 +97,7 @@ async fn run_script(
         .args([SCRIPT_COMMAND, "--"])
         .args(&script.words)
         .envs(script.environment(reached));
-    // In a group of its own, so that Ctrl-C does not end it before its work.
+    // The subreaper gets its own process group, so that Ctrl-C does not kill it before it has cleaned up.
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(written).process_group(0);
     let folder =
         script.folder.as_deref().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(".".as_ref());
@@ -138,7 +141,8 @@ async fn run_script(
     }
 }
 
-/// Returns when the script has to be killed. One that may overrun its deadline is measured instead, without end.
+/// Returns when the script has to be killed. If the script may overrun its deadline, this function measures
+/// it instead, and returns only on an error.
 async fn expire(
     deadline: Option<Duration>,
     subreaper: Option<u32>,

@@ -11,13 +11,13 @@ use netsplit_backend::{BackendError, NodeSetting, Setting, Settings, SettingsSee
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-/// A node that does not report its new setting within this time does not have it.
+/// The time within which a node must report its new setting. Otherwise the setting counts as not applied.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(super) struct AllSettings {
     state: Mutex<State>,
-    /// Locked while a change is made and confirmed, so that undoing it does not undo another one.
+    /// The lock that covers making and confirming a change, so that undoing it does not undo another change.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -53,7 +53,8 @@ impl AllSettings {
         self.state.lock().sockets = sockets;
     }
 
-    /// As [`Parts::set_settings`](netsplit_backend::Parts::set_settings). Waits only for nodes that `answers` accepts.
+    /// Implements [`Parts::set_settings`](netsplit_backend::Parts::set_settings). It waits only for the nodes
+    /// for which `answers` returns `true`.
     pub(super) async fn set(
         &self,
         settings: Settings,
@@ -97,7 +98,7 @@ impl AllSettings {
         }
     }
 
-    /// The error names the nodes whose lease had expired.
+    /// Renews the lease of all settings. If it has expired, the error names the affected nodes.
     pub(super) fn renew(&self) -> Result<(), BackendError> {
         let mut state = self.state.lock();
         let (desired, lasts) = (state.desired.clone(), state.lasts);
@@ -105,7 +106,7 @@ impl AllSettings {
             return Ok(());
         }
         if state.until.is_some_and(|until| until <= Instant::now()) {
-            // It stays desired, so that its loss is observed.
+            // The settings stay desired, so that their loss is observed.
             let names: Vec<String> = desired.into_keys().collect();
             let names = names.join(", ");
             return Err(BackendError::Failed(format!(

@@ -1,5 +1,6 @@
-//! What the nodes of this machine run: their upgrades, the digests of their programs, and their single processes.
-//! All of it goes by files in the folder of each node's records.
+//! Tracks what the nodes on this machine run: their upgrades, the digests of their programs, and their
+//! individual processes. Upgrades and process states are exchanged through files in each node's records
+//! folder.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,10 +25,11 @@ use super::{client::io_error, named_files};
 
 const UPGRADE_FILE: &str = "upgrade.json";
 
-/// An upgrade stays with the data that it may have changed.
+/// The stored form of an upgrade. It is kept with the node's data, which the upgrade may have changed.
 #[derive(Serialize, Deserialize)]
 struct Record {
-    /// The program that it has replaced. A node that is given another one drops the upgrade.
+    /// The program that the upgrade replaced. If the node is configured with another program, the upgrade is
+    /// dropped.
     over: String,
     to: Upgrade,
 }
@@ -36,7 +38,7 @@ struct Record {
 pub(super) struct Software {
     nodes: Mutex<BTreeMap<String, Placed>>,
     suspensions: Mutex<Suspensions>,
-    /// Locked while a file is read, so that each is read once.
+    /// The cached digests. They stay locked while a file is read, so that each file is read only once.
     digests: tokio::sync::Mutex<Digests>,
 }
 
@@ -53,7 +55,7 @@ impl Placed {
         self.commands.len() > 1
     }
 
-    /// The programs and scripts that the node runs beside its own program.
+    /// Returns the programs and scripts that the node runs in addition to its own program.
     fn other_files(&self, runs: &Runs) -> BTreeSet<PathBuf> {
         let mut commands = self.commands.to_vec();
         commands.push(vec![String::new(), runs.options.clone()]);
@@ -78,7 +80,8 @@ struct Digests {
     of_nodes: BTreeMap<String, Started>,
 }
 
-/// The digests at the start of a node's process: the files may be replaced while it runs.
+/// The digests at the start of a node's process. They are kept because the files may be replaced while it
+/// runs.
 #[derive(Debug, Clone)]
 struct Started {
     pid: u32,
@@ -86,7 +89,7 @@ struct Started {
     files: BTreeMap<String, String>,
 }
 
-/// Changes with a file's contents.
+/// A file's identity and change time, which change whenever its contents do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Stamp {
     device: u64,
@@ -95,7 +98,7 @@ struct Stamp {
 }
 
 impl Software {
-    /// To be called before a node is started. Returns the upgrade that it has had.
+    /// Registers a node, and returns its stored upgrade. This must be called before the node is started.
     pub(super) fn place(
         &self,
         node: &str,
@@ -104,7 +107,7 @@ impl Software {
         commands: Arc<[Vec<String>]>,
     ) -> Result<Upgrade, BackendError> {
         let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
-        // An earlier supervisor may have left some.
+        // An earlier supervisor may have left suspensions behind.
         write_suspensions(node, &placed, &self.suspensions.lock())?;
         self.nodes.lock().insert(node.to_owned(), placed);
         let file = directory.join(RECORDS).join(UPGRADE_FILE);
@@ -134,7 +137,7 @@ impl Software {
         write().map_err(io_error(format!("record the upgrade of {node}")))
     }
 
-    /// Holds exactly these processes, for a lease from now on.
+    /// Replaces the set of killed and paused processes, with a lease that starts now.
     pub(super) fn set_suspensions(
         &self,
         all: Vec<ProcessSuspension>,
@@ -177,7 +180,7 @@ impl Software {
                     status.runs.digest = program;
                     status.runs.files = files;
                 }
-                // The launcher may not have written it yet.
+                // The launcher may not have written the program's file yet.
                 Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
             }
             match exits::read(&placed.directory.join(RECORDS)) {
@@ -244,7 +247,7 @@ impl Digests {
     }
 }
 
-/// As `sha256sum` prints it, after `sha256:`.
+/// Returns a file's digest as `sha256sum` prints it, with the prefix `sha256:`.
 pub fn digest(mut file: fs::File) -> io::Result<String> {
     let mut hasher = Sha256::new();
     let mut buffer = vec![0; 1 << 18];

@@ -17,7 +17,7 @@ pub(super) enum Group {
     Terminal,
 }
 
-/// Makes the command start in the namespace, and end with this process.
+/// Makes the command start in the namespace, and be killed when this process exits.
 ///
 /// The parent-death signal follows the parent's *thread*, so the command must be spawned on one that lives as
 /// long as the process. The sandbox runs all its tasks on the main thread.
@@ -48,7 +48,7 @@ pub(super) fn confine(command: &mut Command, namespace: OwnedFd, group: Group) {
     }
 }
 
-/// Makes the command start in a process group of its own, and end with the thread that spawns it.
+/// Makes the command start in its own process group, and be killed when the thread that spawns it ends.
 #[allow(unsafe_code, reason = "std offers no other way to request the parent-death signal")]
 pub(super) fn tie(command: &mut Command) {
     use std::os::unix::process::CommandExt;

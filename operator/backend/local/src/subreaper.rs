@@ -1,6 +1,6 @@
-//! The subreaper is the parent of a user's script. It adopts each process that the script leaves, even one in a
-//! session of its own, and kills them all when the script has exited or its own standard input is closed. They
-//! therefore also end with the supervisor, however that ends.
+//! The subreaper is the parent of a user's script. It adopts every process that the script leaves behind,
+//! even one in its own session. It kills them all when the script has exited, or when its own standard input
+//! is closed. They are therefore also killed when the supervisor exits, whatever the cause.
 
 use std::{
     fs,
@@ -23,7 +23,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{LocalError, spawn};
 
-/// The subreaper writes each event as a line to its standard output. Its standard error is the script's output.
+/// An event that the subreaper writes as a line to its standard output. Its standard error carries the
+/// script's output.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ReaperEvent {
     Started,
@@ -57,12 +58,12 @@ fn report(event: &ReaperEvent) -> Result<(), LocalError> {
     writeln!(io::stdout(), "{line}").map_err(LocalError::system("tell how a script does"))
 }
 
-/// Waits for the script and returns its exit code. Orphans that end meanwhile are reaped.
+/// Waits for the script and returns its exit code. Orphans that exit in the meantime are reaped.
 fn wait_for_script(script: Pid) -> Result<i32, LocalError> {
     let watch = move || {
-        // Nothing is sent: an error, too, means that the supervisor is gone.
+        // Nothing is ever sent, so both the end of the input and an error mean that the supervisor is gone.
         io::copy(&mut io::stdin(), &mut io::sink()).ok();
-        // It may have ended just now.
+        // The script may have just exited.
         kill(script, Signal::SIGKILL).ok();
     };
     std::thread::Builder::new().spawn(watch).map_err(LocalError::system("start a thread"))?;
@@ -70,19 +71,21 @@ fn wait_for_script(script: Pid) -> Result<i32, LocalError> {
         match wait() {
             Ok(WaitStatus::Exited(pid, code)) if pid == script => return Ok(code),
             Ok(WaitStatus::Signaled(pid, signal, _)) if pid == script => return Ok(128 + signal as i32),
-            // The latter: an orphan has ended by a real-time signal, for which there is no name.
+            // `EINVAL` means that an orphan was killed by a real-time signal, for which `nix` has no name.
             Ok(_) | Err(Errno::EINTR | Errno::EINVAL) => {}
             Err(errno) => return Err(LocalError::system("wait for a script")(errno.into())),
         }
     }
 }
 
-/// The children of each killed process become this one's, and are killed in the next round.
+/// Kills all remaining processes of the script. The children of each killed process are adopted by this one,
+/// and are killed in the next round.
 fn sweep(group: Pid) -> io::Result<()> {
     // Usually the group is empty.
     killpg(group, Signal::SIGKILL).ok();
     let own = getpid().to_string();
-    // In a process namespace without a /proc of its own, the numbers there are not ours to signal.
+    // In a PID namespace without its own /proc, the ids there belong to another namespace and must not be
+    // signalled.
     if fs::read_link("/proc/self")?.as_os_str() != own.as_str() {
         return Ok(());
     }

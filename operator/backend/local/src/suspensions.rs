@@ -1,5 +1,5 @@
-//! Holds nodes for faults: killed, ended or paused, under a lease. When the lease expires, every node runs
-//! again. When this process hangs, the watchdog resumes paused nodes.
+//! Suspends nodes for faults: it kills them, shuts them down or pauses them, under a lease. When the lease
+//! expires, every node runs again. If this process hangs, the watchdog resumes the paused nodes.
 
 use std::{
     sync::Arc,
@@ -18,15 +18,16 @@ use super::{
     wire::Failure,
 };
 
-/// The longest wait for nodes to change. An orderly end may take longer, and continues.
+/// The longest wait for nodes to change their state. A graceful shutdown may take longer, and continues in
+/// the background.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// The nodes that are held, and their lease.
+/// The suspended nodes, and their lease.
 #[derive(Debug, Default)]
 pub(super) struct Suspensions {
     active: Mutex<Option<ActiveFaults>>,
     changed: Notify,
-    /// Started when a node is first paused.
+    /// The watchdog, which is started when a node is first paused.
     watchdog: Mutex<Option<Watchdog>>,
 }
 
@@ -39,7 +40,8 @@ struct ActiveFaults {
 }
 
 impl Suspensions {
-    /// Stores the desired holds; all other nodes run. Returns the changed nodes, for [`Self::settle`].
+    /// Stores the desired suspensions; all other nodes are to run. Returns the changed nodes, which the
+    /// caller passes to [`Self::settle`].
     pub(super) fn take(
         &self,
         nodes: &Nodes,
@@ -65,7 +67,7 @@ impl Suspensions {
         Ok(changed)
     }
 
-    /// Brings nodes into their desired state. The watchdog gets the paused nodes first.
+    /// Brings nodes into their desired state. The watchdog is sent the nodes to pause before they are paused.
     pub(super) async fn settle(&self, nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
         self.watch()?;
         settle_all(nodes, grace).await?;
@@ -86,7 +88,7 @@ impl Suspensions {
         match &*watchdog {
             None if watched.paused.is_empty() => return Ok(()),
             Some(running) if running.watch(&watched).is_ok() => return Ok(()),
-            // It is gone or hangs, and is replaced.
+            // The watchdog is missing or hangs, so a new one is started.
             None | Some(_) => {}
         }
         let failed = |error: std::io::Error| Failure::Failed(format!("cannot start the watchdog: {error}"));
@@ -117,7 +119,7 @@ impl Suspensions {
                 () = tokio::time::sleep_until(ends.into()) => {}
                 () = self.changed.notified() => continue,
             }
-            // It may have been renewed meanwhile.
+            // The lease may have been renewed in the meantime.
             let ended = self.active.lock().take_if(|active| active.lease.is_expired(Instant::now()));
             let Some(ended) = ended else { continue };
             let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
@@ -132,10 +134,10 @@ impl Suspensions {
     }
 }
 
-/// Settles all nodes at the same time, in their own tasks, which continue when the caller gives up.
+/// Settles all nodes concurrently. Each has its own task, which continues if the caller is cancelled.
 async fn settle_all(nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
     let settled = nodes.into_iter().map(|node| tokio::spawn(async move { settle(&node, grace).await }));
-    // The tasks continue, and the result is observed in the nodes' state.
+    // After a timeout, the tasks continue, and their result is observed in the nodes' state.
     let Ok(all) = timeout(PATIENCE, futures::future::join_all(settled)).await else { return Ok(()) };
     all.into_iter().try_for_each(|one| {
         one.unwrap_or_else(|error| {

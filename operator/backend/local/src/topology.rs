@@ -1,8 +1,8 @@
-//! The network: a hub that routes between nodes, each behind its own veth.
+//! Builds the network: a hub that routes between the nodes, each behind its own veth.
 //!
-//! It is not a bridge, since all namespaces share the kernel's neighbour table, and a hundred nodes that
-//! resolve each other overflow it. Here every route leads to one address and every neighbour is permanent, so
-//! nothing is resolved.
+//! The hub is not a bridge, because all namespaces share the kernel's neighbour table, and a hundred nodes
+//! that resolve each other overflow it. Here, every route leads to one address and every neighbour is
+//! permanent, so nothing needs to be resolved.
 
 use std::{
     fs, io,
@@ -24,16 +24,17 @@ use rtnetlink::{Handle, RouteMessageBuilder};
 
 use super::{namespaces, network::Network, refusal};
 
-/// `default` applies to links that are created later.
+/// The settings that enable IPv4 forwarding. `default` applies to links that are created later.
 const ROUTER_V4: &[Setting] = &[("ipv4/ip_forward", "1"), ("ipv4/conf/default/forwarding", "1")];
-/// A new namespace inherits the host's values. Strict ones do no harm, since routes are symmetric.
+/// The optional settings that turn off reverse path filtering and redirects. A new namespace inherits the
+/// host's values, and strict ones do no harm, since the routes are symmetric.
 const QUIET_ROUTER_V4: &[Setting] = &[
     ("ipv4/conf/all/rp_filter", "0"),
     ("ipv4/conf/default/rp_filter", "0"),
     ("ipv4/conf/all/send_redirects", "0"),
     ("ipv4/conf/default/send_redirects", "0"),
 ];
-/// Addresses are usable at once, and routers are not discovered.
+/// The settings that enable IPv6 forwarding. Addresses are usable at once, and routers are not discovered.
 const ROUTER_V6: &[Setting] = &[
     ("ipv6/conf/all/disable_ipv6", "0"),
     ("ipv6/conf/default/disable_ipv6", "0"),
@@ -50,11 +51,11 @@ const HOST_V6: &[Setting] = &[
     ("ipv6/conf/default/accept_ra", "0"),
 ];
 const LOOPBACK: u32 = 1;
-/// The node's end of its veth, by index.
+/// The interface index of the node's end of its veth.
 const NODE_LINK: u32 = 2;
 /// The hub's end of the veth to the host, if there is one.
 pub(super) const UPLINK: &str = "uplink";
-/// The hub's ends of the nodes' veths, by index from here on.
+/// The first interface index of the hub's ends of the nodes' veths.
 const HUB_LINKS: u32 = 10;
 
 /// A file below `/proc/sys/net`, and its value.
@@ -64,7 +65,7 @@ type Setting = (&'static str, &'static str);
 #[derive(Debug)]
 pub(super) struct Hub {
     handle: Handle,
-    /// The longest burst of TCP segments that stays one packet, in bytes; `None`: the kernel's default.
+    /// The longest burst of TCP segments that stays one packet, in bytes. `None` means the kernel's default.
     burst: Option<u32>,
 }
 
@@ -92,7 +93,7 @@ pub(super) enum TopologyError {
     },
 }
 
-/// The address of the hub's end (0) or the host's (1).
+/// Returns the MAC address of the hub's end (0) or the host's end (1) of the uplink.
 pub(super) fn uplink_mac(side: u8) -> [u8; 6] {
     mac(3, side.into())
 }
@@ -132,7 +133,7 @@ pub(super) async fn build_hub(network: Network) -> Result<Hub, TopologyError> {
     Ok(Hub { handle, burst: answers.means(network.family()).burst })
 }
 
-/// Changes settings of the calling thread's network namespace, where they have another value.
+/// Changes the settings of the calling thread's network namespace that do not have the wanted value yet.
 fn set(settings: &[Setting]) -> Result<(), Refusal> {
     settings.iter().try_for_each(|(key, wanted)| {
         let path = format!("/proc/sys/net/{key}");
@@ -221,7 +222,7 @@ async fn join(
     neighbour(hub, hub_link, own, mac(2, index)).await.map_err(fail("set the hub's neighbour"))
 }
 
-/// The address of the hub for every node. It is used on the veths only.
+/// Returns the address at which every node reaches the hub. It is used only on the veths.
 pub(super) fn gateway(family: Family) -> IpAddr {
     match family {
         Family::V4 => IpAddr::V4(Ipv4Addr::new(169, 254, 1, 1)),
@@ -229,7 +230,7 @@ pub(super) fn gateway(family: Family) -> IpAddr {
     }
 }
 
-/// The number of bits of an address.
+/// Returns the number of bits in an address.
 fn length(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }
@@ -243,7 +244,7 @@ pub(super) async fn add_address(handle: &Handle, link: u32, address: IpAddr) -> 
     request.execute().await
 }
 
-/// A route to one address at the other end of a link; from `source`, if given.
+/// Builds a route to one address at the other end of a link, with `source` as the preferred source address.
 fn route_to(address: IpAddr, link: u32, source: Option<IpAddr>) -> RouteMessage {
     let mut route = route(Family::of(address), link, source);
     route.header.destination_prefix_length = length(address);
@@ -252,7 +253,8 @@ fn route_to(address: IpAddr, link: u32, source: Option<IpAddr>) -> RouteMessage 
     route
 }
 
-/// A route to a block of addresses, or the default route, through a gateway at the other end of a link.
+/// Builds a route to a block of addresses, or the default route, through a gateway at the other end of a
+/// link.
 pub(super) fn route_through(
     gateway: IpAddr,
     link: u32,
@@ -306,7 +308,8 @@ pub(super) async fn neighbour(
     request.link_layer_address(&mac).state(NeighbourState::Permanent).execute().await
 }
 
-/// The limits of bursts, for both ends of a veth: a burst is split if it is longer than either end allows.
+/// Returns the attributes that limit bursts. Both ends of a veth need them, since a burst is split if it is
+/// longer than either end allows.
 fn bursts(limit: u32) -> [LinkAttribute; 4] {
     [
         LinkAttribute::GsoMaxSize(limit),

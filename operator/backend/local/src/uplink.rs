@@ -1,7 +1,8 @@
-//! As root, this machine reaches the nodes' addresses over a veth from the host's network to the hub.
+//! Connects the host's network to the hub with a veth, so that this machine reaches the nodes' addresses.
+//! This needs root.
 //!
-//! The host's end is named after its block of addresses, so that creating the veth claims the block. The veth
-//! ends with the hub's namespace. [`netsplit_links::uplink`] refuses connections from a node to the host.
+//! The host's end is named after its address block, so that creating the veth claims the block. The veth is
+//! removed with the hub's namespace. [`netsplit_links::uplink`] refuses connections from a node to the host.
 
 use std::{io, net::IpAddr};
 
@@ -38,14 +39,15 @@ pub(super) enum UplinkError {
 /// The host's end of the veth.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Uplink {
-    /// The block of addresses that it has claimed.
+    /// The address block that the veth has claimed.
     pub network: Network,
-    /// If the hub dies, another testnet may claim the name. The kernel does not hand the index out again.
+    /// The interface index, which identifies the veth. If the hub dies, another testnet may claim the veth's
+    /// name, but the kernel does not reuse the index.
     index: u32,
 }
 
-/// Connects the network of this process to the hub, which is the namespace of process `sandbox`. It claims the block
-/// of addresses with number `first` if that is free.
+/// Connects the network of this process to the hub, which is the namespace of process `sandbox`. It claims
+/// the block of addresses with number `first` if that is free.
 pub(super) async fn open(sandbox: u32, family: Family, first: u8) -> Result<Uplink, UplinkError> {
     let (connection, handle, _) = rtnetlink::new_connection().map_err(UplinkError::Socket)?;
     let driver = tokio::spawn(connection);
@@ -54,8 +56,8 @@ pub(super) async fn open(sandbox: u32, family: Family, first: u8) -> Result<Upli
     uplink
 }
 
-/// Removes the veth before the hub ends. The kernel would remove it with the hub's namespace, but later, and
-/// the next testnet would find the block of addresses taken.
+/// Removes the veth before the hub ends. The kernel would remove it with the hub's namespace, but only after
+/// a delay, so the next testnet would find the address block still in use.
 pub(super) async fn close(uplink: Uplink) -> Result<(), UplinkError> {
     let (connection, handle, _) = rtnetlink::new_connection().map_err(UplinkError::Socket)?;
     let driver = tokio::spawn(connection);
@@ -81,7 +83,7 @@ async fn claim(handle: &Handle, sandbox: u32, family: Family, first: u8) -> Resu
                 }
                 return linked.map(|()| Uplink { network, index });
             }
-            // Another testnet has just claimed it.
+            // Another testnet has just claimed the block.
             Err(error) if is_errno(&error, libc::EEXIST) => {}
             Err(source) => return Err(UplinkError::Route { what: "create the veth to the hub", source }),
         }
@@ -100,7 +102,7 @@ async fn route_to_hub(handle: &Handle, network: Network, link: u32) -> Result<()
 }
 
 fn name(network: Network) -> String {
-    // Each family has its own numbers.
+    // Each family has its own block numbers.
     match network.family() {
         Family::V4 => format!("netsplit{}", network.number()),
         Family::V6 => format!("netsplit6-{}", network.number()),
@@ -128,7 +130,7 @@ fn veth(network: Network, sandbox: u32) -> LinkMessage {
     message
 }
 
-/// The blocks of addresses that this machine already routes, without the default route.
+/// Returns the address blocks that this machine already routes, except for the default route.
 async fn routes(handle: &Handle, family: Family) -> Result<Vec<(IpAddr, u8)>, UplinkError> {
     let mut wanted = RouteMessageBuilder::<IpAddr>::new().build();
     wanted.header.address_family = address_family(family);

@@ -1,9 +1,9 @@
 //! Resumes paused nodes when the sandbox hangs.
 //!
-//! The watchdog is a process of its own, started before a node is first paused. As a child of the sandbox it
-//! is in the same user namespace, so that it may signal the nodes. It gets the paused processes before they
-//! are paused, and again with each renewal of their lease. It cannot start nodes: those that a fault has
-//! ended wait for the sandbox. When the sandbox dies, its nodes and the watchdog die with it.
+//! The watchdog is a separate process, which is started before a node is first paused. As a child of the
+//! sandbox, it is in the same user namespace, so it may signal the nodes. It is sent the processes before
+//! they are paused, and again with each renewal of their lease. It cannot start nodes, so a node that a fault
+//! keeps down has to wait for the sandbox. When the sandbox dies, its nodes and the watchdog die with it.
 
 use std::{
     io::{self, Write as _},
@@ -34,7 +34,7 @@ use super::{LocalError, WATCHDOG_COMMAND, control_socket};
 /// The processes to resume, unless the next message arrives within the lease.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Watched {
-    /// Process ids, which are also process groups; empty if no node is paused.
+    /// The ids of the paused processes, which are also the ids of their process groups.
     pub(super) paused: Vec<u32>,
     pub(super) lease: Duration,
 }
@@ -43,7 +43,7 @@ pub(super) struct Watched {
 #[derive(Debug)]
 pub(super) struct Watchdog {
     socket: OwnedFd,
-    /// Killed when dropped.
+    /// The watchdog's process, which is killed when this is dropped.
     _child: Child,
 }
 
@@ -59,7 +59,8 @@ impl Watchdog {
         Ok(Self { socket: ours, _child: child })
     }
 
-    /// Fails if the watchdog is gone, or has hung until its socket was full.
+    /// Sends the paused processes to the watchdog. Fails if the watchdog is gone, or has hung for so long
+    /// that its socket is full.
     pub(super) fn watch(&self, watched: &Watched) -> io::Result<()> {
         frame::send(self.socket.as_fd(), &frame::encode(watched)?, &[])
     }
@@ -95,13 +96,14 @@ fn is_readable(control: &OwnedFd, deadline: Option<Instant>) -> io::Result<bool>
 fn resume(paused: &[u32]) {
     let parent = getppid();
     let pids = paused.iter().map(|pid| Pid::from_raw(pid.cast_signed()));
-    // A process id may have been reused, but not by a child of a process that hangs.
+    // A process id may have been reused, but not by a child of the sandbox, which starts nothing while it
+    // hangs.
     for pid in pids.filter(|pid| parent_of(*pid) == Some(parent)) {
         let news = match killpg(pid, Signal::SIGCONT) {
             Ok(()) => format!("lease expired, resumed process {pid}"),
             Err(errno) => format!("cannot resume process {pid}: {errno}"),
         };
-        // A full disk behind the log must not leave the other nodes paused.
+        // A failed write to the log, such as on a full disk, must not leave the other nodes paused.
         writeln!(io::stderr(), "watchdog: {news}").ok();
     }
 }

@@ -25,17 +25,18 @@ pub(super) enum Opening {
         family: Family,
         ports: PeerPorts,
     },
-    /// Only checks whether such a testnet can run. The sandbox answers a `Result<(), Refusal>` and ends.
+    /// A request only to check whether such a testnet can run. The sandbox answers with a
+    /// `Result<(), Refusal>` and exits.
     Trial(Demand),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct NodeSpec {
     pub(super) name: String,
-    /// The number of its address and its veth.
+    /// The number that determines the node's address and its veth.
     pub(super) place: usize,
     pub(super) address: IpAddr,
-    /// Its files are not those that it was last started with.
+    /// Whether the node's files differ from those that it was last started with.
     pub(super) is_changed: bool,
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
@@ -43,14 +44,14 @@ pub(super) struct NodeSpec {
     pub(super) startup: Startup,
 }
 
-/// How a node's process is started.
+/// The command and environment with which a node's process is started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Startup {
     pub(super) command: Vec<String>,
     pub(super) environment: Vec<(String, String)>,
-    /// The command is that of the launcher, which applies the upgrade itself.
+    /// Whether `command` starts the launcher, which applies the upgrade itself.
     pub(super) has_launcher: bool,
-    /// The node's own, without the upgrade.
+    /// The node's own program, without the upgrade.
     pub(super) program: String,
     pub(super) upgrade: Upgrade,
     /// How long a launcher may take to shut the node down.
@@ -63,7 +64,7 @@ pub(super) enum ToSandbox {
         id: u64,
         request: Request,
     },
-    /// The caller has given up.
+    /// The caller has cancelled the call.
     Cancel {
         id: u64,
     },
@@ -71,7 +72,8 @@ pub(super) enum ToSandbox {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// Again with other nodes: see [`Backend::start`](netsplit_backend::Backend::start).
+    /// Starts the nodes. It may be sent again with other nodes: see
+    /// [`Backend::start`](netsplit_backend::Backend::start).
     Start {
         network: Network,
         /// Whether the supervisor has connected the hub to the host's network.
@@ -80,7 +82,7 @@ pub(super) enum Request {
         grace: Duration,
     },
     Nodes,
-    /// The connected socket is attached to the answer.
+    /// Connects to a node's port. The connected socket is attached to the answer.
     Connect {
         address: IpAddr,
         port: u16,
@@ -100,7 +102,7 @@ pub(super) enum Request {
     Renew,
     Evidence,
     Links,
-    /// Standard input, output and error are attached to the request.
+    /// Runs a command in a node's network. Standard input, output and error are attached to the request.
     Exec {
         node: String,
         argv: Vec<String>,
@@ -120,11 +122,11 @@ pub(super) enum Request {
     },
     Stop {
         grace: Duration,
-        /// For the whole shutdown, whatever the grace periods of single processes add up to.
+        /// The time limit for the whole shutdown, even if the grace periods of the processes add up to more.
         limit: Option<Duration>,
     },
     Doctor,
-    /// The agent's process id, for tests and `doctor`.
+    /// Asks for the link agent's process id, for tests and benchmarks.
     AgentPid,
 }
 
@@ -150,7 +152,7 @@ pub(super) enum Response {
 pub(super) enum Failure {
     UnknownNode(String),
     Invalid(String),
-    /// An operating system error number.
+    /// A connection failed with this operating system error number.
     Connect(i32),
     Failed(String),
 }
