@@ -1,7 +1,7 @@
 //! The link agent in a pod. A thread runs the loop of [`netsplit_links::pod`]. Async tasks follow the
 //! operator's stream, call the node shim and admin socket, and answer the kubelet's startup probe.
 //!
-//! A restarted agent adopts its cuts: the kernel holds them in between.
+//! The kernel keeps the cuts in force while the agent restarts, and the new agent adopts them.
 
 mod follow;
 mod links;
@@ -34,24 +34,24 @@ pub const COMMAND: &str = "pod-agent";
 /// The agent's options, from the pod's environment and arguments.
 #[derive(Debug, Clone)]
 pub struct AgentOptions {
-    /// `host:port` of the table server; every address of the host is tried.
+    /// The `host:port` of the table server. Every address of the host is tried.
     pub tables: String,
-    /// The certificate authority (PEM) and the service account token, read for every connection, since both
-    /// change.
+    /// The file with the certificate authority (PEM). It and the service account token in `token` are read
+    /// for every connection, since both can change.
     pub ca: PathBuf,
     pub token: PathBuf,
     pub pod: String,
     pub uid: String,
-    /// The pod's address of the testnet's family.
+    /// The pod's address in the testnet's IP family.
     pub address: IpAddr,
     pub ports: PeerPorts,
-    /// When an agent has had no table for this time, all earlier cuts have expired.
+    /// The lease of faults. Once an agent has had no table for this long, all earlier cuts have expired.
     pub fault_lease: Duration,
     /// The socket of the node shim.
     pub shim: PathBuf,
-    /// Where the node serves `netsplit.admin.v1`; `None` if it does not.
+    /// The socket on which the node serves `netsplit.admin.v1`, if it does.
     pub admin: Option<PathBuf>,
-    /// Where `GET /startup` is answered; port 0 takes any free port.
+    /// The address at which `GET /startup` is answered. Port 0 selects any free port.
     pub startup: SocketAddr,
 }
 
@@ -67,19 +67,20 @@ pub enum PodAgentError {
     Tables(String),
     #[error("cannot start the link agent's thread")]
     Thread(#[source] io::Error),
-    /// The container must be restarted; the kernel holds the cuts until then.
+    /// The container must be restarted. The kernel keeps the cuts in force until then.
     #[error("the link agent's thread ended: {0}")]
     Links(String),
 }
 
-/// Runs the agent until an error that only a restart repairs; dropping the future ends it.
+/// Runs the agent until it meets an error that only a restart can fix. Dropping the future stops the agent.
 pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
     let (ready, readiness) = watch::channel(false);
     let (announced, leader) = watch::channel(None);
     let startup = startup::serve(options.startup, readiness, announced).await?;
     let AgentOptions { address, ports, .. } = options;
     let opened = Links::start(pod::Options { address, ports, renewal: None }).await;
-    // The testnet runs without link faults; the operator reports the reason when one is requested.
+    // If the agent cannot cut or shape links, the testnet still runs. The operator reports the reason when
+    // such a fault is requested.
     let (links, limitations) = match opened {
         Ok((links, cannot_shape)) => {
             if let Some(why) = &cannot_shape {

@@ -1,4 +1,5 @@
-//! Applies rendered objects to the API server, and changes no object that is not the testnet's.
+//! Applies rendered objects to the API server. It never changes an object that does not belong to the
+//! testnet.
 
 mod holder;
 
@@ -29,25 +30,28 @@ use super::{
     versions::{Version, Versions, version_of},
 };
 
-/// A version that no object has: applying with it creates the object, or fails if it exists.
+/// A resource version that no object has. Applying with it creates the object, or fails if the object exists.
 const OF_NONE: &str = "1";
-/// How often an object is looked up if it is created or deleted in between.
+/// The maximum number of attempts to apply an object that is created or deleted between the lookup and the
+/// write.
 const MAX_ATTEMPTS: u32 = 3;
 
 /// The result of an [`apply`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Applied {
-    /// Versions of all applied objects.
+    /// The versions of all applied objects.
     pub versions: Versions,
-    /// `Kind/name` of the objects of removed groups.
+    /// The deleted objects of removed groups, as `Kind/name`.
     pub deleted: Vec<String>,
-    /// A group's pods are being replaced, and the groups after it wait for that: apply again later.
+    /// Whether a group's pods are being replaced. Later groups wait for that, so the caller must apply again
+    /// later.
     pub rolling: bool,
 }
 
-/// Server-side apply as field manager `netsplit`, which takes over fields of other managers. Safe to repeat.
-/// Deletes groups that are no longer rendered. Fails, and names the object, if one of the names belongs to an
-/// object of another owner.
+/// Applies the objects by server-side apply as the field manager `netsplit`, which takes over the fields of
+/// other managers. It also deletes groups that are no longer rendered. It is safe to repeat.
+///
+/// If one of the names belongs to another owner's object, this fails with an error that names the object.
 pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, BackendError> {
     let Some(namespace) = objects.service.namespace() else {
         return Err(BackendError::Invalid("the objects of a testnet have no namespace".to_owned()));
@@ -76,7 +80,7 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
         versions.push(version_of(&applied));
         rolling |= !is_settled(&applied);
     }
-    // Last, since nodes run without it.
+    // The budget comes last, since nodes can run without it.
     let budgets: Api<PodDisruptionBudget> = Api::namespaced(client.clone(), &namespace);
     versions.push(version_of(&put(&budgets, owner, &objects.budget).await?));
 
@@ -85,7 +89,8 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
     Ok(Applied { versions: versions.into_iter().collect(), deleted, rolling })
 }
 
-/// The set to apply; one that waits for others replaces none of its pods.
+/// Returns the StatefulSet to apply. If it `waits` for other sets, it is configured to replace none of its
+/// pods.
 fn in_turn(set: &StatefulSet, waits: bool) -> StatefulSet {
     let mut set = set.clone();
     let partition = if waits { set.spec.replicas } else { Some(0) };
@@ -98,7 +103,7 @@ fn in_turn(set: &StatefulSet, waits: bool) -> StatefulSet {
     set
 }
 
-/// Whether all pods have the newest template and were ready, or the set was just created.
+/// Checks whether all pods have the newest template and have been ready, or the set has just been created.
 fn is_settled(set: &StatefulSet) -> bool {
     let status = set.status.clone().unwrap_or_default();
     let Some(observed) = status.observed_generation else { return true };
@@ -157,8 +162,8 @@ where
     delete_ours(api, owner, &ours, &kept).await
 }
 
-/// Deletes this testnet's objects that the selector finds, except those in `kept`; returns `Kind/name` of
-/// each.
+/// Deletes this testnet's objects that match the selector, except those in `kept`. Returns each as
+/// `Kind/name`.
 pub(super) async fn delete_ours<K>(
     api: &Api<K>,
     owner: &OwnerReference,
@@ -175,8 +180,9 @@ where
     delete_those(api, selector, is_ours).await
 }
 
-/// Deletes the objects of an earlier testnet of the same name; the caller must know that it was deleted. The
-/// cluster does the same, but up to a minute later if the kind `Testnet` was registered only recently.
+/// Deletes the objects of an earlier testnet with the same name. The caller must know that that testnet was
+/// deleted. The cluster does the same, but up to a minute later if the kind `Testnet` was registered only
+/// recently.
 pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError> {
     async fn of<K>(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError>
     where
@@ -195,7 +201,7 @@ pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Resul
     of::<Service>(client, config).await
 }
 
-/// Deletes the objects that the selector and `is_one` accept; returns `Kind/name` of each.
+/// Deletes the objects that match the selector and the predicate. Returns each as `Kind/name`.
 async fn delete_those<K>(
     api: &Api<K>,
     selector: &str,

@@ -50,20 +50,21 @@ use super::{
 const NODE_FOLDER: &str = "/netsplit";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Every watch is renewed after so many seconds. A lost connection is detected at most 5 s later: before a
-/// fault's lease expires.
+/// The number of seconds after which every watch is renewed. A lost connection is detected at most 5 s later,
+/// which is before a fault's lease expires.
 pub const WATCH_SECONDS: u32 = 15;
 
-/// One testnet. Dropping it leaves its objects as they are: they belong to the Testnet object.
+/// The backend of one testnet. Dropping it leaves the testnet's objects in place, since they belong to the
+/// Testnet object.
 pub struct KubernetesBackend {
     client: Client,
     config: Mutex<KubernetesConfig>,
-    /// As applied last.
+    /// The StatefulSets that were applied last.
     sets: Mutex<Vec<StatefulSet>>,
     links: Option<Arc<TestnetLinks>>,
-    /// With `links`.
+    /// The nodes' upgrades. This is set exactly if `links` is.
     upgrades: Option<Arc<Upgrades>>,
-    /// By node, the first word of its command.
+    /// The first word of each node's command, by node name.
     programs: Mutex<BTreeMap<String, String>>,
     applier: Applier,
     pods: watch::Receiver<Pods>,
@@ -72,7 +73,7 @@ pub struct KubernetesBackend {
     _tasks: JoinSet<()>,
 }
 
-/// The pods' problems seen so far.
+/// The pods' problems that have been seen so far.
 #[derive(Debug, Default)]
 pub struct Troubles {
     missing: Missing,
@@ -86,9 +87,11 @@ impl std::fmt::Debug for KubernetesBackend {
 }
 
 impl KubernetesBackend {
-    /// Registers the testnet with the hub and watches its pods; needs a running runtime. Its agents get no
-    /// table before [`apply`](Backend::apply) is called: a new leader first applies the faults of its
-    /// predecessor, if any.
+    /// Registers the testnet with the hub and starts watching its pods. It must be called inside a Tokio
+    /// runtime.
+    ///
+    /// The agents get no table until [`apply`](Backend::apply) is called, so that a new leader can first
+    /// apply the faults of its predecessor, if there are any.
     pub fn new(client: Client, config: KubernetesConfig, hub: &Arc<TableHub>) -> Result<Self, BackendError> {
         let links = if config.faults {
             let links = hub.testnet(&config.namespace, &config.testnet)?;
@@ -156,19 +159,19 @@ impl KubernetesBackend {
         apply(&self.client, &objects).await
     }
 
-    /// The current versions of the testnet's objects.
+    /// Returns the current versions of the testnet's objects.
     pub async fn versions(&self) -> Result<Versions, BackendError> {
         let config = self.config();
         versions(&self.client, &config.namespace, &config.selector()).await
     }
 
-    /// The status of every node's link agent; empty with `faults: off`.
+    /// Returns the status of every node's link agent. The result is empty with `faults: off`.
     pub fn agents(&self) -> Result<Vec<AgentStatus>, BackendError> {
         self.links.as_ref().map_or_else(|| Ok(Vec::new()), |links| links.agents())
     }
 
-    /// What prevents the first pod, in the order of the nodes, from running its node. Must be called several
-    /// times a second.
+    /// Returns the problem that keeps the first affected pod, in node order, from running its node. This must
+    /// be called several times per second.
     pub async fn trouble(&self, seen: &mut Troubles) -> Option<Trouble> {
         let missing = self.missing(&mut seen.missing).await;
         let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
@@ -177,19 +180,21 @@ impl KubernetesBackend {
         seen.lasting.see(trouble, Instant::now())
     }
 
-    /// A machine on which none of the testnet's pods answers, whatever Kubernetes says of them.
+    /// Returns a machine on which none of the testnet's pods answers, whatever status Kubernetes reports for
+    /// them.
     pub fn lost_machine(&self) -> Option<LostMachine> {
         self.lost.borrow().clone()
     }
 
-    /// The UID of each node's pod: a replaced pod has another one. `None` before all pods are known.
+    /// Returns the UID of each node's pod, which changes when the pod is replaced. Returns `None` until all
+    /// pods have been listed.
     pub fn pods(&self) -> Option<BTreeMap<String, String>> {
         let config = self.config();
         let pods = self.pods.borrow();
         pods.listed.then(|| pods.staying(&config))
     }
 
-    /// Changes whenever a pod changes.
+    /// Returns a receiver that is notified whenever a pod changes.
     pub fn changes(&self) -> watch::Receiver<Pods> {
         self.pods.clone()
     }
@@ -203,7 +208,7 @@ impl KubernetesBackend {
         })
     }
 
-    /// The pods, once the first listing is complete: before, every node would seem to be missing.
+    /// Returns the pods once the first listing is complete. Before that, every node would seem to be missing.
     async fn listed(&self) -> Result<Pods, BackendError> {
         let mut pods = self.pods.clone();
         match timeout(LIST_TIMEOUT, pods.wait_for(|pods| pods.listed)).await {
@@ -217,7 +222,7 @@ impl KubernetesBackend {
         Api::namespaced(self.client.clone(), &self.config().namespace)
     }
 
-    /// Fails for a node that a fault holds, so that no user ends a fault by accident.
+    /// Fails if the node is suspended, so that a user cannot end a fault by accident.
     async fn ensure_not_suspended(&self, node: &str) -> Result<(), BackendError> {
         self.config().known(node)?;
         let is_suspended = |node: &NodeStatus| node.suspension.is_some();
@@ -227,8 +232,9 @@ impl KubernetesBackend {
         Ok(())
     }
 
-    /// Deletes a node's pod gracefully: after a forced deletion it could run beside its successor, and two
-    /// nodes with one key would vote. Its StatefulSet creates another pod with the same name and data.
+    /// Deletes a node's pod, so that its StatefulSet creates another one with the same name and data. The
+    /// deletion is graceful: after a forced one, the pod could run alongside its successor, and two nodes
+    /// would vote with one key.
     async fn replace(&self, node: &str) -> Result<(), BackendError> {
         self.ensure_not_suspended(node).await?;
         delete(&self.pod_api(), &self.config().pod_name(node), &DeleteParams::default()).await
@@ -237,8 +243,8 @@ impl KubernetesBackend {
 
 #[async_trait]
 impl Backend for KubernetesBackend {
-    /// Addresses are not known before the pods run: nodes connect to each other by
-    /// [`KubernetesConfig::host`].
+    /// Returns unspecified addresses, since the real ones are unknown until the pods run. Nodes connect to
+    /// each other by [`KubernetesConfig::host`].
     fn places(&self, nodes: &[String]) -> Result<Vec<NodePlace>, BackendError> {
         let config = self.config();
         let place = |node: &String| {
@@ -252,7 +258,7 @@ impl Backend for KubernetesBackend {
         nodes.iter().map(place).collect()
     }
 
-    /// Applies all objects; safe to repeat.
+    /// Applies all objects. It is safe to repeat.
     async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError> {
         self.update(self.config(), &nodes).await.map(drop)
     }
@@ -298,7 +304,7 @@ impl Backend for KubernetesBackend {
             None if desired.is_empty() => Ok(()),
             None => self.links().map(drop),
             Some(links) => {
-                // The agents of all running pods have to confirm.
+                // The pods must be known, since the agents of all running pods have to confirm.
                 self.listed().await?;
                 if let Some(upgrades) = &self.upgrades {
                     upgrades.load().await?;
@@ -383,7 +389,7 @@ impl Backend for KubernetesBackend {
         }
     }
 
-    /// Deletes what [`start`](Backend::start) applied. Does not wait until the pods have ended.
+    /// Deletes what [`start`](Backend::start) applied, without waiting for the pods to terminate.
     async fn stop(&self) -> Result<(), BackendError> {
         let KubernetesConfig { namespace, owner, .. } = &self.config();
         let (ours, none) = (self.config().selector(), BTreeSet::new());

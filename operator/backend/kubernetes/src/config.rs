@@ -14,24 +14,27 @@ use k8s_openapi::{
 use netsplit_backend::BackendError;
 use netsplit_links::Family;
 
-/// The node's container.
+/// The name of the node's container.
 pub const NODE_CONTAINER: &str = "node";
-/// The link agent's container.
+/// The name of the link agent's container.
 pub const AGENT_CONTAINER: &str = "agent";
-/// The testnet that an object belongs to.
+/// The label that names the testnet to which an object belongs.
 pub const TESTNET_LABEL: &str = "netsplit.dev/testnet";
 pub const GROUP_LABEL: &str = "netsplit.dev/group";
-/// The revision of the chain's rules that an object's files or data have, unless it is the first.
+/// The label with the revision of the chain's rules for an object's files or data. It is omitted for the
+/// first revision.
 pub(super) const RULES_LABEL: &str = "netsplit.dev/rules";
 /// The audience of the agents' tokens.
 pub const TOKEN_AUDIENCE: &str = "netsplit.dev/tables";
-/// Where an agent answers whether its pod's node may start, and is told where the leader is.
+/// The port on which an agent reports whether its pod's node may start, and receives the leader's
+/// announcements.
 pub const AGENT_PORT: u16 = 26605;
-/// File name of a node shim, in the agent's image and in the folder that agent and node share.
+/// The file name of the node shim, both in the agent's image and in the folder that the agent and the node
+/// share.
 pub const SHIM_PROGRAM: &str = "netsplit-keeper";
 /// The shim's socket, in the same folder.
 pub const SHIM_SOCKET: &str = "socket";
-/// The folder that agent and node share.
+/// The folder that the agent and the node share.
 pub(super) const SHIM_FOLDER: &str = "/var/run/netsplit-keeper";
 /// The node's admin socket, in the same folder.
 const ADMIN_SOCKET: &str = "admin.sock";
@@ -46,33 +49,33 @@ pub struct KubernetesConfig {
     /// The Testnet object, which owns all rendered objects: they are deleted with it.
     pub owner: OwnerReference,
     pub images: Images,
-    /// Resource requests of each agent, such as `10m` of `cpu`. Without any, a busy machine would delay the
-    /// agent.
+    /// The resource requests of each agent, such as `10m` of `cpu`. Without any, a busy machine would delay
+    /// the agent.
     pub agent_requests: BTreeMap<String, String>,
     pub ports: NodePorts,
-    /// For nodes that are launched in an image of their user's; `images.node` is that image.
+    /// The settings for nodes that are launched in a user's own image, which is then `images.node`.
     pub own_image: Option<OwnImage>,
-    /// Where agents get their tables.
+    /// The address from which agents get their tables.
     pub tables: TablesAddress,
     /// Whether the Service asks Prometheus to scrape the nodes.
     pub scrape_annotations: bool,
-    /// Whether links can be cut, nodes held and clocks set off. Without it pods have no agent, and satisfy
+    /// Whether links can be cut, nodes suspended and clocks shifted. If not, pods have no agent, and satisfy
     /// the restricted Pod Security Standard.
     pub faults: bool,
-    /// Nodes find their peers, so the files of a group's nodes change together or not at all.
+    /// Whether nodes discover their peers. If so, the files of a group's nodes change together or not at all.
     pub discovery: bool,
-    /// The revision of the chain's rules, unless it is the first or the chain has none. The shared files and the
-    /// volumes carry it as a label, which a backup keeps.
+    /// The revision of the chain's rules, or `None` if it is the first or the chain has none. The shared
+    /// files and the volumes carry it as a label, which a backup preserves.
     pub rules: Option<u32>,
-    /// Size of each node's volume, such as `1Gi`; `None`: a node's data is deleted with its pod.
+    /// The size of each node's volume, such as `1Gi`. With `None`, a node's data is deleted with its pod.
     pub storage: Option<String>,
-    /// After this time without a table all faults have expired, and a node may start.
+    /// The lease of faults. After this time without a table, all faults have expired, and a node may start.
     pub fault_lease: Duration,
     pub groups: Vec<GroupSpec>,
     pub addresses: Addresses,
 }
 
-/// Which family of a pod's addresses a testnet uses.
+/// The IP families that determine which of a pod's addresses a testnet uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Addresses {
     /// The family that the testnet requests.
@@ -82,7 +85,8 @@ pub struct Addresses {
 }
 
 impl NodePorts {
-    /// Name, protocol and number of each. Kubernetes refuses a port that is listed twice.
+    /// Returns the name, protocol and number of each port. No port is listed twice, since Kubernetes refuses
+    /// that.
     pub(super) fn listed(self) -> Vec<(&'static str, &'static str, u16)> {
         let mut all = vec![
             ("peer-tcp", "TCP", self.peer),
@@ -103,121 +107,124 @@ impl Addresses {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Images {
-    /// Contains the node's program, which is its entry point with `faults: off`.
+    /// The image that contains the node's program. With `faults: off`, that program must be its entry point.
     pub node: String,
-    /// Its entry point is `netsplit`; it also contains the node shim.
+    /// The agent's image. Its entry point is `netsplit`, and it also contains the node shim.
     pub agent: String,
-    /// `Always`, `IfNotPresent` or `Never`.
+    /// The pull policy: `Always`, `IfNotPresent` or `Never`.
     pub pull_policy: String,
-    /// Secrets of the testnet's namespace with which both are pulled.
+    /// The Secrets in the testnet's namespace with which both images are pulled.
     pub pull_secrets: Vec<String>,
 }
 
-/// What differs for an image that knows nothing of netsplit.
+/// The settings for a user's own image, which was not built for netsplit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnImage {
-    /// Without one, the image's own.
+    /// The user to run as, or `None` for the image's default.
     pub user: Option<u32>,
     pub metrics_path: Option<String>,
 }
 
 /// A node's folder in its container.
 pub const NODE_FOLDER: &str = "/netsplit";
-/// The subcommand that copies the shim into the folder that follows it, for a pod without an agent.
+/// The subcommand that copies the shim into the folder that its argument names. Pods without an agent use it.
 pub const INSTALL_COMMAND: &str = "__install-shim";
 
 /// The ports that the nodes listen on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodePorts {
-    /// TCP and UDP. During a cut no unknown address reaches it, the operator's included.
+    /// The TCP and UDP port for peers. During a cut, no unknown address reaches it, not even the operator's.
     pub peer: u16,
     pub api: u16,
-    /// Has the metrics; the built-in node also answers `/ready` there.
+    /// The port that serves the metrics. The built-in node also answers `/ready` there.
     pub http: u16,
 }
 
-/// How agents find and authenticate the table server.
+/// The details that agents need to find and authenticate the table server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TablesAddress {
-    /// A DNS name with an address for each operator, and the name in the server's certificate.
+    /// A DNS name with an address for each operator. It is also the name in the server's certificate.
     pub service_dns: String,
     pub port: u16,
     /// The certificate authority, as PEM.
     pub ca_pem: String,
 }
 
-/// Nodes that differ only in their ordinal.
+/// A group of nodes that differ only in their ordinal.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct GroupSpec {
     pub name: String,
     pub count: u32,
-    /// Whether the nodes vote: a drain must leave a quorum of these.
+    /// Whether the nodes vote. A drain must leave a quorum of the voting nodes.
     pub validates: bool,
-    /// Resource requests and limits of each node.
+    /// The resource requests and limits of each node.
     pub resources: ResourceRequirements,
-    /// The configured pod template; what a node needs overrides it.
+    /// The configured pod template. The settings that a node needs override it.
     pub pod: PodTemplateSpec,
-    /// The storage class of the volumes; `None`: the cluster's default.
+    /// The storage class of the volumes, or `None` for the cluster's default.
     pub storage_class: Option<String>,
-    /// In place of the testnet's.
+    /// The group's own image, which overrides the testnet's.
     pub image: Option<String>,
-    /// The program that it names itself, in place of the image's entry point.
+    /// The program that the group specifies, which overrides the image's entry point.
     pub program: Option<String>,
 }
 
 impl KubernetesConfig {
-    /// The name of a group's StatefulSet and Secret.
+    /// Returns the name of a group's StatefulSet and Secret.
     pub fn set_name(&self, group: &str) -> String {
         format!("{}-{group}", self.testnet)
     }
 
-    /// The image that a group's pods are made with.
+    /// Returns the image with which a group's pods are created.
     pub(super) fn image_of<'a>(&'a self, group: &'a GroupSpec) -> &'a str {
         group.image.as_ref().unwrap_or(&self.images.node)
     }
 
-    /// The group of a node, also of one that is scaled away.
+    /// Returns the group of a node, even if the node has been scaled away.
     pub(super) fn group_of(&self, node: &str) -> Option<&GroupSpec> {
         let (name, _) = node.rsplit_once('-')?;
         self.groups.iter().find(|group| group.name == name)
     }
 
-    /// The name of a node's pod.
+    /// Returns the name of a node's pod.
     pub fn pod_name(&self, node: &str) -> String {
         format!("{}-{node}", self.testnet)
     }
 
-    /// The host name by which other nodes connect to a node; it stays the same when the pod's address
+    /// Returns the host name by which other nodes connect to a node. It stays the same when the pod's address
     /// changes.
     pub fn host(&self, node: &str) -> String {
         format!("{}.{}", self.pod_name(node), self.service_host())
     }
 
-    /// The name of the headless Service, which has the addresses of all nodes.
+    /// Returns the host name of the headless Service, which resolves to the addresses of all nodes.
     pub fn service_host(&self) -> String {
         format!("{}.{}.svc", self.testnet, self.namespace)
     }
 
-    /// The address at which nodes listen: their own is not known before they run. The kubelet probes a pod's
-    /// first address, which may be of another family than the testnet's.
+    /// Returns the wildcard address on which nodes listen, since their own is unknown until they run. It also
+    /// covers a pod's first address, which the kubelet probes and which may not be in the testnet's IP
+    /// family.
     pub fn bind(&self) -> IpAddr {
         let Addresses { asked, cluster } = self.addresses;
         Family::anywhere(asked.into_iter().chain([cluster]))
     }
 
-    /// Where nodes serve `netsplit.admin.v1` for their pods' agents; `None` without agents.
+    /// Returns the socket on which nodes serve `netsplit.admin.v1` to their pods' agents, or `None` without
+    /// agents.
     pub fn admin_socket(&self) -> Option<PathBuf> {
         self.faults.then(|| Path::new(SHIM_FOLDER).join(ADMIN_SOCKET))
     }
 
-    /// The names of all nodes, group after group.
+    /// Returns the names of all nodes, group by group.
     pub fn node_names(&self) -> impl Iterator<Item = String> {
         self.groups
             .iter()
             .flat_map(|group| (0..group.count).map(move |ordinal| format!("{}-{ordinal}", group.name)))
     }
 
-    /// Selects only the testnet's objects: `app.kubernetes.io/name=netsplit-node,netsplit.dev/testnet=...`.
+    /// Returns the label selector that matches only the testnet's objects:
+    /// `app.kubernetes.io/name=netsplit-node,netsplit.dev/testnet=...`.
     pub fn selector(&self) -> String {
         format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", self.testnet)
     }

@@ -1,4 +1,4 @@
-//! Dry runs: whether the API server would accept a pod and the claims of its volumes.
+//! Dry runs that check whether the API server would accept a pod and its volume claims.
 
 use k8s_openapi::{
     api::{
@@ -19,7 +19,8 @@ pub async fn would_take(client: &Client, set: &StatefulSet, pod: &str) -> kube::
     }
 }
 
-/// The same for the claims, which the set's controller creates before the pod.
+/// Fails if the API server would refuse the pod's volume claims, which the set's controller creates before
+/// the pod.
 pub(super) async fn would_take_claims(client: &Client, set: &StatefulSet, pod: &str) -> kube::Result<()> {
     let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace(set));
     for (_, claim) in claims(set, pod) {
@@ -43,7 +44,7 @@ fn namespace(set: &StatefulSet) -> &str {
     set.metadata.namespace.as_deref().unwrap_or_default()
 }
 
-/// The pod as the set's controller would create it.
+/// Builds the pod as the set's controller would create it.
 fn pod_of(set: &StatefulSet, name: &str) -> Pod {
     let template = set.spec.template.clone();
     let mut spec = template.spec;
@@ -70,7 +71,7 @@ fn pod_of(set: &StatefulSet, name: &str) -> Pod {
     }
 }
 
-/// The claims of a pod, each with the volume name that the pod's containers mount.
+/// Returns the claims of a pod, each with the volume name that the pod's containers mount.
 fn claims(set: &StatefulSet, pod: &str) -> Vec<(String, PersistentVolumeClaim)> {
     let claim = |template: &PersistentVolumeClaim| {
         let volume = template.name_any();
@@ -113,7 +114,7 @@ mod tests {
         assert_eq!((volume.name.as_str(), claim.claim_name.as_str()), ("data", "data-net-v-3"));
     }
 
-    /// An API server with a full quota and the claims of `net-v-0`.
+    /// Returns a mock API server with a full quota, on which the claims of `net-v-0` exist.
     fn full() -> Client {
         let answer = |request: Request<Body>| async move {
             let is_there = request.method() == Method::GET && request.uri().path().ends_with("/data-net-v-0");

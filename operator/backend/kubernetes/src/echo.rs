@@ -1,6 +1,7 @@
-//! Whether UDP passes between two pods on the ports of a testnet: one pod echoes, the other one asks.
+//! Checks whether UDP passes between two pods on a testnet's ports. One pod sends packets, and the other
+//! echoes them.
 //!
-//! `netsplit doctor` runs the two on different machines, and reads the end of the asking pod's log.
+//! `netsplit doctor` runs the two pods on different machines, and reads the end of the sending pod's log.
 
 use std::{
     io,
@@ -12,14 +13,14 @@ use futures::future::try_join_all;
 use netsplit_links::{Family, PeerPorts, shape::LARGEST_PROBE};
 use tokio::{net::UdpSocket, time::timeout};
 
-/// The subcommand of `netsplit` that must call [`serve`], or with an address [`ask`].
+/// The subcommand of `netsplit` that must call [`serve`], or [`ask`] if it has an address.
 pub const COMMAND: &str = "pod-echo";
-/// How the error of [`ask`] begins if ports are blocked.
+/// The prefix of the error that [`ask`] returns if ports are blocked.
 pub const BLOCKED: &str = "no answer on UDP ";
-/// The echoing pod ends by itself after this time, in case `doctor` is killed.
+/// The time after which the echoing pod exits by itself, in case `doctor` is killed.
 pub const LIFE: Duration = Duration::from_mins(2);
 
-/// With the headers of IPv6 and UDP as long as the largest probe of a link.
+/// The test packet. With its IPv6 and UDP headers, it is as long as the largest probe of a link.
 const PACKET: [u8; LARGEST_PROBE as usize - 48] = [b'n'; _];
 const ASK_EVERY: Duration = Duration::from_millis(100);
 const PATIENCE: Duration = Duration::from_secs(4);
@@ -32,13 +33,13 @@ pub enum EchoError {
     Socket(#[from] io::Error),
 }
 
-/// The UDP ports between the pods of a testnet: that of discovery, and those of the probes.
+/// Returns the UDP ports that a testnet's pods use between them: the discovery port and the probe ports.
 pub fn ports() -> [u16; 4] {
     let PeerPorts { peer, probe, control, timed, .. } = PeerPorts::default();
     [peer, probe, control, timed]
 }
 
-/// Ports as a sentence has them.
+/// Formats ports as a comma-separated list for a message.
 pub fn list(ports: &[u16]) -> String {
     ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ")
 }
@@ -62,7 +63,7 @@ async fn echo(socket: UdpSocket) -> io::Result<()> {
     }
 }
 
-/// Fails with those of the [`ports`] on which the pod at this address does not answer.
+/// Tests all [`ports`] of the pod at this address. The error lists the ports on which it does not answer.
 pub async fn ask(address: IpAddr) -> Result<(), EchoError> {
     ask_on(address, &ports(), PATIENCE).await
 }
@@ -80,7 +81,7 @@ async fn ask_on(address: IpAddr, ports: &[u16], patience: Duration) -> Result<()
 }
 
 async fn until_answered(peer: SocketAddr) -> io::Result<()> {
-    // Not connected, so that an ICMP error is silence like any other.
+    // The socket is not connected, so an ICMP error counts as no answer rather than as a failure.
     let socket = UdpSocket::bind((Family::anywhere([Family::of(peer.ip())]), 0)).await?;
     let mut packet = PACKET;
     loop {

@@ -13,7 +13,7 @@
 //!
 //! * `render/` defines how nodes are placed and started.
 //! * `apply/holder.rs` decides which objects belong to a testnet, and which are left alone.
-//! * `tables/` builds what an agent is told, in the protocol of `proto/proto/netsplit/agent`.
+//! * `tables/` builds the tables that are sent to agents, in the protocol of `proto/proto/netsplit/agent`.
 //! * `tables/testnet/ends.rs` decides when a fault ends without an operator.
 //! * `backend/upgrades.rs` upgrades nodes.
 //! * `backend/logs.rs` follows the nodes' logs, and `backend/script.rs` runs a user's script.

@@ -1,6 +1,6 @@
-//! Files that are too large for one ConfigMap or Secret, such as a genesis with many accounts. The operator
-//! [`cut`]s them into parts, one Secret each. A pod mounts all parts as one folder, and [`join`]s its files
-//! before its node starts.
+//! Transfers files that are too large for one ConfigMap or Secret, such as a genesis with many accounts. The
+//! operator [`cut`]s them into parts, with one Secret for each. A pod mounts all parts as one folder, and
+//! [`join`]s its files before its node starts.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -12,14 +12,14 @@ use std::{
 
 /// The hidden command of `netsplit` that calls [`join`].
 pub const COMMAND: &str = "__join";
-/// The node has the same user and group as the container that joins its files.
+/// The mode of joined files. The node has the same user and group as the container that joins them.
 const MODE: u32 = 0o440;
 
 /// The contents of files, by their keys.
 pub(super) type Files<'a> = BTreeMap<String, &'a [u8]>;
 
-/// Parts of at most `most` bytes. The keys of a file's pieces are `KEY.0000`, `KEY.0001` and so on. A file that
-/// fits into a part has one piece, so that it changes at once.
+/// Splits files into parts of at most `most` bytes. The keys of a file's pieces are `KEY.0000`, `KEY.0001`
+/// and so on. A file that fits into a part is never split, so that it changes atomically.
 pub(super) fn cut<'a>(files: &Files<'a>, most: usize) -> Vec<Files<'a>> {
     let mut parts = Vec::new();
     let mut part = Files::new();
@@ -74,7 +74,7 @@ pub fn join(from: &Path, to: &Path, prefix: &str) -> Result<(), JoinError> {
     Ok(())
 }
 
-/// Replaces the file of an earlier try, which is read-only.
+/// Creates a file. It first removes the file of an earlier attempt, which is read-only.
 fn create(path: &Path) -> io::Result<File> {
     if path.exists() {
         fs::remove_file(path)?;
@@ -103,7 +103,7 @@ mod tests {
                 fs::write(from.path().join(key), piece).unwrap();
             }
         }
-        // The second time as after a restart of the pod.
+        // The second round simulates a restart of the pod.
         for _ in 0..2 {
             join(from.path(), to.path(), "a-1.").unwrap();
             assert_eq!(fs::read_dir(to.path()).unwrap().count(), 3);

@@ -1,4 +1,5 @@
-//! Renders names and files to Kubernetes objects. Pure: the same input gives the same objects, byte for byte.
+//! Renders names and files to Kubernetes objects. Rendering is pure: the same input gives the same objects,
+//! byte for byte.
 
 mod budget;
 mod files;
@@ -36,7 +37,7 @@ use super::{
     parts::Files,
 };
 
-/// The mode bit of files that all users may read: only these may be in a ConfigMap.
+/// The mode bit of files that all users may read. Only such files may be put into a ConfigMap.
 const PUBLIC: u32 = 0o004;
 
 /// Why the objects cannot be rendered. No request was sent to the API server.
@@ -72,31 +73,33 @@ pub enum RenderError {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Objects {
     pub service: Service,
-    /// Files that all nodes share, such as the genesis, and the certificate authority of the table server.
+    /// The ConfigMap with the files that all nodes share, such as the genesis, and with the certificate
+    /// authority of the table server.
     pub config_map: ConfigMap,
-    /// One per group, with the files of each of its nodes; and the parts of files that are too large for that.
+    /// One Secret per group with the files of each of its nodes, plus the Secrets for the parts of files that
+    /// are too large for one object.
     pub secrets: Vec<Secret>,
-    /// One for all validators together.
+    /// The disruption budget for all validators together.
     pub budget: PodDisruptionBudget,
-    /// One per group.
+    /// One StatefulSet per group.
     pub stateful_sets: Vec<StatefulSet>,
 }
 
 /// The files of a group's nodes, by the object that contains them.
 struct GroupFiles<'a> {
-    /// In the ConfigMap: path and key.
+    /// The path and key of each file in the ConfigMap.
     shared: Vec<(&'a Path, String)>,
-    /// In the group's Secret: path and key without the pod's name.
+    /// The path and key of each file in the group's Secret. The key does not include the pod's name.
     own: Vec<(&'a Path, String)>,
-    /// Empty for nodes that the launcher starts.
+    /// The node's program. It is empty for nodes that the launcher starts.
     program: &'a str,
     args: &'a [String],
     environment: &'a [(String, String)],
-    /// In the node's container; the agent finds it at the same path.
+    /// The path of the admin socket in the node's container. The agent finds it at the same path.
     admin_socket: Option<&'a Path>,
-    /// How long a shutdown may take, if the chain has set a grace period.
+    /// The time limit of a shutdown, if the chain has set a grace period.
     shutdown_limit: Option<Duration>,
-    /// Changes when a file changes.
+    /// A digest that changes when a file changes.
     digest: String,
 }
 
@@ -142,10 +145,10 @@ pub fn render(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Obje
     Ok(objects)
 }
 
-/// The public files that are the same for every node.
+/// Returns the public files that are the same for every node.
 fn shared_files<'a>(nodes: &[&'a NodeArtifacts]) -> Result<Files<'a>, RenderError> {
     let Some((first, others)) = nodes.split_first() else { return Ok(BTreeMap::new()) };
-    // With a single node, shared and own files cannot be told apart: all go into its Secret.
+    // With a single node, shared files cannot be distinguished from its own, so all go into its Secret.
     let alike = |file: &&NodeFile| {
         !others.is_empty() && file.mode & PUBLIC != 0 && others.iter().all(|node| node.files.contains(file))
     };
@@ -157,7 +160,7 @@ fn shared_files<'a>(nodes: &[&'a NodeArtifacts]) -> Result<Files<'a>, RenderErro
         .collect()
 }
 
-/// Splits the files of a group into shared and own; `None` for a group without nodes.
+/// Splits a group's files into shared files and each node's own. Returns `None` for a group without nodes.
 fn group_files<'a>(
     members: &[&'a NodeArtifacts],
     shared: &Files<'_>,
@@ -192,7 +195,8 @@ fn group_files<'a>(
         None if first.launch().is_some() => ("", &[][..]),
         None => return Err(RenderError::NoProgram { node: first.node.clone() }),
     };
-    // So that a change of the count alone replaces no pod.
+    // With discovery, only the first node's files are digested, so that changing just the count replaces no
+    // pod.
     let digest = digest(if discovery { &members[..1] } else { members });
     let environment = first.environment.as_slice();
     let admin_socket = first.admin_socket.as_deref();
@@ -201,12 +205,12 @@ fn group_files<'a>(
     Ok(Some(GroupFiles { shared, own, program, args, environment, admin_socket, shutdown_limit, digest }))
 }
 
-/// A node reads its files only when it starts, so a changed digest replaces the group's pods, one at a time.
-/// Private files are left out, since they never change alone.
+/// Returns a digest of the nodes' files. A node reads its files only when it starts, so a changed digest
+/// replaces the group's pods, one at a time. Private files are left out, since they never change alone.
 fn digest(members: &[&NodeArtifacts]) -> String {
     let public = members.iter().flat_map(|node| &node.files).filter(|file| file.mode & 0o044 != 0);
     let bytes = public.flat_map(|file| file.path.as_os_str().as_encoded_bytes().iter().chain(&file.contents));
-    // FNV-1a: the same on every machine and in every release.
+    // FNV-1a gives the same result on every machine and in every release.
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
     });
@@ -229,7 +233,8 @@ fn rules_label(config: &KubernetesConfig) -> BTreeMap<String, String> {
     config.rules.iter().map(|rules| (RULES_LABEL.to_owned(), rules.to_string())).collect()
 }
 
-/// The labels that select the pods. Must never change, since a StatefulSet's selector is immutable.
+/// Returns the labels that select the pods. They must never change, since a StatefulSet's selector is
+/// immutable.
 fn selector(config: &KubernetesConfig, group: Option<&GroupSpec>) -> BTreeMap<String, String> {
     let mut labels = labels(config, group);
     labels.remove("app.kubernetes.io/managed-by");
@@ -253,7 +258,7 @@ fn service(config: &KubernetesConfig) -> Service {
         port: port.into(),
         ..ServicePort::default()
     };
-    // Not on the pods, which a change of their annotations would replace.
+    // The scrape annotations go on the Service, since changing the pods' annotations would replace the pods.
     let path = config.own_image.as_ref().map_or(Some("/metrics/labelled"), |own| own.metrics_path.as_deref());
     let scrape =
         [("scrape", "true"), ("port", &config.ports.http.to_string()), ("path", path.unwrap_or_default())];
@@ -277,7 +282,7 @@ fn service(config: &KubernetesConfig) -> Service {
     }
 }
 
-/// The files of a group that are not shared, each under the name of its pod.
+/// Returns a group's files that are not shared. Each key is prefixed with the name of the file's pod.
 fn own_files<'a>(
     config: &KubernetesConfig,
     members: &[&'a NodeArtifacts],
@@ -323,7 +328,7 @@ fn stateful_set(
         spec: StatefulSetSpec {
             replicas: Some(i32::try_from(group.count).unwrap_or(i32::MAX)),
             service_name: Some(config.testnet.clone()),
-            // Starts all pods at once: no validator becomes ready before most of them run.
+            // All pods start at once, since no validator becomes ready until most of them run.
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(StatefulSetUpdateStrategy {
                 type_: Some("RollingUpdate".to_owned()),

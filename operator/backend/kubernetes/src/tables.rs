@@ -1,10 +1,12 @@
-//! The table server: sends link tables to the agents of all testnets, and merges their reports.
+//! The table server sends link tables to the agents of all testnets, and merges their reports.
 //!
-//! Only the leading operator serves. An operator that loses leadership closes its streams. Agents keep their
-//! tables, whose cuts expire with their leases, and follow the next leader, whose tables have a later term. A
-//! new leader must not heal faults that it has not adopted yet. So agents get no table before
+//! Only the leading operator serves. An operator that loses leadership closes its streams. The agents keep
+//! their tables, whose cuts expire with their leases, and follow the next leader, whose tables have a later
+//! term.
+//!
+//! A new leader must not heal faults that it has not adopted yet. Agents therefore get no table until
 //! [`TestnetLinks::set_cuts`], [`TestnetLinks::set_links`], [`TestnetLinks::set_settings`] and
-//! [`TestnetLinks::set_nodes`] were all called, if only with no fault.
+//! [`TestnetLinks::set_nodes`] have all been called, even if without any faults.
 
 mod pairs;
 mod review;
@@ -34,18 +36,18 @@ pub use self::{
     testnet::{AgentStatus, Member, NodeUpgrade, ObservedNode},
 };
 
-/// A change that an agent does not confirm within this time has failed. After a change of leaders an agent
-/// first has to connect to the new one.
+/// The time within which an agent must confirm a change. After a change of leader, an agent first has to
+/// connect to the new one.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
-/// A node that was killed by hand runs again after this time, even if its operator fails.
+/// The time after which a manually killed node runs again, even if its operator fails.
 const CRASH_LEASE: Duration = Duration::from_secs(10);
 
 const LOST_LEADERSHIP: &str = "this operator has lost leadership";
 
-/// Namespace and name of a testnet.
+/// The namespace and name of a testnet.
 type Key = (String, String);
 
-/// All link agents of all testnets.
+/// The hub through which the link agents of all testnets are served.
 #[derive(Debug)]
 pub struct TableHub {
     reviewer: Arc<dyn TokenReviewer>,
@@ -54,7 +56,7 @@ pub struct TableHub {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The term while this operator leads.
+    /// The current term, or `None` if this operator is not the leader.
     term: Option<u64>,
     testnets: BTreeMap<Key, Entry>,
     registrations: u64,
@@ -62,7 +64,7 @@ struct State {
 
 #[derive(Debug)]
 struct Entry {
-    /// Tells the current handle of a testnet from earlier ones.
+    /// The number that distinguishes the current handle of a testnet from earlier ones.
     registration: u64,
     testnet: TestnetState,
 }
@@ -72,7 +74,7 @@ impl TableHub {
         Arc::new(Self { reviewer, state: Mutex::default() })
     }
 
-    /// The gRPC service. Must be served over TLS, since agents send tokens.
+    /// Returns the gRPC service. It must be served over TLS, since agents send tokens.
     pub fn service(self: &Arc<Self>) -> TablesServer<TablesService> {
         TablesServer::new(TablesService::new(Arc::clone(self)))
     }
@@ -84,14 +86,14 @@ impl TableHub {
         state.testnets.clear();
     }
 
-    /// Stops serving and closes all streams. Invalidates all handles of testnets.
+    /// Stops serving, closes all streams, and invalidates the handles of all testnets.
     pub fn resign(&self) {
         let mut state = self.state.lock();
         state.term = None;
         state.testnets.clear();
     }
 
-    /// Registers a testnet, and invalidates earlier handles of it. Fails if this operator does not lead.
+    /// Registers a testnet, and invalidates its earlier handles. Fails if this operator is not the leader.
     pub fn testnet(self: &Arc<Self>, namespace: &str, testnet: &str) -> Result<TestnetLinks, BackendError> {
         let key = (namespace.to_owned(), testnet.to_owned());
         let mut state = self.state.lock();
@@ -119,17 +121,19 @@ fn unconfirmed(what: &str, missing: &[(String, Option<String>)]) -> BackendError
     BackendError::Failed(format!("the link agent of {name}{others} did not {what}: {why}"))
 }
 
-/// The faults of one testnet's agents. Dropping it closes their streams; the faults expire with their leases.
+/// The handle through which one testnet's faults are sent to its agents. Dropping it closes their streams,
+/// and the faults then expire with their leases.
 #[derive(Debug)]
 pub struct TestnetLinks {
     hub: Arc<TableHub>,
     key: Key,
     registration: u64,
-    /// Held until a change is confirmed: undoing it must not undo another change.
+    /// A lock that is kept until a change is confirmed, so that undoing it cannot undo another change.
     changing: tokio::sync::Mutex<()>,
 }
 
-/// What was desired before (`None` at the first call), and which agents must confirm the change.
+/// The result of a change: the previous desired state (`None` on the first call), and the agents that must
+/// confirm.
 type Changed<T> = Result<(Option<T>, Awaited), BackendError>;
 
 impl TestnetLinks {
@@ -144,7 +148,7 @@ impl TestnetLinks {
         self.with(|testnet| testnet.set_members(members, Instant::now()))
     }
 
-    /// What each node runs from its next start on, where that is not what its pod says.
+    /// Sets what each node runs from its next start on, if that differs from what its pod specifies.
     pub fn set_upgrades(&self, upgrades: BTreeMap<String, NodeUpgrade>) -> Result<(), BackendError> {
         self.with(|testnet| testnet.set_upgrades(upgrades, Instant::now()))
     }
@@ -175,8 +179,8 @@ impl TestnetLinks {
         ended.map_err(|missing| unconfirmed("end its node", &missing))
     }
 
-    /// Makes one change at a time, and undoes it if it is not confirmed. `what` names an agent's part of it,
-    /// for errors.
+    /// Makes one change at a time, and undoes it if it is not confirmed. `what` describes the agent's task,
+    /// for error messages.
     async fn change<T>(
         &self,
         wanted: T,
@@ -195,8 +199,8 @@ impl TestnetLinks {
         Err(unconfirmed(what, &missing))
     }
 
-    /// Waits until all awaited agents have confirmed; otherwise returns the names of those that have not,
-    /// each with the reason if it is known.
+    /// Waits until all awaited agents have confirmed. The error lists those that have not, each with the
+    /// reason if it is known.
     async fn confirmed(&self, awaited: &Awaited) -> Result<(), Vec<(String, Option<String>)>> {
         let gone = |_| vec![("every node".to_owned(), Some(LOST_LEADERSHIP.to_owned()))];
         let mut report_count = self.with(|testnet| testnet.report_count.subscribe()).map_err(gone)?;
@@ -220,8 +224,8 @@ impl TestnetLinks {
         }
     }
 
-    /// Renews the leases of all cuts, faulted links, held nodes and settings; fails with the names of those
-    /// that had expired.
+    /// Renews the leases of all cuts, faulted links, suspensions and settings. The error names those that had
+    /// expired.
     pub fn renew(&self) -> Result<(), BackendError> {
         let ended = self.with(|testnet| testnet.renew(Instant::now()))?;
         if ended.is_empty() {
@@ -235,37 +239,37 @@ impl TestnetLinks {
         self.with(|testnet| testnet.end_at(ends, Instant::now()))
     }
 
-    /// One entry per active cut, and per cut that ended recently.
+    /// Returns one entry for each active cut, and for each cut that ended recently.
     pub fn evidence(&self) -> Result<Vec<CutEvidence>, BackendError> {
         self.with(|testnet| testnet.evidence(Instant::now()))
     }
 
-    /// The measurements of the shaped links.
+    /// Returns the measurements of the shaped links.
     pub fn links(&self) -> Result<LinksEvidence, BackendError> {
         self.with(|testnet| testnet.links(Instant::now()))?
     }
 
-    /// What the shim of every node reports.
+    /// Returns what the shim of each node reports.
     pub fn nodes(&self) -> Result<BTreeMap<String, ObservedNode>, BackendError> {
         self.with(|testnet| testnet.observed_nodes(Instant::now()))
     }
 
-    /// How long each node has waited for a processor, as far as its shim measures that.
+    /// Returns how long each node has waited for a processor, if its shim measures that.
     pub fn cpu_waits(&self) -> Result<BTreeMap<String, netsplit_backend::CpuWait>, BackendError> {
         self.with(|testnet| testnet.cpu_waits())
     }
 
-    /// The settings that nodes have reported recently.
+    /// Returns the settings that nodes have reported recently.
     pub fn settings(&self) -> Result<SettingsSeen, BackendError> {
         self.with(|testnet| testnet.settings(Instant::now()))
     }
 
-    /// The nodes whose agents have reported just now.
+    /// Returns the nodes whose agents have reported recently.
     pub fn heard(&self) -> Result<BTreeSet<String>, BackendError> {
         self.with(|testnet| testnet.heard(Instant::now()))
     }
 
-    /// The status of every node's agent.
+    /// Returns the status of every node's agent.
     pub fn agents(&self) -> Result<Vec<AgentStatus>, BackendError> {
         self.with(|testnet| testnet.agents())
     }
@@ -273,7 +277,7 @@ impl TestnetLinks {
 
 /// A part is in force once the agents of all running pods that it newly affects have confirmed it. If one of
 /// them does not confirm it in time, the part is undone for all. The first call undoes nothing: it adopts
-/// what the previous leader left in force, and evidence shows whether it still is.
+/// what the previous leader left in force, and the evidence shows whether that is still in force.
 #[async_trait]
 impl Parts for TestnetLinks {
     async fn set_cuts(&self, cuts: Vec<CutRequest>) -> Result<(), BackendError> {

@@ -1,12 +1,13 @@
-//! The table server's certificate, issued by an authority of its own.
+//! The table server's certificate, which is issued by a dedicated authority.
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose,
 };
 
-/// An authority and the server's certificate issued by it, as PEM. The authority's key is not kept: a new
-/// server certificate comes with a new authority, which agents read for every connection.
+/// A certificate authority and the server certificate that it issued, as PEM. The authority's key is not
+/// kept, so a new server certificate needs a new authority. Agents read the authority again for every
+/// connection.
 #[derive(Clone, PartialEq, Eq)]
 pub struct TablesTls {
     pub ca_pem: String,
@@ -21,7 +22,8 @@ impl std::fmt::Debug for TablesTls {
 }
 
 impl TablesTls {
-    /// Generated once per installation and kept in a Secret. Agents connect to `service_dns`.
+    /// Generates an authority and a certificate for `service_dns`, the name to which agents connect. This is
+    /// done once per installation, and the result is kept in a Secret.
     pub fn generate(service_dns: &str) -> Result<Self, rcgen::Error> {
         let mut authority = CertificateParams::new(Vec::new())?;
         authority.distinguished_name.push(DnType::CommonName, "netsplit tables");

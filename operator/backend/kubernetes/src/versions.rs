@@ -1,4 +1,4 @@
-//! The versions of a testnet's objects, and which of them other managers have changed.
+//! Tracks the versions of a testnet's objects, to find those that other managers have changed.
 
 use std::{collections::BTreeMap, fmt::Debug};
 
@@ -16,30 +16,30 @@ use serde::de::DeserializeOwned;
 
 use super::{apply::api_error, config::MANAGER};
 
-/// Versions by kind and name.
+/// The versions of objects, by kind and name.
 pub type Versions = BTreeMap<String, Version>;
 
 /// The version of one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
-    /// Changes whenever anything except the status changes.
+    /// A number that changes whenever anything except the status changes.
     number: String,
-    /// Tells a recreated object from the earlier one of its name.
+    /// The UID, which distinguishes a recreated object from an earlier one with the same name.
     uid: Option<String>,
-    /// The other manager that changed the object last.
+    /// The last manager other than netsplit that changed the object.
     by: Option<String>,
 }
 
-/// An object that was put back.
+/// An object that was restored to its rendered state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PutBack {
-    /// Kind and name.
+    /// The object's kind and name.
     pub object: String,
-    /// What had happened to it, such as `was changed by kubectl-edit`.
+    /// A description of what had happened to the object, such as `was changed by kubectl-edit`.
     pub what: String,
 }
 
-/// An object's name among the [`Versions`], and its version.
+/// Returns an object's key in [`Versions`], and its version.
 pub(super) fn version_of<K: Resource<DynamicType = ()>>(object: &K) -> (String, Version) {
     let meta = object.meta();
     // The resource version also changes with the status, so the generation is preferred.
@@ -52,13 +52,13 @@ fn changed_by(meta: &ObjectMeta) -> Option<String> {
     let is_other = |entry: &&ManagedFieldsEntry| {
         entry.subresource.as_deref() != Some("status") && entry.manager.as_deref() != Some(MANAGER)
     };
-    // A change of the scale has no time. It counts as the newest, since its entry is removed when the scale
-    // is put back.
+    // A change of the scale has no timestamp. It counts as the newest, since its entry is removed when the
+    // scale is restored.
     let newest = |entry: &&ManagedFieldsEntry| (entry.time.is_none(), entry.time.as_ref().map(|time| time.0));
     meta.managed_fields.iter().flatten().filter(is_other).max_by_key(newest)?.manager.clone()
 }
 
-/// The versions of all objects that a selector finds.
+/// Returns the versions of all objects that match a selector.
 pub(super) async fn versions(
     client: &Client,
     namespace: &str,
@@ -91,26 +91,27 @@ where
     Ok(listed.items.iter().map(version_of).collect())
 }
 
-/// Whether every applied object exists unchanged.
+/// Checks whether every applied object still exists and is unchanged.
 pub fn is_untouched(applied: &Versions, found: &Versions) -> bool {
     let same =
         |(object, was): (&String, &Version)| found.get(object).is_some_and(|now| now.number == was.number);
     applied.iter().all(same)
 }
 
-/// What a second apply has put back. `found` has the versions just before it, and `after` those it returned.
-/// While pods are being replaced (`rolling`), our own applies also change sets.
+/// Returns the objects that a second apply has restored. `found` contains the versions just before that
+/// apply, and `after` those that it returned. While pods are being replaced (`rolling`), our own applies also
+/// change StatefulSets.
 pub fn put_back(applied: &Versions, found: &Versions, after: &Versions, rolling: bool) -> Vec<PutBack> {
     let set = format!("{} ", StatefulSet::kind(&()));
     let one = |(object, was): (&String, &Version)| {
         let after = after.get(object)?;
         let what = match found.get(object) {
             None => "was deleted".to_owned(),
-            // It was unchanged, was changed back, or was changed only in fields that we do not apply.
+            // The object was unchanged, was changed back, or was changed only in fields that we do not apply.
             Some(now) if now.number == after.number && now.uid == after.uid => return None,
             Some(now) if now.uid != after.uid => "was deleted".to_owned(),
-            // Applying the same again changes nothing, so another manager changed the object after `found`;
-            // which one is not known.
+            // Applying the same object again changes nothing, so an unknown manager must have changed it
+            // after `found` was listed.
             Some(now) if now.number == was.number => {
                 if rolling && object.starts_with(&set) {
                     return None;

@@ -1,4 +1,4 @@
-//! The rendered objects of a testnet, as they are sent to the API server.
+//! Tests of a testnet's rendered objects, as they are sent to the API server.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -172,7 +172,7 @@ fn the_configured_pod_template_is_merged_with_what_a_node_needs() {
     let claim = &set.spec.volume_claim_templates.as_ref().unwrap()[0];
     assert_eq!(claim.spec.as_ref().unwrap().storage_class_name.as_deref(), Some("fast"));
     let plain = set_of(group("validator", 4)).spec;
-    // These two cannot be changed in an existing set.
+    // These two fields cannot be changed in an existing set.
     assert_eq!(set.spec.selector, plain.selector);
     assert_eq!(claim.metadata, plain.volume_claim_templates.unwrap()[0].metadata);
 
@@ -198,7 +198,7 @@ fn the_configured_pod_template_is_merged_with_what_a_node_needs() {
     assert_eq!(pod, expected);
 }
 
-/// A missing request defaults to the limit; a quota of limits requires one in every container.
+/// A missing request defaults to the limit. A quota on limits requires a limit in every container.
 #[test]
 fn a_node_has_small_requests_unless_requests_or_limits_are_configured() {
     let of = |resources: serde_json::Value| {

@@ -1,4 +1,4 @@
-//! Follows the table server: one stream at a time, to the leader's address.
+//! Follows the table server. The agent has one stream at a time, which is connected to the leader.
 
 use std::{
     collections::BTreeSet,
@@ -23,30 +23,33 @@ use tonic::{
 use super::{AgentOptions, PodAgentError, links::Links, settings::PodSetting, shim::NodeShim};
 use crate::tables::wire;
 
-/// The pause before the next round over all addresses doubles from the first value to the last, less a random
-/// part.
+/// The initial pause between two rounds of connection attempts. It doubles up to `LAST_PAUSE`, and each pause
+/// is shortened by a random amount.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LAST_PAUSE: Duration = Duration::from_secs(2);
-/// After a stream of at least this duration, the pause starts again from the first value.
+/// The time for which a stream must have lasted before the pause is reset to `FIRST_PAUSE`.
 const PROVEN_LIFE: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// From the request to the first response, which waits for a token review.
+/// The time limit from the request to the first response, which has to wait for a token review.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
-/// A lost connection to the leader is detected within the sum of both.
+/// The interval between keepalive pings. A lost connection to the leader is detected within this time plus
+/// `KEEPALIVE_TIMEOUT`.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often counters are reported: after a fault or a heal, while they only grow, and while there are none.
+/// The intervals at which counters are reported: `BUSY` after a fault or a heal, `STEADY` while the counters
+/// only grow, and `IDLE` while there are none.
 const BUSY: Duration = Duration::from_millis(100);
 const STEADY: Duration = Duration::from_millis(500);
 const IDLE: Duration = Duration::from_secs(1);
-/// A fault or a heal is normally proven within this time.
+/// The time within which a fault or a heal is normally proven.
 const PROVING: Duration = Duration::from_secs(3);
-/// Shaped links are reported at most this often: with many nodes they are most of a report.
+/// The minimum interval between reports of shaped links. With many nodes, they make up most of a report.
 const SHAPED: Duration = Duration::from_millis(500);
-/// Reports that may wait for a slow operator. Counters only grow, so a dropped report loses nothing.
+/// The number of reports that may wait for a slow operator. Counters only grow, so nothing is lost if a
+/// report is dropped.
 const QUEUE: usize = 4;
 
-/// Why this kernel or container cannot cut or shape links, as sentences.
+/// The reasons why this kernel or container cannot cut or shape links, as sentences.
 pub(super) struct Limitations {
     pub(super) unable: Option<String>,
     pub(super) cannot_shape: Option<String>,
@@ -69,18 +72,18 @@ pub(super) struct Follower {
     /// Whether the newest table shapes or probes links here.
     shapes: bool,
     shaped_at: Option<Instant>,
-    /// The links that are probed from or to this pod, and since when.
+    /// The links that are probed from or to this pod. `pairs_since` is when this set last changed.
     pairs: BTreeSet<u64>,
     pairs_since: Instant,
-    /// Why the newest table is not in force; part of every report until one is.
+    /// The reason why the newest table is not in force. It is part of every report until a table is accepted.
     refused: Option<Refusal>,
 }
 
-/// How a stream ended.
+/// The reason why a stream ended.
 enum End {
-    /// Another stream may succeed.
+    /// The stream failed, but another one may succeed.
     Stream(String),
-    /// The agent cannot go on.
+    /// The agent cannot continue.
     Agent(PodAgentError),
 }
 
@@ -126,12 +129,12 @@ impl Follower {
         })
     }
 
-    /// Returns the error that only a restart of the agent repairs.
+    /// Follows the table server until an error occurs that only a restart of the agent can fix.
     pub(super) async fn run(mut self) -> PodAgentError {
         let mut pause = FIRST_PAUSE;
         let mut logged = String::new();
         loop {
-            // Before the name, whose addresses may be old.
+            // An announced address is tried before the DNS name, whose addresses may be outdated.
             if let Some(address) = self.announced() {
                 let began = Instant::now();
                 match self.follow(address).await {
@@ -171,13 +174,14 @@ impl Follower {
         }
     }
 
-    /// Where a leader has announced itself since the last call.
+    /// Returns the address from which a leader has announced itself since the last call, if any.
     fn announced(&mut self) -> Option<SocketAddr> {
         let leader = self.leader.borrow_and_update();
         leader.filter(|_| leader.has_changed()).map(|address| SocketAddr::new(address, self.port))
     }
 
-    /// An announcement shortens the pause, but not to nothing: anyone can send one.
+    /// Waits before the next round. An announcement shortens the pause, but not to zero, since anyone can
+    /// send one.
     async fn pause(&mut self, lasts: Duration) {
         let least = lasts.min(FIRST_PAUSE);
         sleep(least).await;
@@ -186,7 +190,8 @@ impl Follower {
         }
     }
 
-    /// After a whole lease without a table all earlier cuts have expired, so the node may start.
+    /// Lets the node start if no table has arrived for a whole lease, since all earlier cuts have expired by
+    /// then.
     fn give_up_waiting(&self) {
         if self.started.elapsed() >= self.options.fault_lease {
             self.shim.give_up_waiting();
@@ -222,7 +227,7 @@ impl Follower {
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        // TCP and TLS together.
+        // This timeout covers both the TCP and the TLS handshake.
         let channel = timeout(2 * CONNECT_TIMEOUT, channel.connect())
             .await
             .map_err(|_| End::Stream("it does not answer".to_owned()))?
@@ -249,7 +254,7 @@ impl Follower {
             .await
             .map_err(|_| End::Stream("it does not answer".to_owned()))??
             .into_inner();
-        // It would be outdated when this stream ends.
+        // A pending announcement is discarded, since it would be outdated when this stream ends.
         self.leader.mark_unchanged();
 
         let mut tick = interval(BUSY);
@@ -281,7 +286,8 @@ impl Follower {
         }
     }
 
-    /// Whether counters or the node's state are due to be reported again; the last report was at `reported`.
+    /// Checks whether the counters or the node's state are due to be reported again. The last report was sent
+    /// at `reported`.
     fn is_report_due(&self, reported: Instant) -> bool {
         let Report { cuts, sent, received, .. } = &self.last;
         let is_counting = !(cuts.is_empty() && sent.is_empty() && received.is_empty());
@@ -304,7 +310,8 @@ impl Follower {
             message.process_holds.iter().map(of_process).collect::<Result<_, _>>().map_err(unread)?;
         let instructed = self.shim.instruct(table.version, &message.upgrade, of_processes);
         instructed.map_err(|error| End::Stream(format!("cannot write to the shim's folder: {error}")))?;
-        // Applied before the node may start, also when the links cannot be cut.
+        // The suspension and the setting are applied before the node may start, even if the links cannot be
+        // cut.
         self.shim.apply(table.version, suspension);
         self.setting.apply(table.version, message.setting.as_ref().map(wire::setting::read_setting));
         let version = Some(wire::version(table.version));
@@ -332,7 +339,8 @@ impl Follower {
                 }
             },
         };
-        // A node also runs in a pod that cannot be cut: the operator refuses the cuts that need it.
+        // The node starts even in a pod whose links cannot be cut. The operator refuses the cuts that need
+        // this pod.
         if refused.is_none() || self.links.is_none() {
             self.ready.send_replace(true);
         }
@@ -360,13 +368,14 @@ impl Follower {
         message.hello = hello;
         message.node = self.shim.status().as_ref().map(wire::node::status);
         message.processes = self.shim.processes();
-        // After the status, so that a node is never reported down without the exits that led to it.
+        // The exits are read after the status, so that a node is never reported down without the exits that
+        // caused it.
         message.exits = self.shim.exits();
         message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
         message.setting = self.setting.seen().map(wire::setting::seen);
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {
-            // A full queue drains when the operator reads; otherwise the stream ends.
+            // A full queue drains when the operator reads again. If it never does, the stream ends.
             Ok(()) | Err(mpsc::error::TrySendError::Full(_)) => Ok(()),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(End::Stream("the stream is closed".to_owned())),
         }

@@ -10,26 +10,26 @@ use netsplit_links::{
 };
 use tokio::sync::oneshot;
 
-/// Hands requests to the thread, one at a time.
+/// Sends requests to the thread, one at a time.
 #[derive(Debug)]
 pub(super) struct Links(Caller);
 
 #[derive(Debug)]
 pub(super) enum StartError {
-    /// The kernel or the container does not allow it; the sentence says what.
+    /// The kernel or the container does not allow links to be cut, and the message says why.
     Unable(String),
     Thread(io::Error),
 }
 
 impl Links {
-    /// Also returns why links can be cut but not shaped here, if so.
+    /// Starts the thread. If links can be cut but not shaped here, this also returns the reason.
     pub(super) async fn start(options: pod::Options) -> Result<(Self, Option<String>), StartError> {
         let (ours, theirs) = frame::pair().map_err(StartError::Thread)?;
         let (opened, open) = oneshot::channel();
         let work = move || match PodAgent::open(options) {
             Ok(agent) => {
                 drop(opened.send(Ok(agent.cannot_shape().map(str::to_owned))));
-                // The other end sees the socket close.
+                // After an error, the other end notices that the socket is closed.
                 if let Err(error) = agent.run(&theirs) {
                     tracing::error!(error = error_chain(&error), "the link agent's thread ends");
                 }

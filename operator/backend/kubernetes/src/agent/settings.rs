@@ -1,4 +1,4 @@
-//! What faults set in the pod's node, by the newest table.
+//! Applies the fault settings in the newest table to the pod's node.
 
 use std::{path::PathBuf, time::Duration};
 
@@ -7,7 +7,7 @@ use netsplit_links::pod::Version;
 
 #[derive(Debug)]
 pub(super) struct PodSetting {
-    /// `None` of a node without an admin socket.
+    /// The connection to the node, or `None` if the node has no admin socket.
     node: Option<NodeSetting>,
     /// The version of the table that was applied last.
     applied: Option<Version>,
@@ -30,12 +30,12 @@ impl PodSetting {
         }
     }
 
-    /// `None` while the node does not answer.
+    /// Returns the setting that the node reports, or `None` while the node does not answer.
     pub(super) fn seen(&self) -> Option<SettingSeen> {
         self.node.as_ref()?.seen()
     }
 
-    /// Waits until the node reports something else.
+    /// Waits until the node reports a change.
     pub(super) async fn changed(&mut self) {
         match &mut self.node {
             Some(node) => node.changed().await,

@@ -1,5 +1,5 @@
-//! The shim of the pod's node: the agent installs it into the folder that both containers mount, and calls
-//! its socket there.
+//! Controls the shim of the pod's node. The agent installs the shim into the folder that both containers
+//! mount, and connects to its socket there.
 
 use std::{
     fs, io,
@@ -21,20 +21,22 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::config::SHIM_PROGRAM;
 
-/// Short, since a new shim starts its node only after the first command.
+/// The pause between connection attempts. It is short, since a new shim starts its node only after the first
+/// command.
 const CONNECT_PAUSE: Duration = Duration::from_millis(50);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often the shim is queried while the node is held or not running, and otherwise.
+/// The interval at which the shim is queried while the node is suspended or not running. `IDLE` applies
+/// otherwise.
 const BUSY: Duration = Duration::from_millis(100);
 const IDLE: Duration = Duration::from_secs(1);
-/// The node's user runs it.
+/// The mode of the shim's program, which the node's user must be able to run.
 const PROGRAM_MODE: u32 = 0o755;
 
-/// Copies the shim's program to where the node's container runs it from. A shim that is running there is
-/// not affected.
+/// Copies the shim's program into the folder from which the node's container runs it. A shim that is already
+/// running there is not affected.
 pub fn install(program: &Path, folder: &Path) -> io::Result<()> {
     let new = folder.join(format!("{SHIM_PROGRAM}.new"));
-    // The node can write here too: a link that it left must not be followed.
+    // The node can write here too, so a symbolic link that it left must not be followed.
     match fs::remove_file(&new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
@@ -46,10 +48,10 @@ pub fn install(program: &Path, folder: &Path) -> io::Result<()> {
     fs::rename(new, folder.join(SHIM_PROGRAM))
 }
 
-/// What the newest table commands the shim to do.
+/// The command for the shim, according to the newest table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Command {
-    /// No table was applied yet: a hold in force stays.
+    /// No table has been applied yet, so an existing suspension stays in force.
     Unknown,
     Free,
     Suspend {
@@ -63,7 +65,7 @@ impl Command {
         match self {
             Self::Free => Request::Free,
             Self::Suspend { fault, lease } => match lease.remaining(Instant::now()) {
-                // The hold has expired, and must not begin again.
+                // The suspension has expired, and must not begin again.
                 left if left < Duration::from_millis(1) => Request::Status,
                 left => Request::Suspend { fault, lease: left },
             },
@@ -79,7 +81,7 @@ pub(super) struct NodeShim {
     seen: watch::Receiver<Option<Status>>,
     /// The version of the table that was applied last.
     applied: Option<Version>,
-    /// The one that both containers mount.
+    /// The folder that both containers mount.
     folder: PathBuf,
     suspends_processes: bool,
     _task: AbortOnDropHandle<()>,
@@ -101,8 +103,8 @@ impl NodeShim {
         }
     }
 
-    /// Leaves a table's upgrade and its holds of single processes where shim and launcher read them. To be called
-    /// before [`Self::apply`], which may start the node.
+    /// Writes a table's upgrade and its suspensions of individual processes to the files that the shim and
+    /// the launcher read. This must be called before [`Self::apply`], which may start the node.
     pub(super) fn instruct(
         &mut self,
         version: Version,
@@ -122,32 +124,32 @@ impl NodeShim {
         processes::write_suspensions(&self.folder, &suspensions)
     }
 
-    /// Whether a fault holds the node, or one of its processes.
+    /// Checks whether a fault suspends the node or one of its processes.
     pub(super) fn is_suspended(&self) -> bool {
         self.suspends_processes || self.status().is_some_and(|status| status.suspension.is_some())
     }
 
-    /// What the launcher reports of the node's processes.
+    /// Returns the launcher's report of the node's processes.
     pub(super) fn processes(&self) -> String {
         let read = processes::read_states(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's processes"))
             .unwrap_or_default()
     }
 
-    /// The exits that the launcher has recorded. They outlast the node's container.
+    /// Returns the exits that the launcher has recorded. They survive a restart of the node's container.
     pub(super) fn exits(&self) -> String {
         let read = exits::read(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's exits")).unwrap_or_default()
     }
 
-    /// How long the node has waited for a processor, if the shim measures that.
+    /// Returns how long the node has waited for a processor, if the shim measures that.
     pub(super) fn cpu_wait(&self) -> Option<cpu_wait::CpuWait> {
         let read = cpu_wait::read(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's wait for a processor"))
             .unwrap_or_default()
     }
 
-    /// Applies the hold that a table has for the node, unless a newer table was applied.
+    /// Applies a table's suspension of the node, unless a newer table has been applied.
     pub(super) fn apply(&mut self, version: Version, suspension: Option<(ProcessFault, Duration)>) {
         if self.applied.is_some_and(|applied| version <= applied) {
             return;
@@ -159,7 +161,7 @@ impl NodeShim {
         });
     }
 
-    /// No table was received in time: the node may start.
+    /// Lets the node start if no table has been received.
     pub(super) fn give_up_waiting(&self) {
         self.command.send_if_modified(|command| {
             let is_changed = *command == Command::Unknown;
@@ -170,7 +172,7 @@ impl NodeShim {
         });
     }
 
-    /// The last status; `None` while the shim does not answer.
+    /// Returns the latest status, or `None` while the shim does not answer.
     pub(super) fn status(&self) -> Option<Status> {
         *self.seen.borrow()
     }
@@ -178,7 +180,7 @@ impl NodeShim {
     /// Waits until the node's status changes.
     pub(super) async fn changed(&mut self) {
         if self.seen.changed().await.is_err() {
-            // Its task has ended: nothing changes any more.
+            // The task has ended, so there are no more changes.
             std::future::pending::<()>().await;
         }
     }
@@ -201,7 +203,7 @@ async fn follow(
     }
 }
 
-/// Sends commands to one shim until it ends.
+/// Sends commands to one shim until it exits.
 async fn control(
     stream: UnixStream,
     commands: &mut watch::Receiver<Command>,
@@ -223,7 +225,7 @@ async fn control(
         tokio::select! {
             changed = commands.changed() => if changed.is_err() { return Ok(()) },
             () = sleep(if is_busy { BUSY } else { IDLE }) => {}
-            // The shim sends nothing but responses: this is the end of its stream.
+            // The shim sends nothing but responses, so this is the end of its stream.
             _ = stream.fill_buf() => return Err(io::ErrorKind::UnexpectedEof.into()),
         }
     }
@@ -232,7 +234,7 @@ async fn control(
 async fn ask(stream: &mut BufReader<UnixStream>, request: Request) -> io::Result<Status> {
     stream.write_all(format!("{request}\n").as_bytes()).await?;
     let mut line = String::new();
-    // The node could listen at this socket instead of the shim.
+    // The length is limited, since the node could listen on this socket in place of the shim.
     if stream.take(MAX_LINE as u64).read_line(&mut line).await? == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }

@@ -1,8 +1,11 @@
-//! `GET /startup`: whether the node may start. A negative answer is delayed, so that the node starts as soon
-//! as it may and not only at the kubelet's next probe.
+//! The agent's HTTP endpoints.
 //!
-//! `POST /leader`: its sender leads. Anyone can say so, and that is harmless: the agent checks the certificate at
-//! that address as at any other, and goes on to those of the operator's name.
+//! `GET /startup` reports whether the node may start. A negative answer is delayed, so that the node starts
+//! as soon as it may, and not only at the kubelet's next probe.
+//!
+//! `POST /leader` announces that its sender is the leader. Anyone can claim that, which is harmless: the
+//! agent checks the certificate at that address as it does at any other, and then continues with the
+//! addresses of the operator's DNS name.
 
 use std::{
     future::Future,
@@ -26,13 +29,13 @@ use tokio::{
 
 use super::PodAgentError;
 
-/// The whole request with which a leader announces itself. The leader does not wait for the response. Agents of
-/// earlier releases accept only these exact bytes.
+/// The whole request with which a leader announces itself. The leader does not wait for the response. Agents
+/// of earlier releases accept only these exact bytes.
 pub(in super::super) const LEADER_REQUEST: &[u8] = b"POST /leader HTTP/1.0\r\n\r\n";
-/// Less than the kubelet's timeout.
+/// The longest delay of a negative answer. It is shorter than the kubelet's timeout.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(8);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// Enough for `GET /startup` and a kubelet's headers.
+/// The maximum size of a request. It is enough for `GET /startup` with a kubelet's headers.
 const MAX_REQUEST: usize = 4096;
 const MAX_CONNECTIONS: usize = 8;
 
@@ -44,7 +47,7 @@ struct Connection {
     leader: watch::Sender<Option<IpAddr>>,
 }
 
-/// Listens, and returns the future that serves, which ends only with an error.
+/// Starts listening, and returns the future that serves requests. That future ends only with an error.
 pub(super) async fn serve(
     address: SocketAddr,
     readiness: watch::Receiver<bool>,
@@ -60,7 +63,7 @@ pub(super) async fn serve(
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => continue,
                 Err(error) => return failed(error),
             };
-            // A kubelet opens fewer connections: the excess is dropped.
+            // A kubelet never needs this many connections, so the excess is dropped.
             let Ok(permit) = Arc::clone(&room).try_acquire_owned() else { continue };
             let connection =
                 Connection { peer: peer.ip(), readiness: readiness.clone(), leader: leader.clone() };
@@ -115,7 +118,8 @@ mod tests {
 
     const PROBE: &[u8] = b"GET /startup HTTP/1.1\r\n\r\n";
 
-    /// Sends the bytes, and returns the client's end, the server's end, and the state of an agent that is ready.
+    /// Sends the bytes, and returns the client's end, the server's end, and the state of an agent that is
+    /// ready.
     async fn send(request: &[u8]) -> (TcpStream, TcpStream, Connection) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

@@ -1,5 +1,5 @@
-//! Which owner holds a name that a testnet needs. Objects of other owners are neither changed nor deleted,
-//! and remaining objects of an earlier testnet of the same name do not count as this one's.
+//! Finds out who owns the objects whose names a testnet needs. Objects of other owners are neither changed
+//! nor deleted. Leftover objects of an earlier testnet with the same name do not count as this testnet's.
 
 use std::{collections::BTreeSet, fmt::Debug};
 
@@ -22,40 +22,41 @@ use crate::{
     render::Objects,
 };
 
-/// Objects per page of a listing: a namespace may have very many other pods.
+/// The number of objects per page of a listing. A namespace may have very many unrelated pods.
 const PAGE: u32 = 500;
-/// The most names in a message.
+/// The maximum number of names in a message.
 const MAX_LISTED: usize = 5;
-/// The name of a pod's claim is this and the pod's name.
+/// The prefix that, followed by a pod's name, gives the name of the pod's volume claim.
 const CLAIM: &str = "data-";
 
-/// The owner of the object that has a name.
+/// The owner of an object whose name the testnet needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Holder {
-    /// This testnet; the UID is the object's.
+    /// The object belongs to this testnet. The value is the object's UID.
     Ours(String),
-    /// An earlier testnet of this name: Kubernetes deletes its objects.
+    /// The object belongs to an earlier testnet with this name, so Kubernetes will delete it.
     Earlier,
-    /// No owner, and the testnet's labels, but no operator has applied it: as after a restore from a backup.
-    /// Labels can be copied, so it is not taken.
+    /// The object has the testnet's labels but no owner, and no operator has applied it, as after a restore
+    /// from a backup. Labels can be copied, so the object is not adopted.
     Restored,
-    /// Another owner, if the object has one.
+    /// The object is unrelated to the testnet. The value names its owner, if it has one.
     Other(Option<String>),
 }
 
-/// Whether a testnet may have the names that it needs.
+/// The availability of the names that a testnet needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Names {
     Free,
-    /// Objects of an earlier testnet of the same name still exist; the sentence names them.
+    /// Objects of an earlier testnet with the same name still exist. The message names them.
     Awaited(String),
-    /// Objects of other owners have some of the names; the sentence names them and says what to do.
+    /// Objects of other owners use some of the names. The message names them and says what to do.
     Taken(String),
 }
 
-/// For objects that belong to the testnet directly. An object without an owner is the testnet's too if it has
-/// all our labels and was applied by us: its Testnet was deleted with `--cascade=orphan`, or the owner
-/// reference was removed.
+/// Determines the owner of an object of a kind that belongs directly to the testnet.
+///
+/// An object without an owner also counts as the testnet's if it has all our labels and was applied by us. In
+/// that case, its Testnet was deleted with `--cascade=orphan`, or the owner reference was removed.
 pub(super) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
     let owners = || meta.owner_references.iter().flatten();
     let group = |one: &OwnerReference| one.api_version.split('/').next().map(str::to_owned);
@@ -73,7 +74,8 @@ pub(super) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
     }
 }
 
-/// For objects that a StatefulSet of the testnet creates; `sets` has the UIDs of the existing sets.
+/// Determines the owner of an object of a kind that the testnet's StatefulSets create. `sets` contains the
+/// UIDs of the existing sets.
 fn holder_of_created(meta: &ObjectMeta, testnet: &str, sets: &BTreeSet<String>) -> Holder {
     let owners = || meta.owner_references.iter().flatten();
     let is_ours = if owners().next().is_none() {
@@ -97,13 +99,13 @@ fn is_marked(meta: &ObjectMeta, testnet: &str) -> bool {
     has(APP_LABEL, APP) && has(TESTNET_LABEL, testnet)
 }
 
-/// Whether an operator applied the object: labels alone can be copied.
+/// Checks whether an operator applied the object. Labels alone do not prove that, since they can be copied.
 fn is_applied(meta: &ObjectMeta) -> bool {
     let mut managers = meta.managed_fields.iter().flatten();
     managers.any(|one| one.manager.as_deref() == Some(MANAGER) && one.operation.as_deref() == Some("Apply"))
 }
 
-/// The object that has a name now. Needs only the right to list.
+/// Returns the metadata of the object with this name, if it exists. This needs only the permission to list.
 pub(super) async fn find<K>(api: &Api<K>, name: &str) -> Result<Option<ObjectMeta>, BackendError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -114,7 +116,7 @@ where
     Ok(found.items.into_iter().next().map(|object| object.metadata))
 }
 
-/// All objects of a kind that match, read page by page.
+/// Returns the metadata of all matching objects of a kind, which it reads page by page.
 async fn all<K>(api: &Api<K>, which: ListParams) -> Result<Vec<ObjectMeta>, BackendError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -132,12 +134,12 @@ where
     }
 }
 
-/// Objects that have names which the testnet needs.
+/// Objects that use names which the testnet needs.
 #[derive(Debug, Default)]
 struct InTheWay {
-    /// As a message names them.
+    /// The objects, as they are named in a message.
     named: Vec<String>,
-    /// As `kubectl` names them.
+    /// The objects, as arguments of `kubectl`.
     arguments: Vec<String>,
 }
 
@@ -149,7 +151,7 @@ impl InTheWay {
     }
 }
 
-/// The holders of the names that the testnet needs.
+/// The objects that are in the testnet's way, grouped by the kind of their owner.
 #[derive(Debug, Default)]
 struct Survey {
     earlier: Vec<String>,
@@ -170,7 +172,7 @@ impl Survey {
     fn names(&self, namespace: &str, testnet: &str) -> Names {
         if !self.taken.named.is_empty() {
             let objects = first_few(&self.taken.named, MAX_LISTED);
-            // Only what the message names; the next message names the others.
+            // The command deletes only the objects that the message names. The next message names the others.
             let delete = self.taken.arguments[..self.taken.arguments.len().min(MAX_LISTED)].join(" ");
             return Names::Taken(format!(
                 "testnet `{testnet}` needs names that other objects have in namespace {namespace}: {objects}. These are not changed: rename \
@@ -197,8 +199,8 @@ impl Survey {
     }
 }
 
-/// Checks every name that is derived from the testnet's. Must be called before the testnet is watched and
-/// applied.
+/// Checks every name that is derived from the testnet's name. This must be called before the testnet is
+/// watched and applied.
 pub async fn names(
     client: &Client,
     config: &KubernetesConfig,
@@ -214,7 +216,7 @@ pub async fn names(
     add_holders::<Secret>(client, config, &secrets, &mut survey).await?;
     add_holders::<StatefulSet>(client, config, &of_groups, &mut survey).await?;
 
-    // Includes groups that are about to be removed: their pods are the testnet's.
+    // This includes groups that are about to be removed, since their pods belong to the testnet.
     let marked = ListParams::default().labels(&config.selector());
     let found = all(&namespaced::<StatefulSet>(client, config), marked).await?;
     let ours = found.iter().filter_map(|meta| match holder(meta, &config.owner) {
@@ -234,7 +236,8 @@ pub async fn names(
         for meta in found {
             let name = meta.name.clone().unwrap_or_default();
             let holder = holder_of_created(&meta, &config.testnet, &sets);
-            // Pods of an earlier testnet may have names of other groups.
+            // The pods of an earlier testnet are included whatever their names, since it may have had other
+            // groups.
             let is_needed = name.strip_prefix(prefix).is_some_and(|pod| pods.contains(pod));
             if is_needed || holder == Holder::Earlier {
                 survey.add(kind, &name, holder);
@@ -244,8 +247,8 @@ pub async fn names(
     Ok(survey.names(&config.namespace, &config.testnet))
 }
 
-/// The revision of the rules that a testnet's shared files or volumes have, also those that were restored from a
-/// backup or have lost their owner. `None` if it has neither yet.
+/// Returns the revision of the rules that is recorded on a testnet's shared files or volumes, including those
+/// that were restored from a backup or have lost their owner. Returns `None` if the testnet has neither yet.
 pub async fn recorded_rules(
     client: &Client,
     namespace: &str,
@@ -273,7 +276,7 @@ where
     Api::namespaced(client.clone(), &config.namespace)
 }
 
-/// Adds the holders of these names to the survey.
+/// Adds the owners of the objects with these names to the survey.
 async fn add_holders<K>(
     client: &Client,
     config: &KubernetesConfig,

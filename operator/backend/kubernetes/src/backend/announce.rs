@@ -1,7 +1,7 @@
-//! Tells agents that are not connected where the leader is.
+//! Announces the leader's address to agents that are not connected.
 //!
-//! They look for it by a name, whose old address a cluster's DNS may give them for 30 s after the operator's pod
-//! was replaced: as long as a fault's lease.
+//! Agents look the leader up by a DNS name. After the operator's pod is replaced, a cluster's DNS may return
+//! the old address for 30 s, which is as long as a fault's lease.
 
 use std::{collections::BTreeSet, io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ const EVERY: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 64;
 
-/// Runs until the backend is dropped, or another operator leads.
+/// Sends announcements until the backend is dropped or another operator becomes the leader.
 pub(super) async fn follow(
     mut pods: watch::Receiver<Pods>,
     configs: watch::Receiver<KubernetesConfig>,
@@ -47,7 +47,8 @@ pub(super) async fn follow(
     }
 }
 
-/// A failure is usual: the agent has not started yet, or a policy closes its port. It still has the name.
+/// Announces the leader to one agent. Failures are normal: the agent may not have started yet, or a network
+/// policy may block its port. The agent can still use the DNS name.
 async fn announce(agent: SocketAddr) {
     let send = async { TcpStream::connect(agent).await?.write_all(LEADER_REQUEST).await };
     if let Err(error) = timeout(TIMEOUT, send).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {

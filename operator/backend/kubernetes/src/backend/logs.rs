@@ -1,7 +1,8 @@
-//! Follows the log of a node's container through the API server, and that of each container that replaces it.
+//! Follows the log of a node's container through the API server, and the log of each container that replaces
+//! it.
 //!
-//! The kubelet rotates a log without telling its readers, which may lose lines then. It serves only the newest file,
-//! so a first line that has changed shows a rotation.
+//! The kubelet rotates a log without notifying its readers, which may then lose lines. It serves only the
+//! newest file, so a changed first line reveals a rotation.
 
 use std::time::Duration;
 
@@ -18,21 +19,23 @@ use tokio::{
 use super::pods::{Incarnation, Pods};
 use crate::config::NODE_CONTAINER;
 
-/// A longer line is passed on in pieces.
+/// The maximum size of one piece of a line. A longer line is passed on in several pieces.
 const PIECE_BYTES: u64 = 64 << 10;
-/// Of a line, enough for the time with which it begins.
+/// The number of bytes that are read to get the timestamp at the start of a line.
 const STAMP_BYTES: i64 = 64;
-/// The kubelet looks at the sizes of logs as often.
+/// The interval between checks for a rotation. The kubelet checks the sizes of logs at the same interval.
 const ROTATION_EVERY: Duration = Duration::from_secs(10);
-/// For a call, and for the stream to reach the line that a call has shown.
+/// The time limit for an API call, and for the stream to reach the line that a call has returned.
 const ANSWER_LIMIT: Duration = Duration::from_secs(6);
-/// A container whose stream has ended is reported as ended within this time.
+/// The time within which a container is reported as terminated after its stream has ended.
 const ENDED_LIMIT: Duration = Duration::from_secs(5);
-/// Clients and proxies close a stream that is silent for longer. The next one begins where that ended.
+/// The silence after which clients and proxies may close a stream. The next stream resumes where that one
+/// ended.
 const IDLE: Duration = Duration::from_secs(50);
 const REOPEN_PAUSE: Duration = Duration::from_millis(500);
 
-/// How far the log of one container is read. Lines are known by the times that the container's runtime gave them.
+/// The read position in one container's log. Lines are identified by the timestamps that the container
+/// runtime gave them.
 #[derive(Clone, Debug)]
 struct Place {
     container: Incarnation,
@@ -44,12 +47,12 @@ struct Follower<'a> {
     api: Api<Pod>,
     pod: String,
     pods: watch::Receiver<Pods>,
-    /// `None` between two containers.
+    /// The read position, or `None` between two containers.
     place: watch::Sender<Option<Place>>,
     sink: &'a dyn LogSink,
 }
 
-/// Until `asks` is closed.
+/// Passes the log of a pod's node to `sink` until `asks` is closed.
 pub(super) async fn follow(
     api: Api<Pod>,
     pod: String,
@@ -64,7 +67,7 @@ pub(super) async fn follow(
     }
 }
 
-/// Returns the lines up to this time, without their times. Later ones arrive through the stream.
+/// Returns the lines up to the time `last`, without their timestamps. Later lines arrive through the stream.
 fn text_until(log: &[u8], last: Option<Timestamp>) -> Vec<u8> {
     let lines = log.split_inclusive(|byte| *byte == b'\n').filter_map(Line::of);
     lines.filter(|line| Some(line.stamp) <= last).flat_map(|line| line.text).copied().collect()
@@ -75,7 +78,7 @@ impl Follower<'_> {
         self.pods.borrow().incarnation(&self.pod)
     }
 
-    /// Returns when the pods are no longer watched.
+    /// Reads the logs of one container after another. Returns only when the pods are no longer watched.
     async fn read_all(&self) -> Option<std::convert::Infallible> {
         let mut pods = self.pods.clone();
         pods.wait_for(|pods| pods.listed).await.ok()?;
@@ -110,7 +113,7 @@ impl Follower<'_> {
         }
     }
 
-    /// Until the container has ended.
+    /// Reads one container's log until the container has terminated.
     async fn read_container(&self, place: Place) {
         let container = place.container.clone();
         self.place.send_replace(Some(place));
@@ -136,10 +139,11 @@ impl Follower<'_> {
         }
     }
 
-    /// Passes on the lines after the last one that was read. `heard` is when the newest has arrived.
+    /// Passes on the lines after the last one that was read. `heard` is set to the time at which the newest
+    /// line arrived.
     async fn stream(&self, heard: &mut Instant) -> Result<(), String> {
         let mut known = self.place.borrow().as_ref().and_then(|place| place.last);
-        // The API has whole seconds, and some clients round them up.
+        // The API accepts only whole seconds, and some clients round up, so the time is rounded down here.
         let since_time = known.and_then(|last| Timestamp::from_second(last.as_second()).ok());
         let params = LogParams { follow: true, since_time, ..params() };
         let stream = self.api.log_stream(&self.pod, &params).await.map_err(|error| unread(&error))?;
@@ -180,14 +184,15 @@ impl Follower<'_> {
         }
     }
 
-    /// The time of the first line that is kept, or of the first of the last few.
+    /// Returns the timestamp of the first line that the kubelet has kept, or of the first of the last
+    /// `tail_lines` lines.
     async fn stamp(&self, tail_lines: Option<i64>) -> Result<Option<Timestamp>, String> {
         let bytes = self.read(tail_lines, STAMP_BYTES).await?;
         let said = || format!("the kubelet said: {}", String::from_utf8_lossy(&bytes).trim());
         (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
     }
 
-    /// The beginning of the log, or of its last few lines.
+    /// Returns up to `limit_bytes` from the beginning of the log, or of its last `tail_lines` lines.
     async fn read(&self, tail_lines: Option<i64>, limit_bytes: i64) -> Result<Vec<u8>, String> {
         let params = LogParams { tail_lines, limit_bytes: Some(limit_bytes), ..params() };
         let read = async {
@@ -199,7 +204,7 @@ impl Follower<'_> {
         timeout(ANSWER_LIMIT, read).await.map_err(|error| unread(&error))?
     }
 
-    /// Answers each ask, and looks for rotations in between.
+    /// Completes each flush request, and checks for rotations in between.
     async fn confirm(&self, mut asks: LogAsks) {
         loop {
             tokio::select! {
@@ -213,7 +218,7 @@ impl Follower<'_> {
                     }
                     self.sink.whole(asked);
                 }
-                // A call that fails here loses no line, and the one at the end has to succeed.
+                // A failure here loses no line, since the check for the final flush request has to succeed.
                 () = sleep(ROTATION_EVERY) => if let Err(why) = self.look_for_rotation().await {
                     tracing::debug!(pod = self.pod, why, "cannot tell whether a log was rotated");
                 },

@@ -1,8 +1,8 @@
-//! Notices a machine of the cluster that is lost. Kubernetes does so only after 40 s or more, and until then
-//! reports its pods as running.
+//! Detects when a machine of the cluster is lost. Kubernetes does so only after 40 s or more, and until then
+//! reports the machine's pods as running.
 //!
-//! A machine is there while an agent on it reports, or while its kernel answers a connection to a node's API. The
-//! kernel also answers for a process that hangs or has ended, and no fault touches that port.
+//! A machine counts as alive while an agent on it reports, or while its kernel answers a connection to a
+//! node's API. The kernel answers even if the process hangs or has exited, and no fault affects that port.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,22 +24,24 @@ use super::pods::{Placed, Pods};
 use crate::{config::KubernetesConfig, tables::TestnetLinks};
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Long enough for the kernel to repeat a lost SYN once.
+/// The connection timeout, which is long enough for the kernel to retransmit a lost SYN once.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_200);
-/// The pods of a machine that are tried, each this much later than the one before: the first usually answers.
+/// The number of a machine's pods that are tried. Each attempt starts `STAGGER` after the previous one, since
+/// the first pod usually answers.
 const TRIED: usize = 3;
 const STAGGER: Duration = Duration::from_millis(100);
-/// With the 2 s for which an agent's report counts, this is below the time after which a run finds its faults
-/// unproven, which would hide the cause.
+/// The silence after which a machine counts as lost. Even with the 2 s for which an agent's report stays
+/// valid, this is shorter than the time after which a run declares its faults unproven, which would hide the
+/// cause.
 const LOST_AFTER: Duration = Duration::from_secs(2);
-/// Nodes that a sentence names, at most.
+/// The maximum number of nodes that a message names.
 const NAMED: usize = 5;
 
 /// A machine on which none of a testnet's pods answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostMachine {
     pub name: String,
-    /// The testnet's nodes on it.
+    /// The testnet's nodes on the machine.
     pub nodes: Vec<String>,
     /// The port that was tried.
     pub port: u16,
@@ -58,13 +60,14 @@ impl fmt::Display for LostMachine {
     }
 }
 
-/// Since when each machine has not answered.
+/// The time since which each silent machine has not answered.
 #[derive(Debug, Default)]
 struct Silences(BTreeMap<String, Instant>);
 
 impl Silences {
-    /// Records the machines that did not answer between `asked` and `now`; returns the first lost one, and since
-    /// when it is silent. One look is never enough: this process may have been stopped during it.
+    /// Records the machines that did not answer between `asked` and `now`. Returns the first lost one, and
+    /// the time since which it has been silent. One check is never enough, since this process may have been
+    /// stopped during it.
     fn see(&mut self, silent: &[&str], asked: Instant, now: Instant) -> Option<(&str, Instant)> {
         self.0.retain(|name, _| silent.contains(&name.as_str()));
         for name in silent {
@@ -75,7 +78,7 @@ impl Silences {
     }
 }
 
-/// Keeps `lost` up to date until the backend is dropped, or another operator leads.
+/// Keeps `lost` up to date until the backend is dropped or another operator becomes the leader.
 pub(super) async fn follow(
     pods: watch::Receiver<Pods>,
     configs: watch::Receiver<KubernetesConfig>,
@@ -105,7 +108,7 @@ pub(super) async fn follow(
     }
 }
 
-/// The running pods of each machine on which no agent reports.
+/// Returns the running pods of each machine on which no agent reports.
 fn unheard_machines(placed: Vec<Placed>, heard: &BTreeSet<String>) -> BTreeMap<String, Vec<Placed>> {
     let mut machines: BTreeMap<String, Vec<Placed>> = BTreeMap::new();
     for pod in placed.into_iter().filter(|pod| pod.is_running || heard.contains(&pod.node)) {
@@ -115,7 +118,7 @@ fn unheard_machines(placed: Vec<Placed>, heard: &BTreeSet<String>) -> BTreeMap<S
     machines
 }
 
-/// Whether the kernel behind one of these pods accepts or refuses a connection.
+/// Checks whether the kernel behind one of these pods accepts or refuses a connection.
 async fn any_answers(pods: &[Placed], port: u16) -> bool {
     let ask = |(turn, address): (u32, SocketAddr)| async move {
         sleep(STAGGER * turn).await;

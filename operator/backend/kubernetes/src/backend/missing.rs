@@ -1,5 +1,5 @@
-//! Pods that their StatefulSet does not create. A dry run tells whether the API server would accept them; if
-//! so, the set's controller is made to retry.
+//! Handles pods that their StatefulSet does not create. A dry run shows whether the API server would accept
+//! them. If it would, the set's controller is made to retry.
 
 mod outdated;
 
@@ -17,27 +17,29 @@ use crate::{
     dry_run::{would_take, would_take_claims},
 };
 
-/// A pod that is being replaced is missing for less than this.
+/// The longest time for which a pod is normally missing while it is replaced.
 const REPLACED_WITHIN: Duration = Duration::from_secs(2);
-/// How often the API server is queried while a pod is missing.
+/// The interval at which the API server is queried while a pod is missing.
 const CHECK_EVERY: Duration = Duration::from_secs(3);
-/// If a pod that would be accepted is missing for longer, only the events of its set have the reason.
+/// The time within which an acceptable pod should be created. After that, only its set's events can explain
+/// why it is missing.
 const CREATED_WITHIN: Duration = Duration::from_secs(20);
 /// An annotation whose change triggers the set's controller, and has no other effect.
 const REMINDED: &str = "netsplit.dev/reminded";
 
-/// The missing pods seen so far.
+/// The state of the search for missing pods.
 #[derive(Debug, Default)]
 pub(super) struct Missing {
     since: Option<Instant>,
     checked: Option<Instant>,
     trouble: Option<Trouble>,
-    /// When pods that never ran were last compared with the newest template.
+    /// The time at which pods that never ran were last compared with the newest template.
     compared: Option<Instant>,
 }
 
 impl KubernetesBackend {
-    /// Why pods are missing, if any are for longer than a replacement takes. Must be called repeatedly.
+    /// Returns why a pod is missing, if one has been for longer than a replacement takes. This must be called
+    /// repeatedly.
     pub(super) async fn missing(&self, seen: &mut Missing) -> Option<Trouble> {
         if seen.compared.is_none_or(|compared| compared.elapsed() >= CHECK_EVERY) {
             seen.compared = Some(Instant::now());
@@ -60,7 +62,7 @@ impl KubernetesBackend {
             ordinal.is_some_and(|ordinal| ordinal.parse::<u32>().is_ok())
         };
         let sets = self.sets.lock().clone();
-        // `None`: nothing was applied yet. What prevents that is reported elsewhere.
+        // There is no set if nothing has been applied yet. The reason for that is reported elsewhere.
         let set = sets.iter().find(of_node)?;
         let accepted = match would_take_claims(&self.client, set, &pod).await {
             Ok(()) => would_take(&self.client, set, &pod).await,
@@ -82,7 +84,7 @@ impl KubernetesBackend {
         seen.trouble.clone()
     }
 
-    /// Changes the set, so that its controller retries at once. By itself it retries after pauses that double
+    /// Changes the set, so that its controller retries at once. Otherwise it retries after pauses that double
     /// up to 15 minutes.
     async fn trigger(&self, set: &StatefulSet) {
         let name = set.name_any();

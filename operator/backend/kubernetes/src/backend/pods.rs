@@ -30,7 +30,7 @@ use crate::{
     tables::{Member, TestnetLinks},
 };
 
-/// Reasons of waiting containers that do not resolve by themselves.
+/// The waiting reasons of containers that do not resolve by themselves.
 const FAILURES: [&str; 7] = [
     "CreateContainerConfigError",
     "CreateContainerError",
@@ -41,19 +41,21 @@ const FAILURES: [&str; 7] = [
     "RunContainerError",
 ];
 
-/// A deleted pod that is still there this long after its grace period has no kubelet to remove it.
+/// The time after its grace period at which a deleted pod that still exists is assumed to have no kubelet to
+/// remove it.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// Where a node's pod is.
+/// The location of a node's pod.
 #[derive(Debug, Clone)]
 pub(super) struct Placed {
     pub(super) node: String,
     pub(super) machine: String,
-    /// Of the testnet's family, on which the node listens.
+    /// The pod's address in the testnet's IP family, on which the node listens.
     pub(super) address: IpAddr,
-    /// Of the cluster's first family, on which the operator listens.
+    /// The pod's address in the cluster's primary IP family, which is the family that the operator listens
+    /// on.
     pub(super) first_address: IpAddr,
-    /// As its kubelet has last reported.
+    /// Whether the node's container is running, according to the kubelet's last report.
     pub(super) is_running: bool,
 }
 
@@ -66,7 +68,8 @@ pub(super) struct Incarnation {
 }
 
 impl Incarnation {
-    /// Whether it is the next one on purpose: the first of a new pod, or one of another image.
+    /// Checks whether this start deliberately follows `before`: it is the first start in a new pod, or the
+    /// next start with another image.
     pub(super) fn replaces(&self, before: &Self) -> bool {
         if self.pod_uid == before.pod_uid {
             self.restarts == before.restarts + 1 && self.image != before.image
@@ -82,7 +85,7 @@ pub struct Pods {
     /// Whether the first listing is complete.
     pub listed: bool,
     by_name: BTreeMap<String, Arc<Pod>>,
-    /// How often each pod was replaced while watched.
+    /// The number of times that each pod was replaced while it was watched.
     replaced: BTreeMap<String, u32>,
 }
 
@@ -123,19 +126,19 @@ impl Pods {
         self.by_name.get(pod).map(Arc::as_ref)
     }
 
-    /// The node's container that runs in this pod.
+    /// Returns the current start of the node's container in this pod, if that container is running.
     pub(super) fn incarnation(&self, pod: &str) -> Option<Incarnation> {
         let pod = self.by_name.get(pod).filter(|pod| state(pod) == NodeState::Running)?;
         let status = container(pod)?;
         Some(Incarnation { pod_uid: pod.uid(), restarts: status.restart_count, image: status.image.clone() })
     }
 
-    /// The address of a pod's ports, from which its node also sends.
+    /// Returns the address of a pod's ports, which is also the source address of its node's packets.
     pub fn address(&self, pod: &str, family: Family) -> Option<IpAddr> {
         address(self.by_name.get(pod)?, Some(family))
     }
 
-    /// The status of every node, by its pod.
+    /// Returns the status of every node, as derived from its pod.
     pub fn statuses(&self, config: &KubernetesConfig) -> Vec<NodeStatus> {
         let family = config.addresses.family();
         config
@@ -158,12 +161,13 @@ impl Pods {
             .collect()
     }
 
-    /// What prevents the first affected pod from running its node.
+    /// Returns the problem that keeps the first affected pod from running its node.
     pub(super) fn trouble(&self, config: &KubernetesConfig) -> Option<Trouble> {
         config.node_names().find_map(|node| Trouble::of(self.by_name.get(&config.pod_name(&node))?))
     }
 
-    /// By node, the UID of its pod. One that is being deleted is left out: that is known before its node exits.
+    /// Returns the UID of each node's pod, by node name. A pod that is being deleted is left out, so a
+    /// deletion is known before the node exits.
     pub(super) fn staying(&self, config: &KubernetesConfig) -> BTreeMap<String, String> {
         let uid = |node: String| {
             let pod = self.by_name.get(&config.pod_name(&node))?;
@@ -172,7 +176,7 @@ impl Pods {
         config.node_names().filter_map(uid).collect()
     }
 
-    /// The pods that have an address, without those that are ending in order.
+    /// Returns the pods that have an address, except for those that are shutting down gracefully.
     pub(super) fn placed(&self, config: &KubernetesConfig) -> Vec<Placed> {
         let now = Timestamp::now();
         let place = |node: String| {
@@ -192,13 +196,13 @@ impl Pods {
         config.node_names().filter_map(place).collect()
     }
 
-    /// The first node without a pod.
+    /// Returns the first node that has no pod.
     pub(super) fn missing(&self, config: &KubernetesConfig) -> Option<String> {
         let has_none = |node: &String| !self.by_name.contains_key(&config.pod_name(node));
         config.node_names().filter(|_| self.listed).find(has_none)
     }
 
-    /// Pending pods of the testnet that are not being deleted.
+    /// Returns the testnet's pending pods that are not being deleted.
     pub(super) fn unstarted(&self) -> Vec<Arc<Pod>> {
         let is_one = |pod: &&Arc<Pod>| {
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
@@ -225,7 +229,7 @@ impl Pods {
     }
 }
 
-/// The image of the node's container, and its digest as the kubelet reports it.
+/// Returns the image of the node's container, and its digest as the kubelet reports it.
 fn runs(pod: &Pod) -> Runs {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
     let image = containers.filter(|one| one.name == NODE_CONTAINER).find_map(|one| one.image.clone());
@@ -239,7 +243,7 @@ pub(super) fn container(pod: &Pod) -> Option<&ContainerStatus> {
     statuses.iter().find(|status| status.name == NODE_CONTAINER)
 }
 
-/// A pod's address of this family; without one, its first address.
+/// Returns a pod's address in this IP family, or its first address if `family` is `None`.
 pub fn address(pod: &Pod, family: Option<Family>) -> Option<IpAddr> {
     let status = pod.status.as_ref()?;
     let all = status.pod_ips.iter().flatten().map(|address| &address.ip).chain(&status.pod_ip);
@@ -247,12 +251,12 @@ pub fn address(pod: &Pod, family: Option<Family>) -> Option<IpAddr> {
     all.find(|address| family.is_none_or(|family| Family::of(*address) == family))
 }
 
-/// How often the node's container was restarted in its pod.
+/// Returns how often the node's container was restarted in its pod.
 pub fn restarts(pod: &Pod) -> u32 {
     container(pod).map_or(0, |status| status.restart_count.unsigned_abs())
 }
 
-/// The state of the node's container.
+/// Returns the state of the node's container.
 pub fn state(pod: &Pod) -> NodeState {
     let status = pod.status.as_ref();
     let all = |statuses: Option<&Vec<ContainerStatus>>| statuses.cloned().unwrap_or_default();

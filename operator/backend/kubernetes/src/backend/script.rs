@@ -1,7 +1,8 @@
-//! Runs a user's script in a pod of its own. No link table names that pod, so no fault keeps it from the nodes' API.
+//! Runs a user's script in its own pod. No link table names that pod, so no fault keeps it from reaching the
+//! nodes' APIs.
 //!
-//! The pod is deleted when the script has ended or is given up. Without an operator it ends at its deadline, and is
-//! deleted by the next operator or with its testnet.
+//! The pod is deleted when the script has exited or is cancelled. If the operator is gone, the pod terminates
+//! at its deadline, and is deleted by the next operator or with its testnet.
 
 use std::{collections::BTreeMap, pin::pin, sync::LazyLock, time::Duration};
 
@@ -29,16 +30,16 @@ use crate::{
 
 const APP: &str = "netsplit-script";
 const CONTAINER: &str = "script";
-/// The UID of its testnet.
+/// The label that contains the UID of the script's testnet.
 const OWNER_LABEL: &str = "netsplit.dev/script-of";
-/// The operator's process that attends it.
+/// The label that identifies the operator process that supervises the script.
 const PROCESS_LABEL: &str = "netsplit.dev/attended-by";
-/// For a machine to be found, and the image to be pulled.
+/// The time limit for scheduling the pod and pulling its image.
 const START_LIMIT: Duration = Duration::from_mins(2);
-/// For the last output, and for the deletion.
+/// The time limit for the last output to arrive, and for deleting the pod.
 const END_LIMIT: Duration = Duration::from_secs(5);
 const SWEEP_AGAIN: Duration = Duration::from_secs(5);
-/// Resources of which a quota may require a request or a limit in every container.
+/// The resources for which a quota may require a request or a limit in every container.
 const COUNTED: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
 static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random::<u64>()));
@@ -67,7 +68,8 @@ pub(super) async fn run(
     ended
 }
 
-/// Makes the pod, and deletes it when it is over. A task does both, so that a caller that gives up leaves none.
+/// Creates the pod, and deletes it once the token is cancelled. A separate task does both, so that a
+/// cancelled caller leaves no pod behind.
 fn keep(
     api: Api<Pod>,
     pod: Pod,
@@ -75,7 +77,7 @@ fn keep(
     over: CancellationToken,
 ) -> JoinHandle<()> {
     tokio::spawn(async move {
-        // The caller may have given up. After an error the pod may exist all the same.
+        // The caller may have been cancelled. The pod may exist even after an error.
         drop(tell.send(api.create(&PostParams::default(), &pod).await.map(drop)));
         over.cancelled().await;
         if let Err(error) = delete(&api, &pod.name_any(), &DeleteParams::default()).await {
@@ -84,7 +86,7 @@ fn keep(
     })
 }
 
-/// Deletes the pods of scripts that an earlier operator has left.
+/// Deletes the script pods that an earlier operator has left behind.
 pub(super) async fn sweep(api: Api<Pod>, testnet_uid: String) {
     let left =
         ListParams::default().labels(&format!("{OWNER_LABEL}={testnet_uid},{PROCESS_LABEL}!={}", *PROCESS));
@@ -151,7 +153,8 @@ async fn wait_for_script(
     }
 }
 
-/// The kubelet reports an end a second or two late. It has the script's own times, in whole seconds.
+/// Determines whether the script exited before its deadline. The kubelet reports an exit a second or two
+/// late, but includes the script's own start and end times, in whole seconds.
 async fn at_deadline(api: &Api<Pod>, name: &str, deadline: Duration) -> Result<ScriptExit, BackendError> {
     const REPORTED_WITHIN: Duration = Duration::from_secs(2);
     sleep(REPORTED_WITHIN).await;
@@ -201,7 +204,8 @@ fn state(pod: &Pod) -> Option<&ContainerState> {
 }
 
 impl Stage {
-    /// Fails for what the cluster has done to it: only the script's own end says something about the chain.
+    /// Returns the stage of the script's pod. Fails if the cluster has interfered with the pod, since only
+    /// the script's own exit says something about the chain.
     fn of(pod: &Pod) -> Result<Self, BackendError> {
         let failed = |why: &str| Err(BackendError::Failed(format!("the script's pod: {why}")));
         let status = pod.status.clone().unwrap_or_default();
@@ -250,7 +254,8 @@ async fn copy(api: &Api<Pod>, name: &str, sink: &dyn ScriptSink) {
     }
 }
 
-/// It may run where the first group's nodes do, and has their account without its token.
+/// Builds the script's pod. It may run on the same machines as the first group's nodes, and uses their
+/// service account, but without its token.
 fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, BackendError> {
     let image = script.image.as_ref();
     let image =
@@ -297,7 +302,7 @@ fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, Back
                 "name": CONTAINER,
                 "image": image,
                 "imagePullPolicy": config.images.pull_policy,
-                // The kubelet would replace `$(NAME)`, and `$$` by `$`.
+                // Without escaping, the kubelet would expand `$(NAME)`, and replace `$$` with `$`.
                 "command": script.words.iter().map(|word| word.replace('$', "$$")).collect::<Vec<_>>(),
                 "env": environment.iter().map(|(name, value)| json!({ "name": name, "value": value })).collect::<Vec<_>>(),
                 "resources": { "requests": config.agent_requests, "limits": counted(group.resources.limits) },
@@ -332,7 +337,7 @@ mod tests {
         assert_eq!(stage(None, &ended("Error", 7)), Ok(Stage::Ended(7)));
         assert!(stage(None, &ended("StartError", 128)).is_err_and(|why| why.contains("StartError")));
         assert!(stage(None, &ended("OOMKilled", 137)).is_err());
-        // A script may end with 0 on SIGTERM.
+        // A script may exit with code 0 on SIGTERM.
         assert!(stage(Some("Evicted"), &ended("Completed", 0)).is_err());
         assert!(stage(None, &json!({ "waiting": { "reason": "ErrImagePull" } })).is_err());
     }

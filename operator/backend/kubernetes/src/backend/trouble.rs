@@ -1,4 +1,4 @@
-//! Why a node does not run, as a sentence for users: what prevents it, and what to do.
+//! Explains to users why a node does not run, and what to do about it.
 
 use std::{
     fmt,
@@ -16,20 +16,20 @@ use kube::ResourceExt as _;
 
 use crate::config::NODE_CONTAINER;
 
-/// What prevents a pod from running its node.
+/// A problem that keeps a pod from running its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// One word for programs.
+    /// A one-word reason code for programs.
     pub reason: &'static str,
-    /// A sentence: the pod, what prevents it, what to do.
+    /// A sentence that names the pod, the problem and the fix.
     pub message: String,
 }
 
-/// Shorter problems are not reported, such as a volume that is being created or a pod that is being
-/// scheduled.
+/// The time for which a problem must last to be reported. Shorter ones are normal, such as a volume that is
+/// being created or a pod that is being scheduled.
 const LASTS: Duration = Duration::from_secs(2);
 
-/// The reason of the current problem, and since when it is the same.
+/// The reason code of the current problem, and the time since which it has been the same.
 #[derive(Debug, Default)]
 pub(super) struct Lasting(Option<(&'static str, Instant)>);
 
@@ -50,31 +50,31 @@ impl Trouble {
         Self { reason, message: format!("pod {pod} {what}: {advice}") }
     }
 
-    /// The API server would refuse a pod or one of its claims; `why` is the server's message.
+    /// Describes a pod or volume claim that the API server would refuse. `why` is the server's message.
     pub(super) fn refused(pod: &str, why: &str) -> Self {
         let reason = if why.contains("exceeded quota") { "QuotaExceeded" } else { "PodRefused" };
         let what = if is_of_a_claim(why) { "gets no volume" } else { "is refused" };
         Self::new(reason, pod, format_args!("{what} ({why})"), after_refusal(why))
     }
 
-    /// The API server would accept a pod, but its StatefulSet does not create it.
+    /// Describes a pod that the API server would accept, but that its StatefulSet does not create.
     pub(super) fn not_created(pod: &str, set: &StatefulSet) -> Self {
         let describe = kubectl(&set.metadata, &format!("describe statefulset {}", set.name_any()));
         Self::new("PodMissing", pod, "has not been created", format_args!("see {describe}"))
     }
 
-    /// The problem of an existing pod; `None` if it only needs time.
+    /// Returns the problem of an existing pod, or `None` if the pod only needs more time.
     pub(super) fn of(pod: &Pod) -> Option<Self> {
         Self::of_containers(pod).or_else(|| unscheduled(pod))
     }
 
-    /// What prevents a container of any pod from running.
+    /// Returns the problem that keeps one of a pod's containers from running. The pod need not be a node's.
     pub fn of_containers(pod: &Pod) -> Option<Self> {
         containers(pod).find_map(|status| waiting(pod, status))
     }
 }
 
-/// A command with the object's namespace, so that it works from any default namespace.
+/// Formats a `kubectl` command with the object's namespace, so that it works from any default namespace.
 fn kubectl(of: &ObjectMeta, command: &str) -> String {
     match &of.namespace {
         Some(namespace) => format!("`kubectl -n {namespace} {command}`"),
@@ -86,11 +86,12 @@ fn is_of_a_claim(why: &str) -> bool {
     why.to_lowercase().starts_with("persistentvolumeclaim")
 }
 
-/// What to do about a refusal of the API server.
+/// Returns advice on what to do about a refusal of the API server.
 fn after_refusal(why: &str) -> &'static str {
     let says = |text: &str| why.contains(text);
     if let Some((_, quota)) = why.split_once("exceeded quota") {
-        // After it the message has the used amounts and the limits of the same resources.
+        // After the requested amounts, the message lists the used amounts and the limits of the same
+        // resources.
         let requested = quota.split_once("requested: ").map_or(quota, |(_, requested)| requested);
         let requested = requested.split(", used:").next().unwrap_or_default();
         let exceeds = |resource: &str| requested.contains(resource);
@@ -115,7 +116,7 @@ fn after_refusal(why: &str) -> &'static str {
     }
 }
 
-/// The agent's container comes first, since the node waits for it.
+/// Returns the statuses of a pod's containers. The agent's comes first, since the node waits for it.
 fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     let status = pod.status.as_ref();
     let agents = status.and_then(|status| status.init_container_statuses.as_ref());
@@ -309,7 +310,7 @@ mod tests {
         }
     }
 
-    /// With the messages of Kubernetes 1.36.
+    /// The messages are those of Kubernetes 1.36.
     #[test]
     fn a_refusal_has_the_servers_message_and_the_field_to_change() {
         let exceeded = |requested: &str| {

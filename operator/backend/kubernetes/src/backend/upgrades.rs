@@ -1,7 +1,8 @@
-//! Upgrades of nodes in pods. Another image is written into the running pod, whose kubelet then replaces only the
-//! node's container: the address, the volume and the agent with its cuts stay, and no StatefulSet changes.
+//! Upgrades nodes in pods. A new image is written into the running pod, whose kubelet then replaces only the
+//! node's container. The address, the volume and the agent with its cuts stay, and no StatefulSet changes.
 //!
-//! A pod that is replaced later has its group's image again. Its node is held down until it has the right one.
+//! A pod that is replaced later starts with its group's image again. Its node is kept down until the pod has
+//! the right image.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,19 +27,21 @@ use crate::{
     tables::{NodeUpgrade, TestnetLinks},
 };
 
-/// On the testnet's ConfigMap, for the next operator: the [`Record`]s as JSON.
+/// The annotation on the testnet's ConfigMap that stores the [`Record`]s as JSON, for the next operator.
 const RECORDS: &str = "netsplit.dev/upgrades";
-/// On a pod: the image that was written into it, which a webhook may have rewritten since.
+/// The pod annotation that records the image that was written into the pod. A webhook may have rewritten the
+/// image itself since.
 const IMAGE: &str = "netsplit.dev/image";
-/// On a pod: how often its node's container had been restarted by then.
+/// The pod annotation that records the restart count of the node's container when the image was written.
 const RESTARTS: &str = "netsplit.dev/restarts-before-image";
-/// After a request has failed.
+/// The interval at which a failed request is retried.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// One upgrade, and the nodes that have had it last.
+/// One upgrade, and the nodes for which it is the latest.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
-    /// The image and the program of their group at that time. When those are changed, the upgrade is dropped.
+    /// The image and the program of the nodes' group at the time of the upgrade. If they change, the upgrade
+    /// is dropped.
     over: (String, Option<String>),
     nodes: Vec<String>,
     to: Upgrade,
@@ -47,9 +50,9 @@ struct Record {
 #[derive(Debug, Clone, Default)]
 struct OfNode {
     to: Upgrade,
-    /// The one before, until the node has started with this one.
+    /// The previous upgrade, which is kept until the node has started with this one.
     before: Option<Upgrade>,
-    /// Why the one after this was taken back.
+    /// The reason why the upgrade after this one was rolled back.
     refusal: Option<String>,
 }
 
@@ -59,9 +62,9 @@ pub(super) struct Upgrades {
     links: Arc<TestnetLinks>,
     pods: watch::Receiver<Pods>,
     nodes: Mutex<BTreeMap<String, OfNode>>,
-    /// Set once the records were read.
+    /// A cell that is set once the records have been read.
     loaded: OnceCell<()>,
-    /// Locked during each change.
+    /// The lock that serializes changes.
     changing: tokio::sync::Mutex<()>,
 }
 
@@ -92,7 +95,8 @@ impl Upgrades {
         Some((self.config.image_of(group).to_owned(), group.program.clone()))
     }
 
-    /// Reads what an earlier operator has recorded. No table may be sent before, and the pods must be listed.
+    /// Reads what an earlier operator has recorded. This must be called after the pods are listed, and before
+    /// any table is sent.
     pub(super) async fn load(&self) -> Result<(), BackendError> {
         self.loaded.get_or_try_init(|| self.read_records()).await.map(drop)
     }
@@ -160,14 +164,14 @@ impl Upgrades {
         self.write_images().await
     }
 
-    /// The image that a node must have, and the one that its pod has been given.
+    /// Returns the image that a node must have, and the one that was last written into its pod.
     fn images<'a>(&'a self, node: &str, to: &'a Upgrade, pod: Option<&'a Pod>) -> Option<Images<'a>> {
         let of_group = self.config.image_of(self.config.group_of(node)?);
         let given = pod.and_then(|pod| pod.annotations().get(IMAGE)).map_or(of_group, String::as_str);
         Some(Images { wanted: to.image.as_deref().unwrap_or(of_group), given })
     }
 
-    /// Hands the upgrades to the agents.
+    /// Sends the upgrades to the agents.
     fn tell(&self) -> Result<(), BackendError> {
         let pods = self.pods.borrow().clone();
         let told = |(name, node): (&String, &OfNode)| {
@@ -185,7 +189,8 @@ impl Upgrades {
         let nodes = self.nodes.lock().clone();
         let api = Api::<Pod>::namespaced(self.client.clone(), &self.config.namespace);
         for (name, node) in &nodes {
-            // Only a count of restarts tells when the new container runs, so the first one must have started.
+            // Only the restart count shows when the new container runs, so the first container must have
+            // started.
             let Some(pod) = pods.get(&self.config.pod_name(name)).filter(|pod| has_started(pod)) else {
                 continue;
             };
@@ -200,7 +205,7 @@ impl Upgrades {
                 "spec": { "containers": [{ "name": NODE_CONTAINER, "image": wanted }] },
             });
             match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Strategic(patch)).await {
-                // The watch is about to show what has changed.
+                // The pod has changed or is gone, which the watch is about to report.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => {}
                 Err(error) => return Err(api_error(format!("give pod {} its image", pod.name_any()), error)),
                 Ok(_) => {}
@@ -209,7 +214,8 @@ impl Upgrades {
         Ok(())
     }
 
-    /// Takes an upgrade back whose image cannot start: the node has never run it. Returns whether there was one.
+    /// Rolls back each upgrade whose image cannot start, and which the node has therefore never run. Returns
+    /// whether there was one.
     fn take_back(&self) -> Result<bool, BackendError> {
         let pods = self.pods.borrow().clone();
         let observed = self.links.nodes()?;
@@ -246,7 +252,7 @@ impl Upgrades {
         self.write_images().await
     }
 
-    /// Keeps the pods at their images, until the backend is dropped.
+    /// Keeps the right image in each pod, until the backend is dropped.
     pub(super) async fn keep(self: Arc<Self>) {
         let mut pods = self.pods.clone();
         let mut is_stored = true;
@@ -263,7 +269,7 @@ impl Upgrades {
         }
     }
 
-    /// Adds what the node's upgrade has changed.
+    /// Adds the effects of the node's upgrade to its status.
     pub(super) fn describe(&self, status: &mut NodeStatus) {
         let nodes = self.nodes.lock();
         let Some(node) = nodes.get(&status.name) else { return };
@@ -288,8 +294,8 @@ fn has_started(pod: &Pod) -> bool {
     has_run || matches!(state(pod), NodeState::Running | NodeState::Exited { .. })
 }
 
-/// Whether the node's container is of the image that its pod was given last. The kubelet may call that by another
-/// of its names.
+/// Checks whether the node's container runs the image that was last written into its pod. The kubelet may
+/// report that image under another of its names.
 fn runs_its_image(pod: &Pod) -> bool {
     let Some(image) = pod.annotations().get(IMAGE) else { return true };
     let before = pod.annotations().get(RESTARTS).and_then(|count| count.parse::<u32>().ok());

@@ -1,4 +1,4 @@
-//! How many validators a drain may evict at a time.
+//! Limits how many validators a drain may evict at a time.
 
 use k8s_openapi::{
     api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
@@ -11,7 +11,7 @@ use k8s_openapi::{
 use super::{meta, selector};
 use crate::config::{GROUP_LABEL, GroupSpec, KubernetesConfig};
 
-/// One budget over all groups: with one per group, the evicted validators together could be too many.
+/// Builds one budget for all groups. With one per group, too many validators could be evicted in total.
 pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
     let voters: Vec<&GroupSpec> = config.groups.iter().filter(|group| group.validates).collect();
     let groups = LabelSelectorRequirement {
@@ -29,8 +29,8 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
                 match_labels: Some(selector(config, None)),
                 match_expressions: Some(vec![groups]),
             }),
-            // A node that is not ready does not block a drain. But without a volume it would forget its
-            // votes, and could then vote against them: such nodes are evicted only within the budget.
+            // A node that is not ready should not block a drain. Without a volume, however, it would forget
+            // its votes and could then contradict them, so such nodes are evicted only within the budget.
             unhealthy_pod_eviction_policy: config.storage.as_ref().map(|_| "AlwaysAllow".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),
@@ -38,8 +38,9 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
     }
 }
 
-/// A block needs more than two thirds of the validators, and all of them if there are fewer than four. One
-/// may be evicted even then, since a budget of zero would block every drain forever.
+/// Returns how many validators may be unavailable. A block needs more than two thirds of the validators,
+/// which is all of them if there are fewer than four. One may be evicted even then, since a budget of zero
+/// would block every drain forever.
 fn may_be_away(validators: u32) -> i32 {
     i32::try_from(validators.saturating_sub(1) / 3).unwrap_or(i32::MAX).max(1)
 }

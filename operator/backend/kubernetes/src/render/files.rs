@@ -1,5 +1,5 @@
-//! The objects that hold the nodes' files: a ConfigMap for those that all share and a Secret for each group, or
-//! [`parts`] where those would be too large.
+//! Builds the objects that contain the nodes' files: a ConfigMap for the shared files and a Secret for each
+//! group, or [`parts`] if those would be too large.
 
 use std::collections::BTreeMap;
 
@@ -14,21 +14,23 @@ use crate::{
     parts::{self, Files},
 };
 
-/// The API server's size limit of a ConfigMap or Secret, less room for names and the certificate.
+/// The API server's size limit for a ConfigMap or Secret, minus room for names and the certificate.
 const MAX_OBJECT: usize = 1_000_000;
-/// The most bytes that all nodes share, and that one group has: each pod mounts both, in its machine's memory.
+/// The maximum total size of the shared files, and of one group's files. Each pod mounts both, which uses its
+/// machine's memory.
 const MAX_IN_PARTS: usize = 32 * MAX_OBJECT;
 /// The key of the table server's authority in the shared ConfigMap.
 pub(super) const CA_KEY: &str = "netsplit-tables-ca.pem";
 
-/// The names of the Secrets whose parts a pod joins; none where one object holds the files.
+/// The names of the Secrets whose parts a pod joins. A list is empty if one object contains the files.
 #[derive(Debug, Clone, Default)]
 pub(super) struct PartNames {
     pub shared: Vec<String>,
     pub own: Vec<String>,
 }
 
-/// No Secret if the files fit into one object. A dot is in no other name of a testnet's objects.
+/// Splits files into Secrets, or returns none if the files fit into one object. The Secrets' names contain a
+/// dot, which no other name of a testnet's objects does.
 pub(super) fn in_parts(
     config: &KubernetesConfig,
     group: Option<&GroupSpec>,
@@ -43,7 +45,7 @@ pub(super) fn in_parts(
         return Err(RenderError::TooLarge { whose, bytes, limit: MAX_IN_PARTS });
     }
     let whole = group.map_or_else(|| config.testnet.clone(), |group| config.set_name(&group.name));
-    // Testnet `a-b` and group `b` of testnet `a` have the same name.
+    // Without `kind`, the parts of testnet `a-b` and of group `b` in testnet `a` would have the same names.
     let kind = if group.is_some() { "own" } else { "shared" };
     let part = |(number, part)| secret(config, format!("{whole}.{kind}-{number}"), group, part);
     Ok(parts::cut(files, MAX_OBJECT).iter().enumerate().map(part).collect())

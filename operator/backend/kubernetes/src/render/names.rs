@@ -1,11 +1,11 @@
-//! Valid names of objects and keys.
+//! Validates the names of objects and keys.
 
 use netsplit_backend::{NodeArtifacts, NodeFile};
 
 use super::RenderError;
 use crate::config::{KubernetesConfig, MAX_SET_NAME};
 
-/// The longest DNS label: the testnet's name is a Service's, with its pods as hosts below it.
+/// The maximum length of a DNS label. It limits the testnet's name, which is also the name of its Service.
 const MAX_LABEL: usize = 63;
 
 pub(super) fn check_names(config: &KubernetesConfig) -> Result<(), RenderError> {
@@ -23,7 +23,7 @@ fn check(name: &str, limit: usize) -> Result<(), RenderError> {
     good.then_some(()).ok_or_else(|| RenderError::Name { name: name.to_owned() })
 }
 
-/// The key of a file in a ConfigMap or Secret: its path, with dots between folders.
+/// Returns the key of a file in a ConfigMap or Secret, which is its path with dots in place of slashes.
 pub(super) fn key_of(node: &NodeArtifacts, file: &NodeFile) -> Result<String, RenderError> {
     let refused = || RenderError::FileName { node: node.node.clone(), path: file.path.display().to_string() };
     let path = file.path.to_str().ok_or_else(refused)?;

@@ -1,5 +1,5 @@
-//! The pod of a node: the link agent, which starts first and installs the shim, and the node, which the
-//! shim starts. Files that come in parts are joined before both.
+//! Renders the pod of a node. The link agent starts first and installs the shim, which then starts the node.
+//! Files that come in parts are joined before either starts.
 
 mod joining;
 mod own_image;
@@ -32,7 +32,7 @@ use crate::config::{
     SHIM_PROGRAM, SHIM_SOCKET, TOKEN_AUDIENCE,
 };
 
-/// The digest of a pod's files: a change replaces the pod.
+/// The annotation with the digest of a pod's files. Changing it replaces the pod.
 const FILES: &str = "netsplit.dev/files";
 pub(super) const DATA_VOLUME: &str = "data";
 const SHARED_VOLUME: &str = "shared";
@@ -44,19 +44,21 @@ const CA_FILE: &str = "ca.pem";
 const TOKEN_FILE: &str = "token";
 /// The user `nonroot` of distroless and many other images.
 const NONROOT: i64 = 65_532;
-/// The shortest lifetime that Kubernetes allows; the kubelet replaces the token well before its end.
+/// The token's lifetime, which is the shortest that Kubernetes allows. The kubelet replaces the token well
+/// before it expires.
 const TOKEN_SECONDS: i64 = 600;
-/// A node's default resource requests. Measured without load: 5m to 25m of a processor, depending on the
-/// block rate, and 31 MiB, which grow with its store. A node without requests would be the first to be slowed
-/// down and evicted.
+/// A node's default resource requests. Without load, a node was measured to use 5m to 25m of a processor,
+/// depending on the block rate, and 31 MiB of memory, which grows with its store. A node without requests
+/// would be the first to be slowed down and evicted.
 const NODE_REQUESTS: [(&str, &str); 2] = [("cpu", "25m"), ("memory", "64Mi")];
-/// Resources for which a quota may require a limit in every container.
+/// The resources for which a quota may require a limit in every container.
 const LIMITED: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
-/// Time for a terminated node to sync its store.
+/// The time that a terminated node has to sync its store.
 const GRACE_SECONDS: i64 = 10;
-/// The agent delays a negative answer by up to 8 s, so that a node starts as soon as it may.
+/// The timeout of the startup probe. The agent delays a negative answer by up to 8 s, so that a node starts
+/// as soon as it may.
 const STARTUP_TIMEOUT_SECONDS: i32 = 10;
-/// Time to start the container and reach the operator, in addition to a whole fault lease.
+/// The time allowed for starting the container and reaching the operator, in addition to a whole fault lease.
 const STARTUP_SLACK_SECONDS: u64 = 120;
 
 pub(super) fn template(
@@ -117,8 +119,8 @@ pub(super) fn template(
             // An empty list would change the template, and replace all pods.
             image_pull_secrets: (!pull_secrets.is_empty()).then_some(pull_secrets),
             security_context: Some(PodSecurityContext {
-                // Node and agent are in this group, which may read the node's files and open its admin
-                // socket.
+                // The node and the agent are in this group, which may read the node's files and open its
+                // admin socket.
                 fs_group: Some(NONROOT),
                 seccomp_profile: Some(seccomp()),
                 ..PodSecurityContext::default()
@@ -275,15 +277,16 @@ fn node_resources(configured: &ResourceRequirements) -> ResourceRequirements {
     resources
 }
 
-/// The kubelet restarts a container when its first process ends. The shim stays, so that faults can stop
-/// the node.
+/// Returns the command that runs the node under the shim. The kubelet restarts a container when its first
+/// process exits, so the shim keeps running in order to let faults stop the node.
 fn shim_command(program: &str) -> Vec<String> {
     let shim = format!("{SHIM_FOLDER}/{SHIM_PROGRAM}");
     let socket = format!("{SHIM_FOLDER}/{SHIM_SOCKET}");
     [&shim, "--socket", &socket, "--", program].map(str::to_owned).to_vec()
 }
 
-/// A sidecar: starts before the node, and runs beside it.
+/// Builds the agent's container. It is a Kubernetes sidecar, which starts before the node and runs alongside
+/// it.
 fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -> Container {
     let text = |text: &str| text.to_owned();
     let admin = files.admin_socket.map(|socket| [text("--admin"), socket.display().to_string()]);
@@ -348,9 +351,10 @@ fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -
     }
 }
 
-/// The resources of a container beside the node's.
+/// Returns the resources of a helper container in the node's pod.
 fn helper_resources(config: &KubernetesConfig, group: &GroupSpec) -> ResourceRequirements {
-    // A quota of limits refuses pods with a container without limits, so it gets the node's, except devices.
+    // A quota on limits refuses a pod if any container has none, so this one gets the node's limits, except
+    // for devices.
     let limits = group.resources.limits.iter().flatten().filter(|(name, _)| LIMITED.contains(&name.as_str()));
     let limits: BTreeMap<_, _> = limits.map(|(name, most)| (name.clone(), most.clone())).collect();
     ResourceRequirements {
@@ -360,7 +364,7 @@ fn helper_resources(config: &KubernetesConfig, group: &GroupSpec) -> ResourceReq
     }
 }
 
-/// Satisfies the restricted Pod Security Standard.
+/// Returns a security context that satisfies the restricted Pod Security Standard.
 fn restricted() -> SecurityContext {
     SecurityContext {
         run_as_non_root: Some(true),

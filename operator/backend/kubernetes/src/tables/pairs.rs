@@ -1,4 +1,4 @@
-//! The probed links of one testnet: a number for each, and what the agents at both ends have counted.
+//! Tracks the probed links of one testnet. Each has a number, and the counters of the agents at both ends.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -41,7 +41,7 @@ pub(super) struct Pairs {
     watches: BTreeMap<WatchId, Watch>,
     next_watch: u32,
     next_pair: u64,
-    /// The watch of each pair and its place there, by the pair's number.
+    /// The watch of each pair and the pair's index in it, by the pair's number.
     index: BTreeMap<u64, (WatchId, usize)>,
 }
 
@@ -66,7 +66,7 @@ impl Pairs {
         self.reindex();
     }
 
-    /// Probes exactly these pairs from now on; pairs that stay keep their counters.
+    /// Replaces the set of pairs that a watch probes. Pairs that stay keep their counters.
     pub(super) fn retarget(&mut self, id: WatchId, pairs: Vec<(IpAddr, IpAddr)>) {
         let others =
             self.watches.iter().filter(|(other, _)| **other != id).map(|(_, watch)| watch.pairs.len());
@@ -100,7 +100,7 @@ impl Pairs {
         self.watches.get_mut(&watch)?.pairs.get_mut(place)
     }
 
-    /// Records what the agent at an address has counted; counters of other agents' ends are ignored.
+    /// Records what the agent at an address has counted. Counters for the ends of other agents are ignored.
     pub(super) fn report(&mut self, address: IpAddr, sent: &[Sent], received: &[Received]) {
         for counted in sent {
             if let Some(pair) = self.pair(counted.pair).filter(|pair| pair.from == address) {
@@ -114,7 +114,7 @@ impl Pairs {
         }
     }
 
-    /// The ends at each agent, by its address.
+    /// Returns the ends at each agent, by the agent's address.
     pub(super) fn ends(&self, now: Instant) -> HashMap<IpAddr, Ends> {
         let mut ends: HashMap<IpAddr, Ends> = HashMap::new();
         for watch in self.watches.values() {
@@ -165,7 +165,7 @@ impl Probes for Pairs {
         let pairs = watch.pairs.iter().map(|pair| PairEvidence {
             from: pair.from,
             to: pair.to,
-            // The two ends report at different times: at least as many probes were sent as have arrived.
+            // The two ends report at different times, but at least as many probes were sent as have arrived.
             probes_sent: pair.sent.probes.max(pair.received.probes),
             probes_received: pair.received.probes,
             controls_sent: pair.sent.controls.max(pair.received.controls),

@@ -1,4 +1,4 @@
-//! Authenticates agents: which pod a token belongs to.
+//! Authenticates agents by finding the pod to which a token belongs.
 
 use async_trait::async_trait;
 use k8s_openapi::api::authentication::v1::{TokenReview, TokenReviewSpec, TokenReviewStatus};
@@ -11,7 +11,7 @@ use crate::config::TOKEN_AUDIENCE;
 pub struct PodIdentity {
     pub namespace: String,
     pub pod: String,
-    /// Tells the pod from others of the same name.
+    /// The UID, which distinguishes the pod from others with the same name.
     pub uid: String,
 }
 
@@ -42,7 +42,7 @@ impl std::fmt::Debug for ApiReviewer {
 }
 
 impl ApiReviewer {
-    /// The client needs the right to create TokenReviews.
+    /// Creates a reviewer. The client needs permission to create TokenReviews.
     pub fn new(client: Client) -> Self {
         Self(client)
     }

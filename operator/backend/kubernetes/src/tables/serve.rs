@@ -19,10 +19,10 @@ use super::{
     wire::{PROTOCOL, read_version},
 };
 
-/// An agent must send its first report within this time.
+/// The time within which an agent must send its first report.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves [`TableHub`].
+/// The gRPC service of a [`TableHub`].
 #[derive(Debug, Clone)]
 pub struct TablesService {
     hub: Arc<TableHub>,
@@ -59,7 +59,7 @@ impl Tables for TablesService {
         let hub = Arc::clone(&self.hub);
         let Seat { key, registration, node, stream, tables } = seat;
         tokio::spawn(async move {
-            // The stream of a lost agent ends, by keepalive at the latest.
+            // If the agent is lost, its stream ends when the keepalive times out, at the latest.
             while let Ok(Some(report)) = reports.message().await {
                 if !hub.update(&key, registration, |testnet| {
                     testnet.report(&node, stream, report, Instant::now());
@@ -69,7 +69,7 @@ impl Tables for TablesService {
             }
             hub.update(&key, registration, |testnet| testnet.leave(&node, stream));
         });
-        // Ends when the operator resigns, the testnet is dropped or the pod is replaced.
+        // The stream of tables ends when the operator resigns, the testnet is dropped or the pod is replaced.
         let tables = WatchStream::new(tables).filter_map(|table| future::ready(table.map(Ok)));
         Ok(Response::new(Box::pin(tables)))
     }
@@ -100,7 +100,7 @@ impl TableHub {
             }
         }
         let Some((key, entry, node)) = found else {
-            // A new leader registers its testnets one after the other.
+            // The agent should retry, since a new leader registers its testnets one after the other.
             return Err(Status::unavailable(format!("pod {} belongs to no known testnet", identity.pod)));
         };
         let registration = entry.registration;

@@ -1,7 +1,7 @@
-//! The hub's state of one testnet: its pods and their agents, the desired faults and the evidence of these.
+//! The hub's state of one testnet: its pods and their agents, the desired faults, and their evidence.
 //!
-//! Synchronous and without a clock of its own. Everything that can change an agent's table ends with
-//! [`TestnetState::publish`], which composes the tables again.
+//! This code is synchronous and has no clock of its own. Everything that can change an agent's table ends by
+//! calling [`TestnetState::publish`], which composes the tables again.
 
 mod activation_time;
 mod awaited;
@@ -42,22 +42,22 @@ use self::{
 pub use self::{software::NodeUpgrade, suspensions::ObservedNode};
 use super::{pairs::Pairs, wire as convert};
 
-/// Older reports prove nothing about the present; even an idle agent sends one per second.
+/// The maximum age of a report that still counts as evidence. Even an idle agent sends one per second.
 const FRESH: Duration = Duration::from_secs(2);
 
-/// How often healing links are observed, also when no evidence is requested.
+/// The interval at which healing links are observed, even if no evidence is requested.
 const OBSERVE_EVERY: Duration = Duration::from_millis(250);
 
 /// A node's pod, as the API server reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// The node that it runs.
+    /// The node that runs in the pod.
     pub node: String,
     pub pod: String,
-    /// `None` while the pod does not exist.
+    /// The pod's UID, or `None` while the pod does not exist.
     pub uid: Option<String>,
     pub address: Option<IpAddr>,
-    /// The node was started, so its agent should be connected.
+    /// Whether the node was started, in which case its agent should be connected.
     pub running: bool,
 }
 
@@ -66,15 +66,15 @@ pub struct Member {
 pub struct AgentStatus {
     pub node: String,
     pub connected: bool,
-    /// Whether its newest table is in force.
+    /// Whether the agent's newest table is in force.
     pub current: bool,
-    /// Why it cannot cut links.
+    /// The reason why the agent cannot cut links, if it cannot.
     pub unable: Option<String>,
-    /// Why it cannot shape links.
+    /// The reason why the agent cannot shape links, if it cannot.
     pub cannot_shape: Option<String>,
 }
 
-/// An authenticated agent that connects.
+/// An authenticated agent that is connecting.
 #[derive(Debug, Clone)]
 pub(super) struct Newcomer {
     pub(super) pod: String,
@@ -83,11 +83,11 @@ pub(super) struct Newcomer {
     pub(super) address: IpAddr,
     pub(super) unable: Option<String>,
     pub(super) cannot_shape: Option<String>,
-    /// The table that it has in force.
+    /// The version of the table that is in force at the agent.
     pub(super) applied: Option<Version>,
 }
 
-/// Why an agent may not join yet; it retries.
+/// The reason why an agent may not join yet. The agent retries.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(super) enum JoinError {
     #[error("pod {0} now has another UID")]
@@ -105,31 +105,32 @@ struct Agent {
     address: IpAddr,
     unable: Option<String>,
     cannot_shape: Option<String>,
-    /// The number of its newest stream, the only one whose reports count. `None` while it is not connected.
+    /// The number of the agent's newest stream, which is the only one whose reports count. It is `None` while
+    /// the agent is not connected.
     stream: Option<u64>,
     tables: watch::Sender<Option<wire::LinkTable>>,
     /// The table that was sent last, without versions and times.
     sent_table: Option<SentTable>,
-    /// Its version.
+    /// The version of the table that was sent last.
     sent: Option<Version>,
     applied: Option<Version>,
     refused: Option<String>,
     report: Report,
-    /// Its last report of shaped links.
+    /// The agent's last report of shaped links.
     shaped: ShapedReport,
-    /// The last report of its node shim.
+    /// The last report of the pod's node shim.
     shim: Option<ShimReport>,
-    /// The last reports of its launcher.
+    /// The launcher's last report of the node's processes.
     processes: String,
     exits: String,
     decoded_exits: Vec<Exit>,
-    /// The last totals of its shim.
+    /// The shim's last totals of the node's wait for a processor.
     cpu_wait: Option<CpuWait>,
-    /// The setting that its node reported last.
+    /// The setting that the node reported last.
     setting: Option<SettingSeen>,
-    /// When the agent reported last.
+    /// The time of the agent's last report.
     reported_at: Instant,
-    /// When the leases of its cuts end, by instance.
+    /// The expiry time of each cut's lease at this agent, by the cut's instance number.
     deadlines: BTreeMap<u64, Instant>,
 }
 
@@ -140,7 +141,7 @@ struct Node {
 }
 
 impl Node {
-    /// The address from which this node's packets come.
+    /// Returns the source address of this node's packets.
     fn address(&self) -> Option<IpAddr> {
         self.agent.as_ref().map(|agent| agent.address).or(self.member.address)
     }
@@ -149,10 +150,10 @@ impl Node {
 #[derive(Debug, Clone)]
 struct Desired {
     request: CutRequest,
-    /// Tells this cut from earlier ones with the same id.
+    /// The number that distinguishes this cut from earlier ones with the same id.
     instance: u64,
     deadline: Instant,
-    /// Packets dropped by agents that were replaced.
+    /// The number of packets dropped by agents that have since been replaced.
     earlier_drops: u64,
 }
 
@@ -165,27 +166,27 @@ pub(super) struct TestnetState {
     /// Whether the cuts are known: a new leader must not heal faults that it has not adopted yet.
     opened: bool,
     desired: Vec<Desired>,
-    /// `None` while the links are not known.
+    /// The shaped links, or `None` while they are unknown.
     shaped: Option<Shaped>,
-    /// `None` while the holds are not known.
+    /// The suspensions, or `None` while they are unknown.
     suspensions: Option<Suspensions>,
-    /// `None` while the settings are not known.
+    /// The settings, or `None` while they are unknown.
     settings: Option<AppliedSettings>,
     software: Software,
     ends: Ends,
-    /// How often faults have restarted each node.
+    /// The number of times that faults have restarted each node.
     node_restarts: BTreeMap<String, Restarts>,
-    /// How often each node's agent was restarted while it shaped links.
+    /// The number of times that each node's agent was restarted while it was shaping links.
     agent_restarts: BTreeMap<String, u32>,
     next_instance: u64,
     tracker: Tracker,
     pairs: Pairs,
-    /// When the cuts were observed last.
+    /// The time at which the cuts were last observed.
     observed_at: Option<Instant>,
-    /// When the newest fault begins; tables that are sent before take effect then.
+    /// The time at which the newest fault begins. Tables that are sent earlier take effect at that time.
     activation_time: Option<Instant>,
     next_stream: u64,
-    /// Counts reports, so that changes can wait for them.
+    /// The number of reports so far, which lets changes wait for the next one.
     pub(super) report_count: watch::Sender<u64>,
 }
 
@@ -205,7 +206,7 @@ impl TestnetState {
             ends: Ends::default(),
             node_restarts: BTreeMap::new(),
             agent_restarts: BTreeMap::new(),
-            // Agents identify cuts by it, so it must differ between leaders.
+            // Agents identify cuts by their instance number, so it must differ between leaders.
             next_instance: (term << 32) + 1,
             tracker: Tracker::default(),
             pairs: Pairs::default(),
@@ -216,7 +217,7 @@ impl TestnetState {
         }
     }
 
-    /// Whether every part of a table is known.
+    /// Checks whether every part of a table is known.
     fn is_known(&self) -> bool {
         self.opened && self.shaped.is_some() && self.suspensions.is_some() && self.settings.is_some()
     }
@@ -228,7 +229,7 @@ impl TestnetState {
             .collect()
     }
 
-    /// The node whose pod has this name.
+    /// Returns the node whose pod has this name.
     pub(super) fn node_of(&self, pod: &str) -> Option<String> {
         self.nodes.values().find(|node| node.member.pod == pod).map(|node| node.member.node.clone())
     }
@@ -290,7 +291,8 @@ impl TestnetState {
             if applied.term > self.term {
                 return Err(JoinError::LaterLeader(applied));
             }
-            // The agent's table is from this leader before its restart: continue after its sequence.
+            // The agent's table is from this leader before its restart, so the sequence must continue after
+            // it.
             if applied.term == self.term {
                 self.sequence = self.sequence.max(applied.sequence);
             }
@@ -306,7 +308,8 @@ impl TestnetState {
         let of_pod = before.as_ref().filter(|before| before.uid == newcomer.uid);
         // The shim keeps running while its agent restarts.
         let shim = of_pod.and_then(|before| before.shim.clone());
-        // A run that starts before the next report would otherwise take the earlier exits for its own.
+        // The exits are kept. Otherwise, a run that starts before the next report would mistake them for its
+        // own.
         let exits = of_pod.map(|before| before.exits.clone()).unwrap_or_default();
         let restarted = of_pod.is_some() && !same;
         known.agent = Some(Agent {
@@ -346,7 +349,7 @@ impl TestnetState {
         Ok((stream, receiver))
     }
 
-    /// A stream has ended. The agent's cuts stay in force until their leases end.
+    /// Records that a stream has ended. The agent's cuts stay in force until their leases expire.
     pub(super) fn leave(&mut self, node: &str, stream: u64) {
         if let Some(agent) = self.agent_on(node, stream) {
             agent.stream = None;
@@ -437,7 +440,7 @@ impl TestnetState {
     }
 }
 
-/// Why a lease is too short or too long, if so.
+/// Returns an error message if a lease is too short or too long.
 fn bad_lease(lease: Duration) -> Option<String> {
     let (least, most) = (Cut::MIN_LEASE, Cut::MAX_LEASE);
     (!(least..=most).contains(&lease))

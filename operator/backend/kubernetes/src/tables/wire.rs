@@ -14,7 +14,7 @@ use netsplit_proto::agent as wire;
 /// The protocol version, which must be the same at both ends.
 pub(crate) const PROTOCOL: u32 = 2;
 
-/// A message that no version of this program sends.
+/// The error for a message that no version of this program sends.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("the message has {0}")]
 pub(crate) struct WireError(String);
@@ -35,7 +35,7 @@ pub(crate) fn read_version(version: &wire::Version) -> Version {
     Version { term: version.term, sequence: version.sequence }
 }
 
-/// The links' part of a table; the caller adds the node's hold and setting.
+/// Converts the links' part of a table. The caller adds the node's suspension and setting.
 pub(crate) fn table(table: &Table, node: &str, peers: Vec<wire::Peer>) -> wire::LinkTable {
     let millis = |lasts: Option<Duration>| lasts.map(|lasts| lasts.as_millis() as u64);
     wire::LinkTable {

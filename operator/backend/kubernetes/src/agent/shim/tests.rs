@@ -1,3 +1,5 @@
+//! Tests of how the agent installs the shim, and of the commands that it sends to it.
+
 use tokio::net::UnixListener;
 
 use super::*;
@@ -55,7 +57,7 @@ async fn the_shim_gets_the_suspension_of_the_newest_table_and_no_command_before_
     assert!(fault == ProcessFault::Killed && lease <= LEASE && lease > LEASE / 2, "{fault:?} {lease:?}");
     shim.changed().await;
     assert_eq!(shim.status().unwrap().suspension, Some(fault));
-    // From an earlier leader.
+    // This table is from an earlier leader.
     shim.apply(version(4), None);
     let again = answer(&mut stream, Some(fault)).await;
     assert!(matches!(again, Request::Suspend { .. }), "{again:?}");
@@ -88,7 +90,7 @@ async fn an_expired_suspension_does_not_begin_again() {
         }
     }
     assert!(suspensions > 0, "no hold was sent");
-    // After a table was applied, giving up frees nothing.
+    // Once a table has been applied, `give_up_waiting` does not release the node.
     shim.give_up_waiting();
     assert_eq!(answer(&mut stream, None).await, Request::Status);
 }

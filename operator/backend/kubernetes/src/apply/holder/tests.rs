@@ -1,3 +1,5 @@
+//! Tests of how an object's owner is determined, and of the messages about name conflicts.
+
 use std::{
     convert::Infallible,
     sync::{Arc, Mutex},
@@ -39,7 +41,7 @@ fn an_object_is_ours_by_its_owners_uid_or_by_all_its_marks() {
         (of("Testnet", "db", "old"), marks(), "netsplit", Holder::Earlier),
         (of("Testnet", "other", "2"), marks(), "netsplit", other("Testnet other")),
         (of("StatefulSet", "db", "2"), marks(), "netsplit", other("StatefulSet db")),
-        // Of an earlier release, or of a testnet that was deleted with `--cascade=orphan`.
+        // This object is from an earlier release, or from a testnet that was deleted with `--cascade=orphan`.
         (vec![], marks(), "netsplit", ours),
         (vec![], marks(), "kubectl", Holder::Restored),
         (vec![], json!({ "netsplit.dev/testnet": "db" }), "netsplit", Holder::Other(None)),
@@ -58,12 +60,12 @@ fn pods_and_claims_are_ours_if_their_set_exists() {
     assert_eq!(created(&of("set"), marks()), Holder::Ours("1".to_owned()));
     assert_eq!(created(&of("gone"), marks()), Holder::Earlier);
     assert_eq!(created(&of("gone"), json!({})), Holder::Other(Some("StatefulSet db-v".to_owned())));
-    // The volume of a node that was scaled down, and keeps its data.
+    // This is the volume of a node that was scaled down, which keeps its data.
     assert_eq!(created(&[], marks()), Holder::Ours("1".to_owned()));
     assert_eq!(created(&[], json!({})), Holder::Other(None));
 }
 
-/// An API server that has this Service, or none, and records all writes.
+/// Returns a mock API server that has this Service, or none, and records all writes.
 fn server(found: Option<Value>) -> (Api<Service>, Arc<Mutex<Vec<Value>>>) {
     let written: Arc<Mutex<Vec<Value>>> = Arc::default();
     let writes = Arc::clone(&written);

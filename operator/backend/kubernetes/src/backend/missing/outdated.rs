@@ -1,8 +1,8 @@
-//! Pending pods whose StatefulSet was changed after they were created.
+//! Replaces pending pods whose StatefulSet was changed after they were created.
 //!
-//! A StatefulSet replaces its pods one at a time, and waits for each to be ready. No validator is ready
-//! before most of them run. So a testnet that cannot start would never get the tolerations, resources or
-//! image with which its user repairs it.
+//! A StatefulSet replaces its pods one at a time, and waits for each to be ready. No validator is ready until
+//! most of them run. A testnet that cannot start would therefore never get the tolerations, resources or
+//! image with which its user fixes it.
 
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::{
@@ -16,7 +16,8 @@ use super::KubernetesBackend;
 const REVISION: &str = "controller-revision-hash";
 
 impl KubernetesBackend {
-    /// Deletes these pods, so that their set creates them again. They never ran, so no data is lost.
+    /// Deletes the outdated pending pods, so that their set creates them again. They never ran, so no data is
+    /// lost.
     pub(super) async fn replace_outdated(&self) {
         let unstarted = self.pods.borrow().unstarted();
         if unstarted.is_empty() {
@@ -48,7 +49,7 @@ impl KubernetesBackend {
     }
 }
 
-/// Whether the set would now create the pod from another template.
+/// Checks whether the set would now create the pod from another template.
 fn is_outdated(pod: &Pod, set: &StatefulSet) -> bool {
     let is_owner = pod.owner_references().iter().any(|owner| Some(&owner.uid) == set.metadata.uid.as_ref());
     let status = set.status.clone().unwrap_or_default();

@@ -18,7 +18,7 @@ const FILES_FOLDER: &str = "/files";
 pub(super) struct Joining<'a> {
     volume: &'static str,
     secrets: &'a [String],
-    /// What the keys of this pod's files begin with, if there are others.
+    /// The prefix of the keys of this pod's files, if the volume also contains the files of other pods.
     prefix: Option<&'static str>,
 }
 
@@ -33,7 +33,8 @@ impl<'a> Joining<'a> {
         format!("{}-parts", self.volume)
     }
 
-    /// The volume keeps its name and its keys, so the node mounts it in the same way.
+    /// Replaces the volume with an empty one for the joined files, and adds a volume for the parts. The
+    /// volume keeps its name and its keys, so the node mounts it in the same way.
     pub fn replace_volume(&self, volumes: &mut Vec<Volume>) {
         let source = |name: &String| VolumeProjection {
             secret: Some(SecretProjection { name: name.clone(), ..SecretProjection::default() }),

@@ -1,5 +1,6 @@
-//! What differs in the pod of an image that knows nothing of netsplit. The shim's program launches its node, so
-//! the image needs no shell, and all pods of a group have one template though their commands differ.
+//! Adapts the pod to a user's own image, which was not built for netsplit. The shim's program launches the
+//! node, so the image needs no shell, and all pods of a group can share one template although their commands
+//! differ.
 
 use k8s_openapi::{
     api::core::v1::{
@@ -17,7 +18,7 @@ use crate::config::{
 };
 
 const TMP_VOLUME: &str = "tmp";
-/// Outside the node's folder, all of which is the node's own.
+/// The mount path of the launch file. It is outside the node's folder, which belongs entirely to the node.
 const LAUNCH_PATH: &str = "/netsplit-launch";
 
 fn mount(volume: &str, path: &str) -> VolumeMount {
@@ -77,17 +78,17 @@ fn empty(name: &str) -> Volume {
     Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Volume::default() }
 }
 
-/// A pod with an agent has it already.
+/// Returns the volume for the launcher, unless the pod has an agent and therefore has that volume already.
 pub(super) fn launcher_volume(config: &KubernetesConfig) -> Option<Volume> {
     (!config.faults).then(|| empty(SHIM_VOLUME))
 }
 
-/// Beside those of a built-in node.
+/// Returns the volumes that are needed in addition to those of a built-in node.
 pub(super) fn volumes(config: &KubernetesConfig) -> impl Iterator<Item = Volume> {
     [empty(TMP_VOLUME)].into_iter().chain(launcher_volume(config))
 }
 
-/// Copies the launcher into a pod that has no agent to do so.
+/// Builds the init container that copies the launcher into a pod that has no agent to do so.
 pub(super) fn installer(config: &KubernetesConfig, group: &GroupSpec) -> Container {
     Container {
         name: "install-launcher".to_owned(),

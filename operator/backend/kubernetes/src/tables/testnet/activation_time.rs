@@ -1,9 +1,10 @@
-//! When tables take effect: on all agents at once, though they are sent one after the other.
+//! Makes tables take effect on all agents at the same time, although they are sent one after the other.
 //!
-//! When each agent applied its table at once, a partition of 30 pods on two cores took 40 ms from its first
-//! link to its last, mostly for scheduling. So a table with which a fault begins has an activation time by
-//! which all agents have received it: sending 30 tables took up to 0.25 s. The kernel begins cuts at that
-//! time; shaped links change when their agent is scheduled. Heals take effect at once.
+//! If each agent applies its table on receipt, a partition of 30 pods on two cores takes 40 ms from its first
+//! link to its last, mostly because of scheduling. A table that begins a fault therefore has an activation
+//! time, by which all agents have received it. (Sending 30 tables was measured to take up to 0.25 s.) The
+//! kernel begins cuts at that time, and shaped links change as soon as their agent is scheduled. Heals take
+//! effect at once.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,8 +12,8 @@ use netsplit_links::pod::Moment;
 
 use super::TestnetState;
 
-/// The delay until the activation time: a fixed part, and one for each agent, whose table is composed,
-/// encrypted and received.
+/// The fixed part of the delay until the activation time. `AHEAD_PER_AGENT` is added for each agent, whose
+/// table must be composed, encrypted and received.
 const AHEAD: Duration = Duration::from_millis(20);
 const AHEAD_PER_AGENT: Duration = Duration::from_millis(5);
 /// The longest delay, for any number of agents.
@@ -26,8 +27,8 @@ impl TestnetState {
         self.activation_time = Some(now + ahead.min(MOST_AHEAD));
     }
 
-    /// When a table that is sent now takes effect; `None`: at once. Later tables must not take effect before
-    /// the fault begins.
+    /// Returns when a table that is sent now takes effect, or `None` if it does so at once. This also applies
+    /// to later tables, which must not take effect before the fault begins.
     pub(super) fn activation_time(&self, now: Instant) -> Option<Moment> {
         let within = self.activation_time?.checked_duration_since(now).filter(|left| !left.is_zero())?;
         let unix = SystemTime::now().duration_since(UNIX_EPOCH).ok()? + within;

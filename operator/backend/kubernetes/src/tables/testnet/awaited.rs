@@ -1,4 +1,4 @@
-//! Which agents have to confirm a change, and which have not yet.
+//! Tracks which agents have to confirm a change, and which have not done so yet.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,16 +15,16 @@ use super::{Agent, Node, TestnetState};
 pub(in super::super) struct Awaited {
     /// The version of the table that each node's agent must have in force.
     pub(super) tables: BTreeMap<String, Option<Version>>,
-    /// Nodes whose agents must be able to shape links.
+    /// The nodes whose agents must be able to shape links.
     pub(super) shape: BTreeSet<String>,
-    /// The hold that each node shim must report.
+    /// The suspension that each node's shim must report.
     pub(super) suspensions: BTreeMap<String, ProcessFault>,
     /// The setting that each node must report.
     pub(super) settings: Settings,
 }
 
 impl Awaited {
-    /// Why an agent can never confirm the change.
+    /// Returns the reason why an agent can never confirm the change, if there is one.
     fn unable<'a>(&self, node: &str, agent: &'a Agent) -> Option<&'a String> {
         let cannot_shape = agent.cannot_shape.as_ref().filter(|_| self.shape.contains(node));
         agent.unable.as_ref().or(cannot_shape)
@@ -32,7 +32,8 @@ impl Awaited {
 }
 
 impl TestnetState {
-    /// The newest tables of running nodes at which these links end.
+    /// Returns the confirmations that new cuts need: the newest tables of the running nodes at the receiving
+    /// ends of these links.
     pub(super) fn awaited(&self, started: &[Vec<LinkSet>]) -> Awaited {
         let ends = |node: &Node| {
             let name = &node.member.node;
@@ -44,14 +45,14 @@ impl TestnetState {
         Awaited { tables: self.newest(ends), ..Awaited::default() }
     }
 
-    /// The newest tables of the running nodes that `which` selects.
+    /// Returns the version of the newest table of each running node that `which` selects.
     pub(super) fn newest(&self, which: impl Fn(&Node) -> bool) -> BTreeMap<String, Option<Version>> {
         let waits = |node: &&Node| (node.member.running || node.agent.is_some()) && which(node);
         let version = |node: &Node| node.agent.as_ref().and_then(|agent| agent.sent);
         self.nodes.values().filter(waits).map(|node| (node.member.node.clone(), version(node))).collect()
     }
 
-    /// Nodes whose agents have not confirmed yet, each with the reason if it is known.
+    /// Returns the nodes whose agents have not confirmed yet, each with the reason if it is known.
     pub(in super::super) fn unconfirmed(
         &self,
         awaited: &Awaited,
@@ -68,7 +69,7 @@ impl TestnetState {
             if agent.applied.is_some() && agent.applied >= *version && version.is_some() {
                 return None;
             }
-            // The agent connected after the change: its first table has the cut.
+            // The agent connected after the change, so its first table contains the cut.
             if version.is_none() && agent.sent.is_some() && agent.applied >= agent.sent {
                 return None;
             }
@@ -82,7 +83,7 @@ impl TestnetState {
             .collect()
     }
 
-    /// Whether an awaited agent cannot cut or shape links, so that waiting is pointless.
+    /// Checks whether an awaited agent cannot cut or shape links, which makes waiting pointless.
     pub(in super::super) fn is_unconfirmable(&self, awaited: &Awaited) -> bool {
         awaited.tables.keys().any(|name| {
             let agent = self.nodes.get(name).and_then(|node| node.agent.as_ref());

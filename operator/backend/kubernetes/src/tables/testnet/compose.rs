@@ -40,7 +40,7 @@ pub(super) struct SentTable {
 }
 
 impl TestnetState {
-    /// The cut over the current addresses of its nodes.
+    /// Translates a cut to the current addresses of its nodes.
     pub(super) fn links_cut(&self, request: &CutRequest) -> Cut {
         let addresses = |names: &[String]| -> Vec<IpAddr> {
             names.iter().filter_map(|name| self.nodes.get(name)?.address()).collect()
@@ -67,7 +67,8 @@ impl TestnetState {
         self.place_links();
     }
 
-    /// Sends every agent its table if it has changed. `renew`: also if it only has leases to renew.
+    /// Sends every agent its table if it has changed. With `renew`, an unchanged table is also sent if it has
+    /// leases to renew.
     pub(super) fn publish(&mut self, now: Instant, renew: bool) {
         let (Some(shaped), Some(suspensions), Some(settings), true) =
             (&self.shaped, &self.suspensions, &self.settings, self.opened)
@@ -139,7 +140,7 @@ impl TestnetState {
         }
     }
 
-    /// The cuts of links to a node.
+    /// Returns the cuts of the links that lead to a node.
     fn inbound(&self, node: &str, now: Instant) -> Vec<Inbound> {
         let cut = |desired: &Desired| {
             let left = lease_left(desired.deadline, self.ends.cuts.get(&desired.request.id), now);
@@ -150,8 +151,8 @@ impl TestnetState {
                 desired.request.link_sets.iter().filter(|link_set| link_set.to.iter().any(|to| to == node));
             let others: BTreeSet<&String> =
                 into.flat_map(|link_set| &link_set.from).filter(|from| *from != node).collect();
-            // Also sent without addresses, while all these pods are being replaced: a cut also drops packets
-            // from unknown addresses.
+            // The cut is sent even if it has no addresses because all these pods are being replaced, since a
+            // cut also drops packets from unknown addresses.
             (!others.is_empty()).then(|| Inbound {
                 id: desired.instance,
                 from: others

@@ -1,4 +1,4 @@
-//! The cuts that are desired of a testnet.
+//! Manages the desired cuts of a testnet.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -11,7 +11,7 @@ use netsplit_links::{
 use super::{Awaited, Desired, TestnetState, bad_lease};
 
 impl TestnetState {
-    /// Makes exactly these cuts desired. Returns the earlier ones (`None` at the first call) and which agents
+    /// Replaces the desired cuts. Returns the previous ones (`None` on the first call), and the agents that
     /// must confirm.
     pub(in super::super) fn set_cuts(
         &mut self,

@@ -1,5 +1,5 @@
-//! The planned ends of faults. Only the leases in the agents' tables are cut short by them: while this leader
-//! runs, it heals each fault before.
+//! The planned ends of faults. They only shorten the leases in the agents' tables. As long as this leader
+//! runs, it heals each fault itself before its planned end.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,8 @@ impl TestnetState {
     }
 }
 
-/// The lease for an agent, of a part that the hub keeps until `deadline`.
+/// Returns the lease to send to an agent for a part that the hub keeps until `deadline`, and that ends at
+/// `end` at the latest.
 pub(super) fn lease_left(deadline: Instant, end: Option<&Instant>, now: Instant) -> Duration {
     end.map_or(deadline, |end| deadline.min(*end)).saturating_duration_since(now)
 }

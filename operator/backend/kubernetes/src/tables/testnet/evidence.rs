@@ -1,4 +1,4 @@
-//! Evidence of a testnet's cuts, from the reports of all its agents.
+//! Builds the evidence of a testnet's cuts from the reports of all its agents.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -21,20 +21,20 @@ impl TestnetState {
                 cut.proof = Proof::Unproven(silent);
             }
         }
-        // Healing links are probed until they are proven open: this ends the probes of those that are.
+        // Healing links are probed until they are proven open. Publishing stops the probes of those that are.
         self.publish(now, false);
         evidence.into_iter().map(|evidence| cut_evidence(evidence, &names)).collect()
     }
 
-    /// The nodes whose agents have reported just now.
+    /// Returns the nodes whose agents have reported recently.
     pub(in super::super) fn heard(&self, now: Instant) -> BTreeSet<String> {
         let is_fresh = |agent: &Agent| now.saturating_duration_since(agent.reported_at) <= FRESH;
         let heard = self.nodes.iter().filter(|(_, node)| node.agent.as_ref().is_some_and(is_fresh));
         heard.map(|(name, _)| name.clone()).collect()
     }
 
-    /// A sentence that names one of a cut's nodes whose last report is too old to prove anything, if there is
-    /// one.
+    /// Returns a message that names one of a cut's nodes whose last report is too old to prove anything, if
+    /// there is one.
     fn silent_node(&self, id: &str, now: Instant) -> Option<String> {
         let link_sets = &self.desired.iter().find(|desired| desired.request.id == id)?.request.link_sets;
         let names: BTreeSet<&String> =
@@ -54,15 +54,15 @@ impl TestnetState {
         })
     }
 
-    /// Passes the agents' reports to the tracker. Must precede any change, so that no expired cut is renewed
-    /// unnoticed.
+    /// Passes the agents' reports to the tracker. This must precede any change, so that no expired cut is
+    /// renewed unnoticed.
     pub(super) fn observe(&mut self, now: Instant) {
         self.observed_at = Some(now);
         let observed: Vec<Observed> = self.desired.iter().map(|desired| self.observed(desired)).collect();
         self.tracker.observed(&mut self.pairs, &observed, now);
     }
 
-    /// The merged reports of all agents about a cut.
+    /// Merges the reports of all agents about a cut.
     fn observed(&self, desired: &Desired) -> Observed {
         let mut observed = Observed {
             id: desired.request.id.clone(),

@@ -1,7 +1,8 @@
-//! What faults set in nodes: what is desired of each node, and what its agent reports.
+//! Tracks the settings that faults apply to nodes: each node's desired setting, and the one that its agent
+//! reports.
 //!
-//! The node itself keeps the lease, and its agent renews it with each table: without agent or operator it
-//! expires.
+//! The node itself enforces the lease, and its agent renews it with each table. The lease therefore expires
+//! if the agent or the operator is gone.
 
 use std::time::{Duration, Instant};
 
@@ -21,22 +22,22 @@ pub(super) struct AppliedSettings {
 }
 
 impl AppliedSettings {
-    /// What is desired of a node.
+    /// Returns the desired setting of a node.
     pub(super) fn of(&self, node: &str) -> Option<Setting> {
         self.wanted.get(node).copied()
     }
 
-    /// The same as a message.
+    /// Returns the desired setting of a node as a message, with its remaining lease.
     pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<Setting> {
         let left = lease_left(self.deadline, end, now);
-        // Also sent when the lease has expired, so that the loss is observed.
+        // The setting is sent even if its lease has expired, so that the loss is observed.
         Some(convert::setting(self.of(node)?, left))
     }
 }
 
 impl TestnetState {
-    /// Makes exactly these settings desired, for their lease from now on. Returns the earlier ones (`None` at
-    /// the first call) and which nodes must confirm. Nodes whose setting is removed are not waited for.
+    /// Replaces the desired settings, with a lease that starts now. Returns the previous ones (`None` on the
+    /// first call), and the nodes that must confirm. Nodes whose setting is removed are not waited for.
     pub(in super::super) fn set_settings(
         &mut self,
         wanted: Wanted,
@@ -51,7 +52,8 @@ impl TestnetState {
         }
         let before =
             self.settings.replace(AppliedSettings { wanted: settings, lasts, deadline: now + lasts });
-        // Before every part is known no agent gets a table. A held node does not report.
+        // No agent gets a table until every part is known, and a suspended node does not report, so neither
+        // is awaited.
         let is_suspended =
             |node: &str| self.suspensions.as_ref().is_none_or(|suspensions| suspensions.of(node).is_some());
         let is_news = |(node, setting): &(&String, &Setting)| {
@@ -65,7 +67,7 @@ impl TestnetState {
         Ok((before, Awaited { settings, ..Awaited::default() }))
     }
 
-    /// Renews the settings, unless their lease has ended; then returns their names for the error.
+    /// Renews the settings. If their lease has expired, this returns their description for the error instead.
     pub(super) fn renew_settings(&mut self, now: Instant) -> Option<String> {
         let settings = self.settings.as_mut().filter(|settings| !settings.wanted.is_empty())?;
         if now >= settings.deadline {
@@ -76,7 +78,7 @@ impl TestnetState {
         None
     }
 
-    /// What nodes report; those whose agents have not reported lately are missing.
+    /// Returns the settings that nodes report. Nodes whose agents have not reported recently are left out.
     pub(in super::super) fn settings(&self, now: Instant) -> SettingsSeen {
         let seen = |(name, node): (&String, &super::Node)| {
             let agent = node.agent.as_ref()?;
@@ -86,7 +88,7 @@ impl TestnetState {
         self.nodes.iter().filter_map(seen).collect()
     }
 
-    /// Nodes that do not report what is awaited of them, each with the reason, if it is known.
+    /// Returns the nodes that do not report the awaited setting, each with the reason if it is known.
     pub(super) fn unconfirmed_settings(&self, awaited: &Awaited) -> Vec<(String, Option<String>)> {
         let missing = |(name, setting): (&String, &Setting)| {
             let agent = self.nodes.get(name)?.agent.as_ref();

@@ -2,8 +2,8 @@
 //! ends.
 //!
 //! The agent of the receiving node shapes a link and measures its latency, on one clock. The agent of the
-//! sending node reports how many probes must have arrived by now. Both together give the latency and the
-//! loss.
+//! sending node reports how many probes must have arrived by now. Together, the two reports give the latency
+//! and the loss.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -38,22 +38,23 @@ impl Part {
 #[derive(Debug, Clone, Copy)]
 struct Seen {
     received: LinkReceived,
-    /// How many of the probes that the receiver counts must have arrived.
+    /// The number of probes that must have arrived since the receiver started counting.
     sent: u64,
 }
 
-/// A link over which no probe has arrived yet. Without a count of its own, one that a firewall blocks would
-/// never differ from its configuration.
+/// A link over which no probe has arrived yet. Its probes are counted separately, since a link that a
+/// firewall blocks would otherwise never appear to differ from its configuration.
 #[derive(Debug, Clone, Copy)]
 struct Unheard {
     since: Instant,
-    /// The sender's probes are counted after this one.
+    /// The number of the probe after which the sender's probes are counted.
     after: u64,
 }
 
 impl Unheard {
-    /// How many probes are lost if the sender reports `settled`. For the link's `patience` those that settle
-    /// may be from before the receiver measured.
+    /// Returns how many probes are lost, given that the sender reports that all up to `settled` must have
+    /// arrived. Nothing is counted during the first `patience`, since those probes may have been sent before
+    /// the receiver started measuring.
     fn lost(&mut self, settled: u64, patience: Duration, now: Instant) -> u64 {
         let is_other_sender = settled >> 32 != self.after >> 32;
         if is_other_sender || now < self.since + patience {
@@ -69,19 +70,19 @@ type Places = BTreeMap<String, (IpAddr, bool)>;
 #[derive(Debug)]
 pub(super) struct Shaped {
     request: LinksRequest,
-    /// Tells these faulted links from earlier ones.
+    /// The number that distinguishes these faulted links from earlier ones.
     epoch: u64,
     deadline: Instant,
     /// Whether the lease of the faulted links has expired at some agent.
     ended: bool,
     places: Places,
     parts: BTreeMap<String, Arc<Part>>,
-    /// Sender and receiver, by the link's number.
+    /// The sender and the receiver of each link, by the link's number.
     ends: HashMap<u32, (String, String)>,
     seen: HashMap<u32, Seen>,
     /// The last probe of each link that must have arrived, as its sender reports.
     settled: HashMap<u32, u64>,
-    /// How long a probe may take, by the link's number.
+    /// The longest time that a probe may take, by the link's number.
     patience: HashMap<u32, Duration>,
     unheard: HashMap<u32, Unheard>,
 }
@@ -115,7 +116,7 @@ impl Shaped {
         if self.ended { &[] } else { &self.request.faulted }
     }
 
-    /// The desired state of each link.
+    /// Returns the desired state of each link.
     fn links(&self) -> impl Iterator<Item = &LinkRequest> {
         // A faulted link replaces the whole base state.
         let all = self.request.base.iter().chain(self.faulted());
@@ -126,7 +127,7 @@ impl Shaped {
         self.parts.get(node).cloned().unwrap_or_default()
     }
 
-    /// Whether packets to a node are shaped.
+    /// Checks whether packets to a node are shaped.
     pub(super) fn is_shaped(&self, node: &str) -> bool {
         self.links().any(|link| link.to == node && !link.state.is_clear())
     }
@@ -137,7 +138,7 @@ impl Shaped {
             epoch: self.epoch,
             seed: self.request.seed,
             base: part.base.clone(),
-            // Left out if their lease has expired.
+            // The faulted links are left out once their lease has expired.
             faulted: if left.is_zero() { Vec::new() } else { part.faulted.clone() },
             lease: left,
             probed: part.probed.clone(),
@@ -177,7 +178,7 @@ impl Shaped {
         }
         let parts = parts.into_iter().map(|(node, part)| (node.clone(), Arc::new(part))).collect();
         self.parts = parts;
-        // Probes to an earlier address are no loss of the link.
+        // Probes that were sent to a node's earlier address must not count as lost on the link.
         self.unheard.clear();
         self.places = places;
     }
@@ -196,7 +197,7 @@ impl Shaped {
         self.settled.retain(|number, _| self.ends.contains_key(number));
     }
 
-    /// Records the report of a node's agent; entries about other nodes' ends are ignored.
+    /// Records the report of a node's agent. Entries about the ends of other nodes are ignored.
     fn record(&mut self, node: &str, report: &ShapedReport, now: Instant) {
         for sent in &report.sent {
             if self.ends.get(&sent.link).is_some_and(|(from, _)| from == node) {
@@ -220,22 +221,24 @@ impl Shaped {
     }
 }
 
-/// How many of a link's probes must have arrived, if the sender reports `settled` as the last of them.
+/// Returns how many of a link's probes must have arrived, given that the sender reports `settled` as the last
+/// of them.
 fn sent(received: &LinkReceived, settled: u64) -> u64 {
     let LinkReceived { first, last, .. } = *received;
     let counted = last - first.min(last);
     if settled == 0 {
         return counted;
     }
-    // The upper half of a number is random for each start of the sender: a restarted one counts from zero.
+    // The upper half of a probe's number is random for each start of the sender, and the lower half restarts
+    // at zero.
     let since =
         if settled >> 32 == last >> 32 { settled.saturating_sub(last) } else { settled & 0xffff_ffff };
     counted + since
 }
 
 impl TestnetState {
-    /// Shapes exactly these links, the faulted ones for their lease from now on. Returns the earlier request
-    /// (`None` at the first call) and which agents must confirm.
+    /// Replaces the shaped links. The lease of the faulted ones starts now. Returns the previous request
+    /// (`None` on the first call), and the agents that must confirm.
     pub(in super::super) fn set_links(
         &mut self,
         request: LinksRequest,
@@ -259,7 +262,7 @@ impl TestnetState {
                     shaped.inherit(before);
                 }
                 shaped.place(self.places());
-                // Reports that a lease has ended were about the earlier faults.
+                // Any reports of an expired lease were about the previous faults.
                 let agents = self.nodes.values_mut().filter_map(|node| node.agent.as_mut());
                 agents.for_each(|agent| agent.shaped.lease_ended = false);
                 shaped
@@ -271,7 +274,7 @@ impl TestnetState {
         Ok((request_before, awaited))
     }
 
-    /// The agents whose part has changed; all agents, if there was none before.
+    /// Returns the agents whose part has changed, or all agents if there were no parts before.
     fn awaited_links(&self, before: Option<&BTreeMap<String, Arc<Part>>>) -> Awaited {
         let Some(shaped) = &self.shaped else { return Awaited::default() };
         let shaping = shaped.links().filter(|link| !link.state.is_clear());
@@ -317,7 +320,8 @@ impl TestnetState {
         }
     }
 
-    /// Renews the faulted links unless their lease has expired; then returns their name for the error.
+    /// Renews the faulted links. If their lease has expired, this returns their description for the error
+    /// instead.
     pub(super) fn renew_links(&mut self, now: Instant) -> Option<String> {
         self.expire_links(now);
         let shaped = self.shaped.as_mut().filter(|shaped| !shaped.request.faulted.is_empty())?;
@@ -354,7 +358,8 @@ impl TestnetState {
         }
     }
 
-    /// The measurements of all shaped links; fails if an agent that shapes or probes one does not report.
+    /// Returns the measurements of all shaped links. Fails if an agent that shapes or probes one of them does
+    /// not report.
     pub(in super::super) fn links(&mut self, now: Instant) -> Result<LinksEvidence, BackendError> {
         self.expire_links(now);
         self.publish(now, false);
@@ -379,8 +384,8 @@ impl TestnetState {
         })
     }
 
-    /// A sentence that names an agent which should shape or probe a link and does not report. A pod that is
-    /// being replaced has no links.
+    /// Returns a message that names an agent which should shape or probe a link but does not report. A pod
+    /// that is being replaced has no links, so it is ignored.
     fn silent(&self, shaped: &Shaped, now: Instant) -> Option<String> {
         let names: BTreeSet<&String> = shaped.links().flat_map(|link| [&link.from, &link.to]).collect();
         names.into_iter().find_map(|name| {

@@ -1,4 +1,4 @@
-//! The upgrades of nodes and the holds of their single processes, as parts of the agents' tables.
+//! Adds the upgrades of nodes and the suspensions of their individual processes to the agents' tables.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -15,7 +15,8 @@ use crate::tables::wire::node as convert;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeUpgrade {
     pub to: Upgrade,
-    /// Its container is not of the right image yet. The node stays down: another version must not open its data.
+    /// Whether the node's container does not have the right image yet. The node is kept down until it does,
+    /// since another version must not open its data.
     pub awaits_image: bool,
 }
 
@@ -40,7 +41,8 @@ impl Software {
         ProcessSuspension::of_node(&self.suspensions, node)
     }
 
-    /// A hold without time left is sent, too: the launcher then reports that it has lapsed.
+    /// Returns the suspensions of a node's processes as messages. An expired suspension is sent too, so that
+    /// the launcher reports that it has lapsed.
     pub(super) fn suspensions_message(
         &self,
         node: &str,
@@ -67,7 +69,8 @@ impl TestnetState {
         }
     }
 
-    /// Holds exactly these processes. No agent confirms that: the launchers' reports are the evidence.
+    /// Replaces the set of killed and paused processes. No agent confirms the change, since the launchers'
+    /// reports are the evidence.
     pub(in super::super) fn set_processes(
         &mut self,
         suspensions: Vec<ProcessSuspension>,

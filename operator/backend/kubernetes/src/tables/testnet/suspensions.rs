@@ -1,7 +1,7 @@
-//! Nodes that faults hold: the desired hold of each, and what its shim reports through the agent.
+//! Tracks suspended nodes: the desired suspension of each, and what its shim reports through the agent.
 //!
-//! The shim itself releases a node when the lease ends. So a hold is in force until the end of the lease
-//! that the shim reported last, even if its agent does not report meanwhile.
+//! The shim itself releases a node when the lease expires. A suspension is therefore in force until the end
+//! of the lease that the shim last reported, even if the agent sends no report in the meantime.
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ use netsplit_proto::agent as wire;
 use super::{Awaited, TestnetState, bad_lease, ends::lease_left};
 use crate::tables::wire::node as convert;
 
-/// All desired holds, and their lease.
+/// All desired suspensions, and their lease.
 pub(in super::super) type Wanted = (Vec<NodeSuspension>, Duration);
 
 #[derive(Debug)]
@@ -31,12 +31,12 @@ impl Suspensions {
         Self { wanted: NodeSuspension::strongest(suspensions), lease: Lease::new(lasts, now) }
     }
 
-    /// The desired hold of a node.
+    /// Returns the desired suspension of a node.
     pub(super) fn of(&self, node: &str) -> Option<ProcessFault> {
         self.wanted.get(node).copied()
     }
 
-    /// The same as a message.
+    /// Returns the desired suspension of a node as a message, or `None` if its lease has expired.
     pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<wire::NodeHold> {
         let left = lease_left(self.lease.expires_at(), end, now);
         Some(convert::suspension(self.of(node).filter(|_| !left.is_zero())?, left))
@@ -47,12 +47,13 @@ impl Suspensions {
 #[derive(Debug, Clone)]
 pub(super) struct ShimReport {
     status: Status,
-    /// The rest of the lease, counted from the arrival of the report.
+    /// The remainder of the lease, counted from the arrival of the report.
     lease: Lease,
 }
 
 impl ShimReport {
-    /// `None` if there is no status, or if it is from a later version and not understood.
+    /// Parses a shim's status. Returns `None` if there is none, or if it is from a later version and is not
+    /// understood.
     pub(super) fn read(message: Option<&wire::NodeReport>, now: Instant) -> Option<Self> {
         let status = convert::read_status(message?)
             .inspect_err(|error| tracing::warn!(%error, "cannot read a shim's status"));
@@ -63,7 +64,8 @@ impl ShimReport {
         self.status.suspension.filter(|_| !self.lease.is_expired(now))
     }
 
-    /// Whether the node is in the desired state. An orderly end may take longer, so its hold alone counts.
+    /// Checks whether the node is in the desired state. A graceful shutdown may take longer, so it is enough
+    /// that the shim has accepted that suspension.
     fn has_state(&self, fault: ProcessFault, now: Instant) -> bool {
         self.suspension(now) == Some(fault)
             && match fault {
@@ -74,8 +76,8 @@ impl ShimReport {
     }
 }
 
-/// Restarts of a node by faults. Each container has a new shim, which counts from zero: `before` has those
-/// of earlier ones.
+/// The number of times that faults have restarted a node. Each container has a new shim, which counts from
+/// zero, so `before` keeps the total of the earlier shims.
 #[derive(Debug, Default)]
 pub(super) struct Restarts {
     before: u32,
@@ -91,10 +93,10 @@ impl Restarts {
     }
 }
 
-/// What a node shim reports, and the desired hold while it is in force.
+/// The state that a node's shim reports, and the desired suspension while it is in force.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ObservedNode {
-    /// `None` if no shim has reported.
+    /// The shim's status, or `None` if no shim has reported.
     status: Option<Status>,
     suspension: Option<ProcessFault>,
     restarts: u32,
@@ -112,7 +114,7 @@ impl ObservedNode {
     pub fn merge(&self, pod: NodeStatus) -> NodeStatus {
         let status = self.status.filter(|_| pod.state == NodeState::Running);
         let state = match status.map(|status| status.state) {
-            // The kubelet reports the state of the shim's process.
+            // The shim's report is used, since the kubelet knows only the state of the shim's own process.
             Some(State::Running) => NodeState::Running,
             Some(State::Exited(code)) => NodeState::Exited { code: Some(code), signal: None },
             Some(State::Killed(signal)) => NodeState::Exited { code: None, signal: Some(signal) },
@@ -141,8 +143,8 @@ impl ObservedNode {
 }
 
 impl TestnetState {
-    /// Holds exactly these nodes, for their lease from now on. Returns the earlier holds (`None` at the first
-    /// call) and which nodes must confirm. Released nodes are not waited for.
+    /// Replaces the set of suspended nodes, with a lease that starts now. Returns the previous suspensions
+    /// (`None` on the first call), and the nodes that must confirm. Released nodes are not waited for.
     pub(in super::super) fn set_nodes(
         &mut self,
         wanted: Wanted,
@@ -157,7 +159,7 @@ impl TestnetState {
         };
         let suspensions = desired.filter(is_news).map(|(node, fault)| (node.clone(), *fault)).collect();
         self.publish(now, true);
-        // Now every part is known, so all agents get their first table.
+        // If this call completes the known parts, all agents get their first table and must confirm it.
         let tables = if !was_known && self.is_known() { self.newest(|_| true) } else { BTreeMap::new() };
         let before = before.map(|before| {
             let suspension = |(node, fault)| NodeSuspension { node, fault };
@@ -166,7 +168,7 @@ impl TestnetState {
         Ok((before, Awaited { tables, suspensions, ..Awaited::default() }))
     }
 
-    /// The desired holds; `None` while they are not known.
+    /// Returns the desired suspensions, or `None` while they are unknown.
     pub(in super::super) fn desired_nodes(&self) -> Option<Wanted> {
         let suspensions = self.suspensions.as_ref()?;
         let suspension =
@@ -180,7 +182,8 @@ impl TestnetState {
         }
         for NodeSuspension { node, .. } in suspensions {
             let known = self.nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?;
-            // The first call adopts the holds of the previous leader, whose agents may not be connected yet.
+            // The first call adopts the suspensions of the previous leader, whose agents may not be connected
+            // yet.
             let Some(before) = &self.suspensions else { continue };
             if before.of(node).is_some() {
                 continue;
@@ -204,8 +207,8 @@ impl TestnetState {
         Ok(())
     }
 
-    /// Records the shim's status in an agent's report. A report without one changes nothing: a restarted
-    /// agent has yet to connect to the shim.
+    /// Records the shim's status from an agent's report. A report without one changes nothing, since a
+    /// restarted agent may not have connected to the shim yet.
     pub(super) fn record_shim(&mut self, node: &str, message: Option<&wire::NodeReport>, now: Instant) {
         let Some(report) = ShimReport::read(message, now) else { return };
         self.node_restarts.entry(node.to_owned()).or_default().record(report.status.restarts);
@@ -214,7 +217,8 @@ impl TestnetState {
         }
     }
 
-    /// Renews the holds unless their lease has expired; then returns their names for the error.
+    /// Renews the suspensions. If their lease has expired, this returns their description for the error
+    /// instead.
     pub(super) fn renew_nodes(&mut self, now: Instant) -> Option<String> {
         if let Some(ended) = self.expire_suspensions(now) {
             return Some(ended);
@@ -225,7 +229,8 @@ impl TestnetState {
         None
     }
 
-    /// Removes the desired holds if their lease has expired; then returns their names.
+    /// Removes the desired suspensions if their lease has expired, and returns their description in that
+    /// case.
     fn expire_suspensions(&mut self, now: Instant) -> Option<String> {
         let suspensions = self
             .suspensions
@@ -235,7 +240,7 @@ impl TestnetState {
         Some(format!("the hold of {}", names.join(", ")))
     }
 
-    /// What the shim of every node reports.
+    /// Returns what the shim of each node reports.
     pub(in super::super) fn observed_nodes(&mut self, now: Instant) -> BTreeMap<String, ObservedNode> {
         if self.expire_suspensions(now).is_some() {
             self.publish(now, false);
@@ -243,13 +248,14 @@ impl TestnetState {
         let observed = |(name, node): (&String, &super::Node)| {
             let report = node.agent.as_ref().and_then(|agent| agent.shim.as_ref());
             let wanted = self.suspensions.as_ref().and_then(|suspensions| suspensions.of(name));
-            // A shim without a command yet has not released anything.
+            // A shim that has not received a command yet has not released anything.
             let has_released = |report: &ShimReport| {
                 report.status.state != State::Starting && report.suspension(now).is_none()
             };
             let suspension = wanted.filter(|_| !report.is_some_and(has_released));
             let status = report.map(|report| report.status);
-            // Its container may end and start meanwhile, which is no exit of the node.
+            // During an upgrade, the container may stop and start, which must not count as an exit of the
+            // node.
             let is_upgrading = self.software.upgrades.get(name).is_some_and(|upgrade| {
                 upgrade.awaits_image || status.is_none_or(|status| status.upgrade != upgrade.to.id)
             });
@@ -263,7 +269,8 @@ impl TestnetState {
         self.nodes.iter().map(observed).collect()
     }
 
-    /// Nodes whose shims do not report the awaited hold, each with the reason if it is known.
+    /// Returns the nodes whose shims do not report the awaited suspension, each with the reason if it is
+    /// known.
     pub(super) fn unconfirmed_suspensions(
         &self,
         awaited: &Awaited,

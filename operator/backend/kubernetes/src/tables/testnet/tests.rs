@@ -1,3 +1,5 @@
+//! Tests of the hub's cuts and agents, and helpers that the tests of the other modules share.
+
 use std::collections::BTreeSet;
 
 use netsplit_backend::{BackendError, LinkSet, LinksRequest, Settings};
@@ -43,8 +45,8 @@ fn cut(from: &[&str], to: &[&str]) -> CutRequest {
 
 pub(super) type Tables = watch::Receiver<Option<wire::LinkTable>>;
 
-/// Nodes a, b and c at 1, 2 and 3, each with an agent. Links, holds and settings are known to be empty; cuts
-/// are not known yet.
+/// Returns a testnet with the nodes a, b and c at the addresses 1, 2 and 3, each with an agent. Its links,
+/// suspensions and settings are known to be empty, but its cuts are not known yet.
 pub(super) fn three(now: Instant) -> (TestnetState, Vec<Tables>) {
     let mut state = TestnetState::new(7, 1);
     state.set_members(vec![member("a", "ua", 1), member("b", "ub", 2), member("c", "uc", 3)], now);
@@ -251,7 +253,7 @@ fn a_deleted_pod_is_removed_from_the_table() {
     let gone = Member { uid: None, address: None, running: false, ..member("b", "", 0) };
     state.set_members(vec![member("a", "ua", 1), gone, member("c", "uc", 3)], now);
     assert_eq!(read(&tables[0]).known, [at(1), at(3)]);
-    // A cut of its links waits for no agent.
+    // A cut of the deleted pod's links waits for no agent.
     let (_, awaited) = state.set_cuts(vec![cut(&["a"], &["b"])], now).unwrap();
     assert!(awaited.tables.is_empty());
 }
@@ -323,7 +325,7 @@ fn a_fault_begins_everywhere_at_once() {
     assert_eq!(read(&tables[1]).moment, None);
 }
 
-/// Half of a hundred nodes from the other half.
+/// The test cuts fifty nodes off from the other fifty.
 #[test]
 fn one_leaking_link_of_thousands_is_found() {
     let now = Instant::now();

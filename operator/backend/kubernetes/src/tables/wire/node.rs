@@ -1,4 +1,4 @@
-//! Converts holds and shims' statuses to and from messages.
+//! Converts suspensions and the statuses of shims to and from messages.
 
 use std::time::Duration;
 

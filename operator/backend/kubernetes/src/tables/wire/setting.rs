@@ -18,7 +18,7 @@ pub(crate) fn seen(seen: SettingSeen) -> wire::SettingReport {
     wire::SettingReport { offset_ms: node.offset_ms, strayed, node: Some(node) }
 }
 
-/// Agents of earlier releases report nothing but the offset of the clock.
+/// Parses a report of a setting. Agents of earlier releases report only the offset of the clock.
 pub(crate) fn read_seen(message: &wire::SettingReport) -> SettingSeen {
     let wire::SettingReport { offset_ms, strayed, node } = *message;
     SettingSeen::new(node.unwrap_or(NodeReport { offset_ms, ..Default::default() }), strayed)

@@ -43,7 +43,7 @@ fn link(link: &ShapedLink) -> wire::ShapedLink {
     }
 }
 
-/// A table without this part is from an operator that does not shape links.
+/// Parses the shaped links of a table. A table without them is from an operator that does not shape links.
 pub(super) fn read_shaping(message: Option<&wire::Shaping>) -> Result<Shaping, WireError> {
     let Some(message) = message else { return Ok(Shaping::default()) };
     let probed = |probed: &wire::ProbedLink| {
@@ -153,7 +153,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// No field has its default value, and all values differ.
+    /// Returns a value in which no field has its default, and all fields differ.
     pub(in super::super) fn shaping(from: IpAddr) -> Shaping {
         let state = LinkState {
             latency: Duration::from_micros(20_500),

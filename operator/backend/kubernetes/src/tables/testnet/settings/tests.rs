@@ -1,3 +1,5 @@
+//! Tests of how the hub sends, confirms and renews the settings of nodes.
+
 use netsplit_backend::{LinksRequest, NodeReport, NodeSuspension, ProcessFault, SettingSeen};
 
 use super::{
@@ -20,7 +22,7 @@ fn shows(offset_ms: i64) -> SettingSeen {
     SettingSeen::new(NodeReport { offset_ms, ..Default::default() }, false)
 }
 
-/// The agent with this stream reports the node's setting.
+/// Simulates a report of the node's setting by the agent with this stream.
 fn report(state: &mut TestnetState, (node, stream): (&str, u64), setting: Option<SettingSeen>, now: Instant) {
     let message = netsplit_proto::agent::AgentReport {
         setting: setting.map(convert::seen),
@@ -34,7 +36,7 @@ fn sent_setting(tables: &Tables) -> Option<(Setting, Duration)> {
     table.setting.as_ref().map(convert::read_setting)
 }
 
-/// a, b and c, whose agents have the streams 1, 2 and 3.
+/// Returns a testnet with the nodes a, b and c, whose agents have the streams 1, 2 and 3.
 fn known(now: Instant) -> (TestnetState, Vec<Tables>) {
     let (mut state, tables) = three(now);
     state.set_cuts(Vec::new(), now).unwrap();

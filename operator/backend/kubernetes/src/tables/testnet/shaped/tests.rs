@@ -1,3 +1,5 @@
+//! Tests of how the hub distributes shaped links to agents, and merges their measurements.
+
 use std::time::Duration;
 
 use netsplit_backend::Settings;
@@ -21,7 +23,7 @@ fn request(base: Vec<LinkRequest>, faulted: Vec<LinkRequest>) -> LinksRequest {
     LinksRequest { seed: 5, base: base.into(), faulted, lease: LEASE }
 }
 
-/// From a to b (1), from b to a (3) and from c to b (7).
+/// Returns the links from a to b (number 1), from b to a (3) and from c to b (7).
 fn base() -> Vec<LinkRequest> {
     vec![link("a", "b", 1, 20), link("b", "a", 3, 10), link("c", "b", 7, 30)]
 }
@@ -44,7 +46,7 @@ fn received(link: u32, (first, last): (u64, u64), received: u64, ms: i64) -> Lin
     }
 }
 
-/// A node's agent reports while its newest table is in force.
+/// Simulates a report of a node's agent while its newest table is in force.
 fn report(
     state: &mut TestnetState,
     (node, stream, tables): (&str, u64, &Tables),
@@ -88,7 +90,7 @@ fn each_agent_gets_only_its_own_links() {
         all.iter().map(|probed| (probed.link, probed.to)).collect::<Vec<_>>()
     };
     assert_eq!((probed(0), probed(1), probed(2)), (vec![(1, at(2))], vec![(3, at(1))], vec![(7, at(2))]));
-    // As long as a packet over the faulted link may take.
+    // The sender waits for as long as a packet over the faulted link may take.
     assert_eq!(shaping(0).probed[0].patience, Duration::from_millis(580));
 }
 
@@ -122,7 +124,7 @@ fn a_change_waits_only_for_its_agents_and_a_renewal_is_sent_only_to_leased_ones(
     let (before, awaited) = state.set_links(request(base(), vec![link("c", "b", 7, 90)]), now).unwrap();
     assert_eq!(before, Some(request(base(), Vec::new())));
     let waits: Vec<String> = state.unconfirmed(&awaited, now).into_iter().map(|(name, _)| name).collect();
-    // c has to wait longer for its probes.
+    // The sender, c, is affected too, since it has to wait longer for its probes.
     assert_eq!(waits, ["b", "c"]);
     all_report(&mut state, &tables, now);
     assert!(state.unconfirmed(&awaited, now).is_empty());
@@ -154,7 +156,7 @@ fn the_reports_of_both_ends_give_a_links_latency_and_loss() {
     };
     let found = seen(&mut state);
     assert_eq!((found.sent, found.received, found.latency_us), (70, 58, Some(20_000)));
-    // What a reports about a link of c is ignored: only what b has counted is known.
+    // Node a's report about a link of c is ignored, so only b's count is known.
     report(&mut state, b, vec![received(7, (ours + 1, ours + 61), 60, 30)], Vec::new(), now);
     let links = state.links(now).unwrap().links;
     assert_eq!(links.iter().find(|link| link.from == "c").unwrap().sent, 60);

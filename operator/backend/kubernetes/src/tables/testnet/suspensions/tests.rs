@@ -1,3 +1,5 @@
+//! Tests of how the hub sends, confirms and renews the suspensions of nodes.
+
 use std::net::{IpAddr, Ipv4Addr};
 
 use netsplit_backend::{LinksRequest, Settings};
@@ -19,7 +21,7 @@ fn wanted(suspensions: &[(&str, ProcessFault)]) -> Wanted {
     (suspensions.iter().map(|(node, what)| suspension(node, *what)).collect(), LEASE)
 }
 
-/// The status of a running node.
+/// Returns the status of a running node.
 fn runs() -> Status {
     Status {
         state: State::Running,
@@ -40,13 +42,13 @@ fn paused() -> Status {
     Status { paused: true, suspension: Some(ProcessFault::Paused), left: LEASE, ..runs() }
 }
 
-/// The agent with this stream reports the shim's status.
+/// Simulates a report of the shim's status by the agent with this stream.
 fn report(state: &mut TestnetState, (node, stream): (&str, u64), status: Option<&Status>, now: Instant) {
     let message = wire::AgentReport { node: status.map(convert::status), ..wire::AgentReport::default() };
     state.report(node, stream, message, now);
 }
 
-/// a, b and c run, as their agents report over the streams 1, 2 and 3.
+/// Returns a testnet whose nodes a, b and c are running, as their agents report over the streams 1, 2 and 3.
 fn running(now: Instant) -> (TestnetState, Vec<Tables>) {
     let (mut state, tables) = three(now);
     state.set_cuts(Vec::new(), now).unwrap();
@@ -95,7 +97,7 @@ fn a_suspension_goes_to_the_nodes_own_agent_and_is_in_force_when_the_shim_report
         state.unconfirmed(&awaited, now).into_iter().map(|(name, _)| name).collect::<Vec<_>>()
     };
     assert_eq!(waits(&state), ["a", "b"]);
-    // The shims have the holds, but have not applied them yet.
+    // The shims have received the suspensions, but have not applied them yet.
     report(&mut state, ("a", 1), Some(&Status { state: State::Running, ..killed() }), now);
     report(&mut state, ("b", 2), Some(&Status { paused: false, ..paused() }), now);
     assert_eq!(waits(&state), ["a", "b"]);
@@ -199,7 +201,7 @@ fn a_node_that_its_shim_released_is_not_suspended_even_if_that_is_desired() {
     report(&mut state, ("b", 2), Some(&Status { left: LEASE / 10, ..killed() }), now);
     report(&mut state, ("a", 1), Some(&Status { restarts: 0, ..runs() }), now);
     assert_eq!(observed_suspension(&mut state, "a", now), None);
-    // Its agent has left, so the lease could not be renewed.
+    // The agent of b has disconnected, so its lease cannot be renewed.
     state.leave("b", 2);
     assert_eq!(observed_suspension(&mut state, "b", now + LEASE / 20), Some(ProcessFault::Killed));
     assert_eq!(observed_suspension(&mut state, "b", now + LEASE / 10), None);
@@ -214,7 +216,7 @@ fn the_successor_of_a_suspended_nodes_pod_gets_the_suspension_before_the_node_st
     report(&mut state, ("a", 1), Some(&Status { restarts: 3, ..killed() }), now);
     let members = vec![member("a", "ua2", 4), member("b", "ub", 2), member("c", "uc", 3)];
     state.set_members(members, now);
-    // No pod runs, and the hold has not expired.
+    // No pod is running, and the suspension has not expired.
     let node = state.observed_nodes(now)["a"].clone();
     assert_eq!(node.merge(pod(NodeState::Starting)).suspension, Some(ProcessFault::Killed));
     let (stream, tables) = state.join("a", newcomer("a", "ua2", 4), now).unwrap();
@@ -243,7 +245,7 @@ fn a_restarted_agent_releases_no_node() {
     let again = Newcomer { boot: 2, ..newcomer("a", "ua", 1) };
     let (stream, tables) = state.join("a", again, now).unwrap();
     assert_eq!(sent_suspension(&tables), Some((ProcessFault::Paused, LEASE)));
-    // It has not connected to the shim yet.
+    // The new agent has not connected to the shim yet.
     report(&mut state, ("a", stream), None, now);
     let status = state.observed_nodes(now)["a"].merge(pod(NodeState::Running));
     assert_eq!(
