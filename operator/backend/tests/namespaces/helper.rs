@@ -1,4 +1,4 @@
-//! Subcommands of the test program, which it runs as sandbox, agent, node or small tool.
+//! The subcommands with which the test program runs as the sandbox, an agent, a node or a small tool.
 
 use std::{
     io::{self, Read, Write},
@@ -14,7 +14,7 @@ use netsplit_links::{
     cuts::{CutTable, Renewal},
 };
 
-/// Runs a subcommand; `None` without one, to run the tests.
+/// Runs a subcommand. Returns `None` if there is none, in which case the tests should run.
 pub(crate) fn run(arguments: &[String]) -> Option<ExitCode> {
     let word = |index: usize| arguments.get(index).map_or("", String::as_str);
     match word(1) {
@@ -41,13 +41,14 @@ pub(crate) fn run(arguments: &[String]) -> Option<ExitCode> {
     Some(ExitCode::SUCCESS)
 }
 
-/// Opens a port at all addresses, of both families if the machine has IPv6.
+/// Opens a port on all addresses, in both families if the machine has IPv6.
 fn everywhere<T>(open: impl Fn(SocketAddr) -> io::Result<T>, port: u16) -> T {
     let any = [IpAddr::V6(Ipv6Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
     any.into_iter().find_map(|any| open(SocketAddr::new(any, port)).ok()).unwrap()
 }
 
-/// A node: answers TCP on the peer and API ports, and logs every datagram to them as `udp PORT TEXT`.
+/// Runs a test node. It answers TCP on the peer and API ports, and logs every datagram to them as
+/// `udp PORT TEXT`.
 fn node() {
     println!("started");
     for port in [26600, 26601, 26700] {
@@ -94,7 +95,7 @@ fn tcp(address: SocketAddr) -> ExitCode {
     if read.is_ok() && text == "hello" { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Exits with the milliseconds that the connection took; 255 if it failed.
+/// Connects, and exits with the number of milliseconds that this took, or with code 255 if it failed.
 fn connect(address: SocketAddr) -> ExitCode {
     let started = Instant::now();
     let connected = TcpStream::connect_timeout(&address, Duration::from_millis(900));
@@ -141,8 +142,8 @@ fn renewals() {
         link_sets: vec![LinkSet { from: vec![from], to: to.to_vec() }],
         lease: LEASE,
     };
-    // Each opening detects which way works, also while others do the same, such as a testnet's agent and
-    // `doctor`.
+    // Opening a table detects which kind of renewal works. That must succeed even while others do the same,
+    // such as a testnet's agent and `doctor`.
     thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| {

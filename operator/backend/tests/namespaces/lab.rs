@@ -1,4 +1,4 @@
-//! A testnet of small helper nodes, and its queries for scenarios.
+//! A testnet of small helper nodes, with the queries that scenarios need.
 
 use std::{
     fs,
@@ -32,7 +32,7 @@ pub(crate) fn exe() -> String {
     std::env::current_exe().unwrap().to_str().unwrap().to_owned()
 }
 
-/// The address family of the labs; scenarios run one after the other.
+/// The address family of all labs. It can be global because scenarios run one after the other.
 static FAMILY: Mutex<Family> = Mutex::new(Family::V4);
 
 pub(crate) fn set_family(family: Family) {
@@ -90,12 +90,12 @@ impl Lab {
         self.places[node].address
     }
 
-    /// `ADDRESS:PORT` for a command line.
+    /// Returns a node's `ADDRESS:PORT` for a command line.
     pub(crate) fn port(&self, node: usize, port: u16) -> String {
         SocketAddr::new(self.address(node), port).to_string()
     }
 
-    /// Runs a subcommand of this program beside a node.
+    /// Runs a subcommand of this program in a node's network.
     pub(crate) async fn run(&self, node: usize, arguments: &[&str]) -> Option<i32> {
         let null = || fs::File::options().read(true).write(true).open("/dev/null").unwrap().into();
         let stdio = ExecStdio {
@@ -109,13 +109,14 @@ impl Lab {
         self.backend.exec(self.name(node), argv, stdio).await.unwrap().code
     }
 
-    /// Whether a TCP connection from one node to another's port carries data.
+    /// Checks whether a TCP connection from one node to another's port carries data.
     pub(crate) async fn tcp(&self, from: usize, to: usize, port: u16) -> bool {
         self.run(from, &["tcp", &self.port(to, port)]).await == Some(0)
     }
 
-    /// Whether a datagram from one node reaches another's peer port. A second datagram follows on the same
-    /// path to the API port, which is never cut. Once it has arrived, the first one has too, or never will.
+    /// Checks whether a datagram from one node reaches another's peer port. A second datagram follows on the
+    /// same path to the API port, which is never cut. Once it has arrived, the first one has too, or never
+    /// will.
     pub(crate) async fn udp(&self, from: usize, to: usize) -> bool {
         static NEXT: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
         let token = format!("token-{}.", NEXT.fetch_add(1, std::sync::atomic::Ordering::Relaxed));
@@ -145,7 +146,7 @@ impl Lab {
         CutRequest { id: id.to_owned(), link_sets, lease }
     }
 
-    /// The latest evidence of a cut.
+    /// Returns the latest evidence of a cut.
     pub(crate) async fn evidence(&self, id: &str) -> CutEvidence {
         let all = self.backend.cuts().await.unwrap();
         all.into_iter().rfind(|evidence| evidence.id == id).expect("the cut is known")
@@ -187,7 +188,7 @@ pub(crate) async fn until<F: Future<Output = bool>>(what: &str, condition: impl 
     }
 }
 
-/// A supervisor of a testnet, which prints the PIDs of its processes and waits.
+/// Runs the supervisor of a testnet, which prints the ids of its processes and then waits.
 pub(crate) fn supervisor(directory: &str) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
@@ -201,12 +202,12 @@ pub(crate) fn supervisor(directory: &str) {
     });
 }
 
-/// The link with the inode of a process's network namespace.
+/// Returns the target of the symbolic link to a process's network namespace, which contains its inode number.
 pub(crate) fn network(pid: u32) -> Option<String> {
     Some(fs::read_link(format!("/proc/{pid}/ns/net")).ok()?.to_str()?.to_owned())
 }
 
-/// All processes, open descriptors and mounts that keep one of the network namespaces alive.
+/// Returns all processes, open descriptors and mounts that keep one of the network namespaces alive.
 pub(crate) fn holders(networks: &[String]) -> Vec<String> {
     let mut found = Vec::new();
     for process in fs::read_dir("/proc").unwrap().flatten() {
@@ -230,7 +231,7 @@ pub(crate) fn holders(networks: &[String]) -> Vec<String> {
     found
 }
 
-/// Whether a process exists and is not a zombie.
+/// Checks whether a process exists and is not a zombie.
 pub(crate) fn is_alive(pid: u32) -> bool {
     fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

@@ -1,4 +1,4 @@
-//! Shaped links and the packets of real nodes.
+//! Scenarios in which the packets of real nodes cross shaped links.
 
 use std::{ops::Range, time::Duration};
 
@@ -12,11 +12,11 @@ use nix::{
 use crate::lab::{Lab, artifacts, config, until};
 
 const LONG: Duration = Duration::from_secs(15);
-/// How much a loaded machine may delay a packet.
+/// The longest delay that a loaded machine may add to a packet.
 pub(crate) const SLACK_MS: i32 = 30;
 
-/// The median deviation of probes from their median latency, in microseconds. With 33 probes its error is
-/// mostly less than a tenth of the jitter.
+/// The expected median deviation of probes from their median latency, in microseconds. With 33 probes, its
+/// error is usually less than a tenth of the jitter.
 pub(crate) const JITTER_OF_10_MS: Range<i64> = 2_000..8_000;
 pub(crate) const NO_JITTER: Range<i64> = 0..800;
 
@@ -30,7 +30,7 @@ pub(crate) fn faulted(links: Vec<LinkRequest>) -> LinksRequest {
 }
 
 impl Lab {
-    /// How many milliseconds a TCP connection to another node's peer port takes.
+    /// Returns how many milliseconds a TCP connection to another node's peer port takes.
     pub(crate) async fn connect_ms(&self, from: usize, to: usize) -> i32 {
         self.run(from, &["connect", &self.port(to, 26600)]).await.unwrap()
     }
@@ -126,7 +126,8 @@ pub(crate) async fn lost_packets_are_counted_and_measured() {
     lab.backend.stop().await.unwrap();
 }
 
-/// On each link half of the probes are duplicated, reordered, or corrupted and so lost.
+/// Half of the probes are duplicated on the first link, reordered on the second, and corrupted (and therefore
+/// lost) on the third.
 pub(crate) async fn shares_of_packets_are_measured() {
     let lab = Lab::new(4).await;
     let half = Share::millionths(500_000);
@@ -161,7 +162,7 @@ pub(crate) async fn shares_of_packets_are_measured() {
     lab.backend.stop().await.unwrap();
 }
 
-/// From the rate of a modem to the highest one that a thread can measure.
+/// The rates range from that of a modem to the highest that a thread can measure.
 pub(crate) async fn rates_are_measured() {
     let lab = Lab::new(4).await;
     let rates = [(1, 64_000), (2, 2_000_000), (3, 100_000_000)];

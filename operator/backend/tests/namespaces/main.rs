@@ -1,7 +1,8 @@
-//! Real processes in real namespaces, as root or rootless; as root, the main scenario also runs rootless.
+//! Tests with real processes in real namespaces, as root or rootless. As root, the main scenario also runs
+//! rootless.
 //!
-//! Fails on a machine that cannot run them; `NETSPLIT_SKIP_NAMESPACES=1` skips them, and lists them as
-//! ignored.
+//! The tests fail on a machine that cannot run them. `NETSPLIT_SKIP_NAMESPACES=1` skips them, and lists them
+//! as ignored.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking; clippy knows only libtest's")]
 
@@ -28,7 +29,7 @@ fn main() -> ExitCode {
     // The address family is set for the whole process.
     arguments.test_threads = Some(1);
     let skipped = std::env::var_os("NETSPLIT_SKIP_NAMESPACES").is_some_and(|value| value == "1");
-    // `make test` leaves the names that begin with `extended` to `make test-all`.
+    // Tests whose names begin with `extended` run in `make test-all`, but not in `make test`.
     let [ipv4, ipv6] = scenarios::FAMILIES;
     let lists = [
         ("", ipv4, scenarios::ESSENTIAL),

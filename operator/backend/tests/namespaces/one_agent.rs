@@ -1,4 +1,4 @@
-//! One agent of a pod, without a server, in the namespace of this process.
+//! Tests of a single pod agent without a server, in the namespace of this process.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket},
@@ -176,7 +176,7 @@ pub(crate) fn other_family(own: IpAddr) {
     agent.end();
 }
 
-/// Whether an address of this namespace reaches its own port, by TCP and by UDP.
+/// Checks whether an address of this namespace reaches its own port, by TCP and by UDP.
 fn passes(address: IpAddr, port: u16) -> bool {
     let at = SocketAddr::new(address, port);
     let listener = TcpListener::bind(at).unwrap();

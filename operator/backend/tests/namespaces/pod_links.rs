@@ -1,4 +1,4 @@
-//! Links that agents in pods shape, and their merged measurements.
+//! Scenarios for the links that agents in pods shape, and for their merged measurements.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::{
     pods::{LONG, Pods, cut, evidence, until_proven},
 };
 
-/// `None` if this process may not enter the namespaces.
+/// Starts a testnet of pods. Returns `None` if this process may not enter the namespaces.
 async fn running(count: usize, lease: Duration) -> Option<(Pods, TestnetLinks)> {
     running_in(count, count, lease).await
 }
@@ -137,7 +137,7 @@ pub(crate) async fn faulted_links_of_pods_expire_with_their_lease() {
     links.set_links(request).await.unwrap();
     assert!(!links.links().unwrap().lease_ended);
     assert!(pods.lab.connect_ms(0, 1).await >= 120, "requested again");
-    // The operator ends.
+    // The operator stops.
     drop(links);
     pods.hub.resign();
     pods.stop();
@@ -192,7 +192,8 @@ pub(crate) async fn shaped_links_survive_a_change_of_leaders_and_follow_a_replac
     links.set_members(pods.members(2)).unwrap();
     until("the agents follow the new leader", async || links.agents().unwrap().iter().all(|a| a.connected))
         .await;
-    // The new leader has adopted all but the links, so it sends no table, and the links stay as they are.
+    // The new leader has adopted everything except the links, so it sends no table, and the links stay as
+    // they are.
     links.set_cuts(Vec::new()).await.unwrap();
     links.set_settings(Settings::new(), LONG).await.unwrap();
     links.set_nodes(Vec::new(), LONG).await.unwrap();

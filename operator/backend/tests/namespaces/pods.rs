@@ -1,4 +1,4 @@
-//! Link agents in pods: each namespace is a pod, and the table server runs in this process.
+//! Scenarios for link agents in pods. Each namespace is a pod, and the table server runs in this process.
 //!
 //! The namespaces are those of a local testnet, whose own agent is not used. The server's socket is opened in
 //! one of them, which is the operator's pod.
@@ -50,7 +50,7 @@ impl TokenReviewer for Reviewer {
     }
 }
 
-/// The subcommand `pod-agent TABLES FOLDER POD UID ADDRESS LEASE_MS`.
+/// Runs the subcommand `pod-agent TABLES FOLDER POD UID ADDRESS LEASE_MS`.
 pub(crate) fn agent(words: &[String]) {
     let folder = PathBuf::from(&words[1]);
     let address: IpAddr = words[4].parse().unwrap();
@@ -73,7 +73,8 @@ pub(crate) fn agent(words: &[String]) {
     panic!("the agent ended: {}", runtime.block_on(run(options)).unwrap_err());
 }
 
-/// Namespaces 0, 1, ... are pods of nodes n0, n1, ...; the last one is the operator's.
+/// A set of simulated pods. Namespaces 0, 1, ... are the pods of the nodes n0, n1, ..., and the last one is
+/// the operator's.
 pub(crate) struct Pods {
     pub(crate) lab: Arc<Lab>,
     folder: tempfile::TempDir,
@@ -83,7 +84,7 @@ pub(crate) struct Pods {
 }
 
 impl Pods {
-    /// `None` if this process may not enter the namespaces.
+    /// Creates the pods. Returns `None` if this process may not enter the namespaces.
     pub(crate) async fn new(pods: usize) -> Option<Self> {
         let lab = Arc::new(Lab::new(pods + 1).await);
         if lab.backend.is_rootless() {
@@ -103,7 +104,7 @@ impl Pods {
         self.lab.address(pod)
     }
 
-    /// A node's pod, as the API server would report it. `place` is its namespace.
+    /// Returns a node's pod, as the API server would report it. `place` is the index of its namespace.
     pub(crate) fn member(&self, node: usize, uid: &str, place: usize) -> Member {
         Member {
             node: format!("n{node}"),
@@ -150,7 +151,7 @@ impl Pods {
         }
     }
 
-    /// The testnet, with no links, holds or settings; its cuts are not known yet.
+    /// Registers the testnet without links, suspensions or settings. Its cuts are not known yet.
     pub(crate) async fn testnet(&self) -> TestnetLinks {
         let links = self.hub.testnet("lab", "t").unwrap();
         links.set_links(LinksRequest::default()).await.unwrap();
@@ -159,12 +160,12 @@ impl Pods {
         links
     }
 
-    /// Ends the server.
+    /// Stops the server.
     pub(crate) fn stop(&self) {
         self.server.abort();
     }
 
-    /// The agent processes of a pod: a killed one may still exist for a moment.
+    /// Returns the ids of a pod's agent processes. A killed one may still exist for a moment.
     pub(crate) fn agents_of(&self, uid: &str) -> Vec<u32> {
         let folder = self.folder.path().to_str().unwrap();
         let is_it = |pid: &u32| {
@@ -176,7 +177,7 @@ impl Pods {
         pids.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(is_it).collect()
     }
 
-    /// SIGKILL.
+    /// Kills a pod's agent with SIGKILL.
     pub(crate) async fn kill(&mut self, place: usize) {
         let agent = self.agents[place].take().unwrap();
         agent.abort();
@@ -284,7 +285,7 @@ pub(crate) async fn cuts_of_pods_expire_with_their_lease() {
     pods.until_all_may_start(2).await;
     let started = Instant::now();
     links.set_cuts(vec![cut("short", &[(&[0], &[1]), (&[1], &[0])], lease)]).await.unwrap();
-    // The operator ends, and one agent is killed.
+    // The operator stops, and one agent is killed.
     drop(links);
     pods.hub.resign();
     pods.server.abort();
@@ -350,7 +351,7 @@ pub(crate) async fn rules_flushed_in_a_pod_are_noticed() {
     pods.server.abort();
 }
 
-/// Whether the newest table of a node is in force.
+/// Checks whether the newest table of a node is in force.
 fn is_current(links: &TestnetLinks, node: &str) -> bool {
     links.agents().unwrap().iter().any(|agent| agent.node == node && agent.current)
 }

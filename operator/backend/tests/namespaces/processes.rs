@@ -1,4 +1,4 @@
-//! The processes and logs of nodes in a local testnet, and the faults that hold them.
+//! Scenarios for the processes and logs of nodes in a local testnet, and for the faults that suspend them.
 
 use std::{
     fs,
@@ -82,7 +82,7 @@ pub(crate) async fn suspended_nodes_are_ended_paused_and_released() {
     let refused = set(suspensions([("n9", ProcessFault::Killed)])).await;
     assert!(matches!(refused, Err(BackendError::UnknownNode(_))), "{refused:?}");
 
-    // Of two faults on one node the stronger counts; when one ends, the other stays in force.
+    // If two faults affect one node, the stronger one counts. When one ends, the other stays in force.
     set(suspensions([
         ("n1", ProcessFault::Paused),
         ("n1", ProcessFault::Killed),
@@ -113,12 +113,13 @@ pub(crate) async fn suspended_nodes_are_ended_paused_and_released() {
     assert_eq!(nodes().await[1].state, NodeState::Running, "part of a refused change was applied");
 }
 
-/// The process that renews the lease may have ended or hang.
+/// The process that renews the lease may have exited, or may hang.
 pub(crate) async fn suspended_nodes_run_again_when_their_lease_expires() {
     let lease = Duration::from_secs(4);
     let lab = Lab::new(2).await;
     let nodes = async || lab.backend.nodes().await.unwrap();
-    // The first call computes the digest of the program, which can take longer than the lease on a busy machine.
+    // The first call computes the digest of the program, which can take longer than the lease on a busy
+    // machine.
     nodes().await;
     let started = Instant::now();
     lab.backend
@@ -147,13 +148,14 @@ pub(crate) async fn suspended_nodes_run_again_when_their_lease_expires() {
     assert!(nodes().await.iter().all(|node| node.suspension.is_none()), "an expired lease was renewed");
 }
 
-/// Whether the kernel has stopped a process.
+/// Checks whether the kernel has stopped a process.
 fn is_stopped(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
     stat.rsplit_once(") ").unwrap().1.starts_with('T')
 }
 
-/// A process loses its arguments before it closes its sockets; only a zombie has done both.
+/// Checks whether a process has fully exited. It loses its arguments before it closes its sockets, and only a
+/// zombie has done both.
 fn has_ended(pid: u32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with('Z'))
@@ -181,7 +183,7 @@ pub(crate) async fn paused_nodes_are_resumed_even_if_the_sandbox_hangs() {
     lab.backend.stop().await.unwrap();
 }
 
-/// The children of a process that were started with this argument.
+/// Returns the children of a process that were started with this argument.
 fn children_of(parent: u32, argument: &str) -> Vec<u32> {
     let pids =
         fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());

@@ -1,5 +1,5 @@
-//! The list of all scenarios, and those of a local testnet that are about more than its nodes' processes or
-//! shaped links.
+//! The list of all scenarios, and the scenarios for a local testnet other than those for processes and shaped
+//! links.
 
 use std::{
     fs,
@@ -83,7 +83,7 @@ scenarios![
     a_cut_includes_the_other_address_family,
 ];
 
-// These measure short delays to a few milliseconds.
+// These scenarios measure short delays with a precision of a few milliseconds.
 scenarios![
     PRECISION:
     links_have_the_configured_latency_each_way,
@@ -231,7 +231,7 @@ async fn a_lease_that_is_not_renewed_frees_the_link() {
 }
 
 async fn both_kinds_of_renewal_keep_a_cut() {
-    // The network of an ended node remains, with a free peer port.
+    // The network of a node that has exited remains, and its peer port is free.
     let lab = Lab::with(1, &["exit", "0"]).await;
     assert_eq!(lab.run(0, &["renewals"]).await, Some(0));
 }
@@ -404,9 +404,10 @@ async fn as_root_nodes_answer_this_machine_and_cannot_connect_to_it() {
     other.backend.stop().await.unwrap();
 }
 
-/// The veth ends with the sandbox, so the next testnet can claim its name before the first one is stopped.
+/// The veth is removed when the sandbox dies, so the next testnet can claim its name before the first one is
+/// stopped.
 async fn a_dead_testnet_does_not_remove_the_route_of_the_next() {
-    // Tests that run at the same time take the lowest free blocks, and do not get this far.
+    // Concurrent tests use the lowest free blocks, so they never reach this one.
     const BLOCK: u8 = 60;
     if !geteuid().is_root() {
         netsplit_testkit::skipped("without root, this machine's network is out of the testnet's reach");
