@@ -67,7 +67,7 @@ impl Follower {
     async fn follow_once(&mut self, client: &dyn ChainClient) -> Result<(), ClientError> {
         // The offset of the node's clock must be known before its first block can be timestamped.
         if self.node.view().answered_at_ms.is_none() {
-            ask(&self.shared, &self.node, client).await;
+            request_status(&self.shared, &self.node, client).await;
         }
         let mut before_break = self.last;
         let from = StartAt::Height(self.next_height);
@@ -179,11 +179,11 @@ pub(crate) async fn poll(shared: Arc<Shared>, node: Arc<Node>, client: Arc<dyn C
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        ask(&shared, &node, client.as_ref()).await;
+        request_status(&shared, &node, client.as_ref()).await;
     }
 }
 
-async fn ask(shared: &Shared, node: &Node, client: &dyn ChainClient) {
+async fn request_status(shared: &Shared, node: &Node, client: &dyn ChainClient) {
     let requested_at_ms = now_ms();
     node.requested(requested_at_ms);
     match client.status().await {

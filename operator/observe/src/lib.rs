@@ -20,6 +20,6 @@ pub mod timeline;
 pub use chain::{ChainBlock, ChainView};
 pub use clock::{now_ms, use_virtual_time};
 pub use host::{HostCursor, HostSampler};
-pub use node::{NodeView, ToldTime};
+pub use node::{NodeView, ReportedTime};
 pub use observer::{EventCursor, Observer, ObserverConfig, ProcessState, Watch};
 pub use timeline::{NodeEvent, NodeEventKind};

@@ -77,15 +77,15 @@ pub struct NodeView {
     pub answered_at_ms: Option<u64>,
     /// The time that the node reported in its last status.
     #[serde(skip)]
-    pub clock: Option<ToldTime>,
+    pub clock: Option<ReportedTime>,
     /// The time, by the node's own clock, at which it finalized its newest block.
     #[serde(skip)]
-    pub block_clock: Option<ToldTime>,
+    pub block_clock: Option<ReportedTime>,
 }
 
 /// A time that a node reported, compared with the observer's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ToldTime {
+pub struct ReportedTime {
     /// When the time was requested, or when it arrived if there was no request. This is in Unix milliseconds
     /// on the observer's clock.
     pub at_ms: u64,
@@ -94,7 +94,7 @@ pub struct ToldTime {
     pub lead_ms: i64,
 }
 
-impl ToldTime {
+impl ReportedTime {
     fn new(at_ms: u64, reported_ms: u64, now_ms: u64) -> Self {
         let lead_ms = i64::try_from(i128::from(reported_ms) - i128::from(now_ms));
         Self { at_ms, lead_ms: lead_ms.unwrap_or(if reported_ms < now_ms { i64::MIN } else { i64::MAX }) }
@@ -134,7 +134,7 @@ struct Inner {
     /// The total number of blocks that the node pruned before they could be read.
     skipped: u64,
     /// Whether the timestamps in the node's blocks are ignored.
-    doubted: bool,
+    ignores_timestamps: bool,
     /// The offset of the node's clock, or `None` until the node has reported its time.
     offset: Option<Offset>,
     /// The lowest final height that the node has reported in a status, normally that of its first answer.
@@ -189,10 +189,10 @@ pub(crate) struct NodeCursor {
 impl Inner {
     /// Checks whether the node's final height has dropped. `reported` must come from a status that was
     /// requested after the newest block of the open stream arrived.
-    fn see_fall(&mut self, told: u64, now_ms: u64) {
+    fn check_fall(&mut self, reported: u64, now_ms: u64) {
         let from = self.view.final_height;
-        let fall = Fall { from, to: told, shown_at_ms: self.awaited.since_ms, at_ms: now_ms };
-        let fall = Some(fall).filter(|_| self.has_streamed && told < from);
+        let fall = Fall { from, to: reported, shown_at_ms: self.awaited.since_ms, at_ms: now_ms };
+        let fall = Some(fall).filter(|_| self.has_streamed && reported < from);
         match (self.suspected_fall, fall) {
             (Some(first), Some(again)) if first.from == again.from => {
                 self.fall = Some(Fall { to: first.to.min(again.to), ..first });
@@ -205,7 +205,7 @@ impl Inner {
     /// Returns whether the stream lags behind the node's status. This only matters for blocks that are
     /// timestamped on arrival: if they are read late, they suggest progress where there is none.
     fn lags(&self) -> bool {
-        let is_late = |told: &Awaited| self.view.answered_at_ms > Some(told.since_ms + MAX_LAG_MS);
+        let is_late = |reported: &Awaited| self.view.answered_at_ms > Some(reported.since_ms + MAX_LAG_MS);
         self.view.block_clock.is_none() && self.unread.front().is_some_and(is_late)
     }
 
@@ -266,7 +266,7 @@ impl Node {
                 view,
                 blocks: Ring::new(capacity),
                 skipped: 0,
-                doubted: false,
+                ignores_timestamps: false,
                 offset: None,
                 backlog_height: None,
                 unread: VecDeque::new(),
@@ -354,8 +354,8 @@ impl Node {
         self.inner.lock().view.asked_at_ms = Some(at_ms);
     }
 
-    pub fn doubt(&self) {
-        self.inner.lock().doubted = true;
+    pub fn ignore_timestamps(&self) {
+        self.inner.lock().ignores_timestamps = true;
     }
 
     /// Records the answer to the status request that was sent at `requested_at_ms`.
@@ -366,7 +366,7 @@ impl Node {
             inner.offset = Some(inner.offset.map_or(newest, |known| known.and(newest)));
         }
         inner.backlog_height = Some(inner.backlog_height.unwrap_or(u64::MAX).min(state.final_height));
-        inner.unread.retain(|told| told.height <= state.final_height);
+        inner.unread.retain(|reported| reported.height <= state.final_height);
         if state.final_height > inner.view.final_height && inner.unread.len() < MAX_UNREAD {
             inner.unread.push_back(Awaited { height: state.final_height, since_ms: now_ms });
         }
@@ -378,11 +378,11 @@ impl Node {
                 _ => HeldChain::Followed,
             };
             inner.view.has_lost_blocks = inner.held_chain == HeldChain::Less;
-            inner.see_fall(state.final_height, now_ms);
+            inner.check_fall(state.final_height, now_ms);
         }
         let view = &mut inner.view;
         view.answered_at_ms = Some(requested_at_ms);
-        view.clock = state.time_ms.map(|reported_ms| ToldTime::new(requested_at_ms, reported_ms, now_ms));
+        view.clock = state.time_ms.map(|reported_ms| ReportedTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
         view.height = state.height;
         view.told_final_height = state.final_height;
@@ -405,13 +405,13 @@ impl Node {
     /// `now_ms` if the node reports no timestamp, or if its timestamps are ignored.
     pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
         let inner = &mut *self.inner.lock();
-        let claimed_ms = block.final_at_ms.filter(|_| !inner.doubted);
+        let claimed_ms = block.final_at_ms.filter(|_| !inner.ignores_timestamps);
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
         // If the node does not report its own time, the block's timestamp comes from its adapter's poll.
         let is_polled = inner.view.clock.is_none();
         inner.blocks.push(Final { is_polled, ..Final::of(block, at_ms, claimed_ms.is_none()) });
-        inner.unread.retain(|told| told.height > block.height);
+        inner.unread.retain(|reported| reported.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
         inner.held_chain = HeldChain::Followed;
         inner.has_streamed = true;
@@ -422,7 +422,8 @@ impl Node {
         view.final_height = block.height;
         view.final_id = Some(block.id.to_string());
         view.last_final_at_ms = Some(at_ms);
-        view.block_clock = block.final_at_ms.map(|reported_ms| ToldTime::new(now_ms, reported_ms, now_ms));
+        view.block_clock =
+            block.final_at_ms.map(|reported_ms| ReportedTime::new(now_ms, reported_ms, now_ms));
         at_ms
     }
 
@@ -466,7 +467,7 @@ mod tests {
     #[test]
     fn a_node_is_not_watched_while_blocks_without_a_time_arrive_late() {
         let node = Node::new("a", 16);
-        let tell = |final_height, at_ms| {
+        let report = |final_height, at_ms| {
             node.status(NodeState { final_height, ..NodeState::default() }, at_ms, at_ms);
         };
         let block = |height| BlockSeen {
@@ -482,12 +483,12 @@ mod tests {
         };
         let lags = || node.news(&mut node.cursor()).has_backlog;
         node.connected(1, 0);
-        tell(0, 0);
-        tell(9, 100);
+        report(0, 0);
+        report(9, 100);
         node.block(&block(1), 200);
-        tell(9, 1_000);
+        report(9, 1_000);
         assert!(!lags());
-        tell(9, 1_500);
+        report(9, 1_500);
         assert!(lags());
         let news = node.news(&mut node.cursor());
         assert!(news.outruns_stream(1_500) && !news.outruns_stream(200 + BATCH_MS));

@@ -168,9 +168,9 @@ impl Observer {
     /// Ignores the timestamps in this node's blocks from here on, and uses the time of their arrival instead.
     /// Call this before a fault shifts the node's clock. The effect is permanent, because later reports may
     /// still contain times from the shifted clock.
-    pub fn doubt(&self, node: &str) {
+    pub fn ignore_timestamps(&self, node: &str) {
         let named = self.shared.nodes.iter().filter(|known| known.view().name == node);
-        named.for_each(|known| known.doubt());
+        named.for_each(|known| known.ignore_timestamps());
     }
 
     /// Returns a receiver that is notified of every block, status and change of a connection. To wait for a

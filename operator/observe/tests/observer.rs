@@ -232,12 +232,12 @@ async fn the_nodes_own_time_of_finality_counts() {
 /// An ignored clock does not timestamp blocks, but its offset is still measured. The other node's timestamp
 /// is corrected by its offset.
 #[tokio::test(start_paused = true)]
-async fn the_times_of_a_doubted_node_do_not_count() {
+async fn ignored_timestamps_do_not_date_blocks() {
     let chain = Chain::new();
     let (a, b) = (FakeNode::start("a", &chain), FakeNode::start("b", &chain));
     let observer = observe(ObserverConfig::default(), &[&a, &b]);
     let mut watch = observer.watch();
-    observer.doubt("a");
+    observer.ignore_timestamps("a");
     let before = now_ms();
     chain.set_final_at_ms(before - 65_000);
     chain.set_time_ms(before - 5_000);

@@ -130,7 +130,7 @@ impl FaultTable {
     /// Makes the observer ignore the timestamps of these faults' nodes, so that no verdict depends on them.
     pub(super) fn doubt<'a>(&self, clocks: impl Iterator<Item = &'a ClockFault<String>>) -> Result<()> {
         for node in clocks.flat_map(|clock| &clock.nodes) {
-            self.observer.get().context("the nodes are not observed yet")?.doubt(node);
+            self.observer.get().context("the nodes are not observed yet")?.ignore_timestamps(node);
         }
         Ok(())
     }

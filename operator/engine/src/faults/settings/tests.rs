@@ -1,7 +1,7 @@
 //! Tests of the proofs of faults that change a setting in a node.
 
 use netsplit_backend::{NodeReport, ProcessFault};
-use netsplit_observe::ToldTime;
+use netsplit_observe::ReportedTime;
 use netsplit_plan::DiskFault;
 use netsplit_spec::FaultKind;
 
@@ -31,7 +31,7 @@ pub fn status() -> NodeStatus {
 }
 
 fn view(status: (u64, i64), block: (u64, i64)) -> NodeView {
-    let time = |(at_ms, lead_ms)| Some(ToldTime { at_ms, lead_ms });
+    let time = |(at_ms, lead_ms)| Some(ReportedTime { at_ms, lead_ms });
     NodeView { name: "a-0".to_owned(), clock: time(status), block_clock: time(block), ..NodeView::default() }
 }
 
