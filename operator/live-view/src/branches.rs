@@ -111,7 +111,7 @@ mod tests {
         NodeView { consensus: consensus.into(), ..NodeView::default() }
     }
 
-    fn said(views: &[NodeView], finals: &[u8]) -> Vec<String> {
+    fn describe(views: &[NodeView], finals: &[u8]) -> Vec<String> {
         let block = |(id, height): (&u8, u64)| ChainBlock {
             height,
             id: Id([*id; 32]),
@@ -129,15 +129,15 @@ mod tests {
     #[test]
     fn nodes_that_are_behind_make_no_branch() {
         let long = node(&[0, 1, 2, 3, 4], 0);
-        assert_eq!(said(&[long.clone(), node(&[0, 1, 2], 0)], &[]), ["None to 4: [0, 1]"]);
+        assert_eq!(describe(&[long.clone(), node(&[0, 1, 2], 0)], &[]), ["None to 4: [0, 1]"]);
         let views =
             [node(&[0, 1, 12, 13], 0), long, node(&[0, 1, 2], 0), node(&[0, 1], 0), NodeView::default()];
-        assert_eq!(said(&views, &[]), ["Some(1) to 4: [1, 2]", "Some(1) to 3: [0]"]);
+        assert_eq!(describe(&views, &[]), ["Some(1) to 4: [1, 2]", "Some(1) to 3: [0]"]);
     }
 
     #[test]
     fn a_branch_below_the_final_blocks_of_the_other_side_is_found() {
         let views = [node(&[0, 1, 2, 3, 4, 5, 6], 5), node(&[0, 1, 12, 13], 0)];
-        assert_eq!(said(&views, &[0, 1, 2, 3, 4, 5]), ["Some(1) to 6: [0]", "Some(1) to 3: [1]"]);
+        assert_eq!(describe(&views, &[0, 1, 2, 3, 4, 5]), ["Some(1) to 6: [0]", "Some(1) to 3: [1]"]);
     }
 }

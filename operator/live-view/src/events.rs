@@ -7,14 +7,14 @@ use netsplit_engine::RunView;
 use netsplit_plan::experiment::{Phase, TimelineKind};
 
 use crate::{
-    read::some_of,
+    read::short_list,
     snapshot::{Chain, Event, Fault, Health, Node, NodeState, Place, Tone},
 };
 
 const EVENTS_KEPT: usize = 60;
 
 #[derive(Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct Observation {
     pub chain: Chain,
     pub nodes: Vec<Node>,
     pub faults: Vec<Fault>,
@@ -23,14 +23,14 @@ pub(crate) struct Look {
 
 #[derive(Debug, Default)]
 pub(crate) struct EventLog {
-    last: Look,
+    last: Observation,
     events: VecDeque<Event>,
 }
 
 type News = Vec<(Tone, String)>;
 
 impl EventLog {
-    pub fn see(&mut self, layout: &[Place], now: Look) {
+    pub fn see(&mut self, layout: &[Place], now: Observation) {
         let last = &self.last;
         let news = [
             of_faults(&last.faults, &now.faults),
@@ -70,7 +70,10 @@ fn of_nodes(layout: &[Place], last: &[Node], now: &[Node]) -> News {
         };
         changed.entry(word).or_insert((tone, Vec::new())).1.push(place.name.clone());
     }
-    changed.into_iter().map(|(word, (tone, names))| (tone, format!("{word}: {}", some_of(&names)))).collect()
+    changed
+        .into_iter()
+        .map(|(word, (tone, names))| (tone, format!("{word}: {}", short_list(&names))))
+        .collect()
 }
 
 fn of_chain(last: &Chain, now: &Chain) -> Option<(Tone, String)> {
@@ -113,7 +116,10 @@ mod tests {
     fn a_hundred_nodes_that_go_down_are_one_event_and_the_log_is_bounded() {
         let layout: Vec<Place> =
             (0..100).map(|n| Place { name: format!("n-{n}"), ..Place::default() }).collect();
-        let all = |state| Look { nodes: vec![Node { state, ..Node::default() }; 100], ..Look::default() };
+        let all = |state| Observation {
+            nodes: vec![Node { state, ..Node::default() }; 100],
+            ..Observation::default()
+        };
         let mut log = EventLog::default();
         for state in [NodeState::Running, NodeState::Down, NodeState::Down] {
             log.see(&layout, all(state));

@@ -10,14 +10,14 @@ use tokio::{
 };
 
 use crate::{
-    events::{EventLog, Look},
+    events::{EventLog, Observation},
     read,
     snapshot::{Chain, HeldFile, Place, Snapshot, Usage},
     usage::{self, Sample},
 };
 
 /// The interval at which the testnet is checked for events, and thus the longest delay of an event.
-const LOOK_EVERY: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The pause between two samples of all nodes, as a minimum and a time per node. The longer result applies.
 const SAMPLE_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(40));
 /// How long sampling continues after the last snapshot.
@@ -86,14 +86,14 @@ impl Monitor {
 
 async fn record_events(session: Arc<Session>, layout: Vec<Place>, log: watch::Sender<EventLog>) {
     loop {
-        let look = Look {
+        let observation = Observation {
             nodes: read::nodes(&session).await,
             chain: read::chain(&session),
             faults: read::active_faults(&session).iter().map(|fault| read::fault(&session, fault)).collect(),
             run: session.last_run(),
         };
-        log.send_modify(|log| log.see(&layout, look));
-        sleep(LOOK_EVERY).await;
+        log.send_modify(|log| log.see(&layout, observation));
+        sleep(POLL_INTERVAL).await;
     }
 }
 

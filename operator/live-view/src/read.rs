@@ -76,14 +76,14 @@ pub(crate) fn chain_view(session: &Session) -> ChainView {
 
 pub(crate) fn chain(session: &Session) -> Chain {
     let (ChainView { blocks, forks }, now_ms) = (chain_view(session), unix_ms());
-    let patience_ms = (2 * session.plan.block_time + STALL_MARGIN).as_millis() as u64;
+    let stall_after_ms = (2 * session.plan.block_time + STALL_MARGIN).as_millis() as u64;
     let views = views(session);
     let branches = lasting_branches(session, &views);
     let health = match blocks.first() {
         Some(_) if forks > 0 => Health::Forked,
         _ if !branches.is_empty() => Health::Branched,
         None => Health::Starting,
-        Some(newest) if now_ms > newest.final_at_ms + patience_ms => Health::Stalled,
+        Some(newest) if now_ms > newest.final_at_ms + stall_after_ms => Health::Stalled,
         Some(_) => Health::Live,
     };
     let block = |block: ChainBlock| Block {
@@ -114,9 +114,9 @@ pub(crate) async fn nodes(session: &Session) -> Vec<Node> {
     let by_name: HashMap<&str, &NodeStatus> =
         statuses.iter().map(|status| (status.name.as_str(), status)).collect();
     // Without this check, every node of a chain that reports no peers would appear to have lost them.
-    let peers_are_told = session.spec.capabilities().has(netsplit_spec::Feature::Peers);
+    let reports_peers = session.spec.capabilities().has(netsplit_spec::Feature::Peers);
     let node = |(index, view): (usize, NodeView)| {
-        let peers_wanted = if peers_are_told { session.plan.wanted_peers(index) as u32 } else { 0 };
+        let peers_wanted = if reports_peers { session.plan.wanted_peers(index) as u32 } else { 0 };
         let Some(status) = by_name.get(view.name.as_str()) else {
             return Node { peers_wanted, ..Node::default() };
         };
@@ -157,16 +157,16 @@ pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
 
 pub(crate) fn title(effect: &Effect<String>) -> String {
     let ends = match effect.kind().link_sets() {
-        [] => return effect.rename(|nodes| vec![some_of(nodes)]).to_string(),
-        [one] => format!("{} → {}", some_of(&one.from), some_of(&one.to)),
-        [one, _] => format!("{} ↔ {}", some_of(&one.from), some_of(&one.to)),
+        [] => return effect.rename(|nodes| vec![short_list(nodes)]).to_string(),
+        [one] => format!("{} → {}", short_list(&one.from), short_list(&one.to)),
+        [one, _] => format!("{} ↔ {}", short_list(&one.from), short_list(&one.to)),
         sides => format!("between {} sides", sides.len()),
     };
     effect.link().map_or_else(|| format!("cut {ends}"), |link| format!("{}: {ends}", link.links))
 }
 
 /// Formats a list of names briefly, such as `a, b and 48 more`.
-pub(crate) fn some_of(names: &[String]) -> String {
+pub(crate) fn short_list(names: &[String]) -> String {
     match names.len() {
         ..=NAMED => names.join(", "),
         all => format!("{} and {} more", names[..NAMED - 1].join(", "), all + 1 - NAMED),
