@@ -73,7 +73,7 @@ impl RetryQueue {
         // Only a retry that passes or fails clears the run before it.
         let masking_reason = trial.may_hide_failure().then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
-        let high_load = job.case.load.filter(|_| is_storm && trial.blames_load());
+        let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
         if let Some(lower) = high_load.and_then(|load| storm_load.lower(load)) {
             job.case.load = Some(lower);
             self.waiting.push(Retry { job, hiding: masking_reason });

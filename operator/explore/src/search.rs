@@ -19,7 +19,7 @@ use crate::{
 const MOST_FINDINGS: usize = 50;
 /// A round ends if it has had this many runs and all of them were Invalid. The testnet or the machine is then
 /// at fault.
-const HOPELESS_RUNS: u32 = 10;
+const INVALID_RUNS_TO_GIVE_UP: u32 = 10;
 /// The number of consecutive experiments that are tried in search of one that fits into the remaining time.
 const MOST_SKIPPED: u32 = 3;
 
@@ -200,7 +200,7 @@ impl Search {
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
             ExitCode::Failed
-        } else if !self.round.is_over || self.proves_little() || !self.undecided().is_empty() {
+        } else if !self.round.is_over || self.is_inconclusive() || !self.undecided().is_empty() {
             ExitCode::Invalid
         } else {
             ExitCode::Passed
@@ -265,8 +265,8 @@ impl Search {
                     self.finding(*number).is_some_and(|finding| finding.failure.symptom == first.symptom)
                 };
                 // The user's expectations were written for all of the faults, and need not be met with fewer.
-                let is_void = |first: &Failure| self.given.is_some() && !first.is_unconditional();
-                if failures.first().is_some_and(|first| is_own(first) || is_void(first)) {
+                let is_inapplicable = |first: &Failure| self.given.is_some() && !first.is_unconditional();
+                if failures.first().is_some_and(|first| is_own(first) || is_inapplicable(first)) {
                     failures = &[];
                 }
                 events.extend(self.advance(*number, trial, lasted, testnet));
@@ -285,7 +285,7 @@ impl Search {
         events
     }
 
-    fn proves_little(&self) -> bool {
+    fn is_inconclusive(&self) -> bool {
         let counts = &self.round.counts;
         let least_runs = if self.given.is_some() { RUNS } else { 1 };
         counts.passed + counts.failed < least_runs
@@ -297,9 +297,9 @@ impl Search {
     fn for_finding(&self, limits: Limits, left: Duration) -> Option<Job> {
         let share = if self.given.is_some() { Duration::MAX } else { limits.time / 2 };
         let is_running = |finding: &Finding| self.live.running.contains(&Purpose::Finding(finding.number));
-        let promised: Duration =
+        let reserved: Duration =
             self.findings.iter().filter(|one| is_running(one)).map(|one| one.lasted).sum();
-        let used = self.round.on_findings + promised;
+        let used = self.round.on_findings + reserved;
         let has_time = |finding: &&Finding| finding.lasted <= left && used + finding.lasted <= share;
         let waiting =
             self.findings.iter().filter(|finding| finding.wanted().is_some() && !is_running(finding));
@@ -318,7 +318,7 @@ impl Search {
 
     fn generated(&mut self, generator: &Generator, left: Duration) -> Option<Job> {
         let counts = &self.round.counts;
-        if counts.invalid() >= HOPELESS_RUNS && counts.invalid() == counts.runs() {
+        if counts.invalid() >= INVALID_RUNS_TO_GIVE_UP && counts.invalid() == counts.runs() {
             return None;
         }
         if generator.needs_probes() && !self.live.running.contains(&Purpose::Probe) {

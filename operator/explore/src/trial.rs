@@ -132,7 +132,7 @@ impl Trial {
 
     /// Returns whether the host or the observer was measured to be too slow. Any other problem under a high
     /// load may be the node's fault.
-    pub(crate) fn blames_load(&self) -> bool {
+    pub(crate) fn shows_too_much_load(&self) -> bool {
         matches!(self, Self::Invalid(Reason::HostOverloaded | Reason::ObserverBehind))
     }
 

@@ -54,9 +54,9 @@ fn fails_if(has_failed: bool, reason: Reason) -> Trial {
 }
 
 fn kills(case: &Case, node: &str) -> bool {
-    let is_its =
+    let kills_node =
         |kind: &FaultKind| matches!(kind, FaultKind::Kill { kill } if kill.iter().any(|one| one == node));
-    case.experiment.faults.iter().any(|fault| is_its(&fault.kind))
+    case.experiment.faults.iter().any(|fault| kills_node(&fault.kind))
 }
 
 /// Runs one round. The search is serialized and restored after each run, as if its command had been

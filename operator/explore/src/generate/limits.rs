@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use netsplit_spec::{Fault, Feature, Role, Testnet, format_duration};
 
-use super::{PATIENCE, Settings, faults::whole_steps};
+use super::{RECOVERY_WAIT_FACTOR, Settings, faults::whole_steps};
 use crate::Kind;
 
 /// The longest `within` of an expectation.
@@ -86,8 +86,8 @@ impl Limits {
         }
         // A sender that was cut off waits about as long as the cut lasted before it retries.
         let usual = (block_time * 20).max(longest * 2).max(Duration::from_secs(10)) + testnet.first_final();
-        let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / PATIENCE));
-        if recover <= block_time || recover * PATIENCE > LONGEST_WATCH {
+        let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / RECOVERY_WAIT_FACTOR));
+        if recover <= block_time || recover * RECOVERY_WAIT_FACTOR > LONGEST_WATCH {
             return Err(Refusal::Recover(format_duration(block_time)));
         }
         let honest = |roles: &[Role]| {

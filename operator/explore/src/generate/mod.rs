@@ -27,7 +27,7 @@ const MOST_FAULTS: usize = 4;
 /// check.
 const LIGHT_LOAD: u32 = 20;
 /// A run waits for this multiple of the recovery time, to distinguish a slow recovery from no recovery.
-const PATIENCE: u32 = 3;
+const RECOVERY_WAIT_FACTOR: u32 = 3;
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
@@ -124,16 +124,16 @@ impl Generator {
         } else {
             self.mix(&mut schedule, &mut random);
         }
-        let mut promises = vec![
-            Expectation::Recover { within: self.limits.recover * PATIENCE, after: None },
+        let mut expectations = vec![
+            Expectation::Recover { within: self.limits.recover * RECOVERY_WAIT_FACTOR, after: None },
             Expectation::Recover { within: self.limits.recover, after: None },
             Expectation::Agreement {},
             Expectation::Validity {},
         ];
         if self.lists_transactions() {
-            promises.push(Expectation::Durability {});
+            expectations.push(Expectation::Durability {});
         }
-        let experiment = self.experiment(format!("run-{number}"), schedule.faults(), promises);
+        let experiment = self.experiment(format!("run-{number}"), schedule.faults(), expectations);
         let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
         case.experiment.expect.extend(self.settings.checks.iter().cloned());
         case.experiment.folder.clone_from(&self.settings.folder);
@@ -163,13 +163,13 @@ impl Generator {
             Kind::Restart | Kind::Latency => 2,
             _ => 1,
         };
-        let lots = self.limits.kinds.iter().flat_map(|kind| std::iter::repeat_n(*kind, chances(*kind)));
-        let mut lots: Vec<Kind> = lots.collect();
-        lots.shuffle(random);
+        let weighted = self.limits.kinds.iter().flat_map(|kind| std::iter::repeat_n(*kind, chances(*kind)));
+        let mut weighted: Vec<Kind> = weighted.collect();
+        weighted.shuffle(random);
         // Prefer few faults. A short run finds a defect that needs two faults sooner, and is quicker to
         // shrink.
         let count = random.random_range(2..=MOST_FAULTS).min(random.random_range(2..=MOST_FAULTS));
-        for kind in lots.iter().cycle().take(count) {
+        for kind in weighted.iter().cycle().take(count) {
             schedule.add(*kind, random);
         }
     }
@@ -179,9 +179,9 @@ impl Generator {
     fn storm_kind(&self, random: &mut ChaCha8Rng) -> Option<Kind> {
         let quick = [Kind::Kill, Kind::Kill, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Minority];
         // Cuts in a row add up to one long split.
-        let is_borne = |kind: &Kind| *kind != Kind::Minority || self.limits.window.is_none();
+        let is_safe = |kind: &Kind| *kind != Kind::Minority || self.limits.window.is_none();
         let allowed: Vec<Kind> =
-            quick.into_iter().filter(|kind| self.limits.kinds.contains(kind)).filter(is_borne).collect();
+            quick.into_iter().filter(|kind| self.limits.kinds.contains(kind)).filter(is_safe).collect();
         allowed.choose(random).copied()
     }
 

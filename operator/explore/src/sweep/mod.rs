@@ -35,7 +35,7 @@ impl Runs {
         (self.passed == 0 || self.failed == 0).then_some(self.passed > 0)
     }
 
-    fn lacks(self, judged: u32) -> bool {
+    fn needs_runs(self, judged: u32) -> bool {
         self.judged() < judged && self.invalid < MOST_INVALID
     }
 }
@@ -70,23 +70,24 @@ impl Sweep {
 
     /// Returns the value to run next, or `None` if the sweep is finished.
     pub fn next(&self) -> Option<u64> {
-        let lacks = |value: &u64, judged| self.values.get(value).copied().unwrap_or_default().lacks(judged);
+        let needs_runs =
+            |value: &u64, judged| self.values.get(value).copied().unwrap_or_default().needs_runs(judged);
         let mut grid = (0..=GRID_STEPS).map(|step| self.range.at(f64::from(step) / f64::from(GRID_STEPS)));
-        if let Some(value) = grid.find(|value| lacks(value, 1)) {
+        if let Some(value) = grid.find(|value| needs_runs(value, 1)) {
             return Some(value);
         }
         let sides = match self.shape() {
             Shape::Unknown | Shape::Flat { .. } => return None,
             Shape::Edge { below, above, .. } => {
                 let middle = self.range.between(below, above);
-                if above - below > (above / PRECISION).max(1) && lacks(&middle, 1) {
+                if above - below > (above / PRECISION).max(1) && needs_runs(&middle, 1) {
                     return Some(middle);
                 }
                 [below, above]
             }
             Shape::Mixed { from, to } => [from, to],
         };
-        sides.into_iter().find(|value| lacks(value, self.repeats))
+        sides.into_iter().find(|value| needs_runs(value, self.repeats))
     }
 
     pub fn record(&mut self, value: u64, trial: &Trial) {
