@@ -1,7 +1,7 @@
-//! The expected measurements of a link, from the spec and the faults themselves.
+//! Computes the expected measurements of a link directly from the spec and the faults.
 //!
-//! It shares no code with the link tables that agents receive, so that measuring finds a mistake in those. A
-//! pack is therefore read here as text, and a node's region is counted again.
+//! This module shares no code with the link tables that the agents receive, so that measuring finds any error
+//! in those tables. It therefore reads a pack as text, and works out each node's region again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use crate::faults::LinkFault;
 /// The configured links of one testnet.
 #[derive(Clone, Debug, Default)]
 pub struct Expected {
-    /// By node; empty for a node without one.
+    /// The region of each node, which is empty if the node has none.
     regions: Vec<String>,
-    /// By the region that packets come from, then by the one that they go to.
+    /// The settings by source region, and then by destination region.
     by_region: BTreeMap<String, BTreeMap<String, Configured>>,
-    /// For what `by_region` does not configure.
+    /// The settings that apply where `by_region` has none.
     otherwise: Configured,
 }
 
@@ -39,19 +39,19 @@ impl From<&Links> for Configured {
     }
 }
 
-/// What happens to a link's probes; shares from 0 to 1.
+/// What happens to a link's probes, as shares from 0 to 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Shares {
-    /// Of those that are sent. A receiver drops a probe with a flipped bit.
+    /// The share of the sent probes that is lost. A receiver drops a probe with a flipped bit.
     pub lost: f64,
-    /// Of those that arrive.
+    /// The share of the arriving probes that is duplicated.
     pub duplicated: f64,
-    /// Of those that arrive.
+    /// The share of the arriving probes that is reordered.
     pub reordered: f64,
 }
 
 impl Expected {
-    /// Of a valid testnet.
+    /// Returns the configured links of a testnet, which must be valid.
     pub fn of(testnet: &Testnet) -> Self {
         let mut expected = Self::default();
         for group in &testnet.nodes {
@@ -97,25 +97,25 @@ impl Expected {
         }
     }
 
-    /// One way, of the link between two nodes.
+    /// Returns the one-way latency of the link between two nodes.
     pub fn latency(&self, faults: &[LinkFault], from: NodeIndex, to: NodeIndex) -> Duration {
         let changed = touching(faults, from, to).filter_map(|links| links.latency).max();
         changed.or(self.base(from, to).latency).unwrap_or_default()
     }
 
-    /// The largest deviation from it, which is never more than the latency itself.
+    /// Returns the largest deviation from the latency, which is never more than the latency itself.
     pub fn jitter(&self, faults: &[LinkFault], from: NodeIndex, to: NodeIndex) -> Duration {
         let changed = touching(faults, from, to).filter_map(|links| links.jitter).max();
         changed.or(self.base(from, to).jitter).unwrap_or_default().min(self.latency(faults, from, to))
     }
 
-    /// In bits a second.
+    /// Returns the rate limit in bits per second.
     pub fn rate(&self, faults: &[LinkFault], from: NodeIndex, to: NodeIndex) -> Option<u64> {
         let changed = touching(faults, from, to).filter_map(|links| links.rate).min();
         changed.or(self.base(from, to).rate)
     }
 
-    /// What happens to the probes between two nodes.
+    /// Returns what happens to the probes between two nodes.
     pub fn shares(&self, faults: &[LinkFault], from: NodeIndex, to: NodeIndex) -> Shares {
         let base = self.base(from, to);
         let share = |of_fault: fn(&Links) -> Option<Share>, of_base: Option<Share>| {
@@ -142,28 +142,30 @@ fn touching(faults: &[LinkFault], from: NodeIndex, to: NodeIndex) -> impl Iterat
     faults.iter().filter(touches).map(|fault| &fault.links)
 }
 
-/// Whether the latency is long enough to notice a packet that skipped it.
+/// Returns whether the latency is long enough to notice a packet that skipped it.
 pub fn shows_order(latency: Duration) -> bool {
     latency >= Duration::from_millis(2)
 }
 
-/// The bounds of a measured rate.
+/// Returns the range in which a measured rate is accepted.
 pub fn rate_bounds(rate: u64) -> std::ops::RangeInclusive<u64> {
     rate - rate / 5..=rate + rate / 5
 }
 
-/// The bounds of the median deviation of some 30 packets with this jitter. Half of the jitter is expected;
-/// chance makes it less than a twentieth in fewer than one of a billion cases. A busy machine adds to it.
+/// Returns the accepted range for the median deviation of about 30 packets with this jitter. The expected
+/// value is half of the jitter, and the chance that it is below a twentieth is less than one in a billion. A
+/// busy machine increases it.
 pub fn spread_bounds(jitter: Duration, latency: Duration) -> std::ops::RangeInclusive<Duration> {
     jitter / 20..=jitter + lateness(latency)
 }
 
-/// How much measured lateness of a busy machine is accepted before a link counts as not as configured.
+/// Returns how much measured lateness of a busy machine is accepted before a link counts as not as
+/// configured.
 pub fn lateness(latency: Duration) -> Duration {
     (latency / 5).max(Duration::from_millis(5))
 }
 
-/// The tolerance of a measured latency, without the machine's lateness.
+/// Returns the tolerance of a measured latency, excluding the machine's lateness.
 pub fn tolerance(latency: Duration) -> Duration {
     (latency / 20).max(Duration::from_millis(1))
 }

@@ -1,5 +1,6 @@
-//! Pure planning: the nodes of a testnet and their neighbours, what faults do to links and nodes, and the
-//! experiment's state machine with its verdict. Same input, same output: no clock, no randomness, no network.
+//! This crate does the pure planning. It computes the nodes of a testnet and their neighbours, works out what
+//! faults do to links and nodes, and contains the state machine that takes an experiment to its verdict. It
+//! uses no clock, randomness or network, so the same input always gives the same output.
 //!
 //! # Where to change what
 //!

@@ -14,18 +14,19 @@ pub struct LinkRow {
     pub links: Links,
 }
 
-/// The configured state of every directed link without a fault. It follows from the regions of its ends.
+/// The configured state of every directed link without faults. A link's state follows from the regions of its
+/// ends.
 #[derive(Clone, Debug)]
 pub struct Base {
-    /// By node, an index into `table`.
+    /// The region of each node, as a row or column number of `table`.
     regions: Vec<usize>,
-    /// From each region to each, row by row.
+    /// The links from each region to each region, stored row by row.
     table: Vec<Links>,
     width: usize,
 }
 
 impl Base {
-    /// Of a valid testnet.
+    /// Returns the base links of a testnet, which must be valid.
     pub fn of(testnet: &Testnet) -> Self {
         let Some(base) = &testnet.links else {
             return Self::uniform(netsplit_spec::node_names(testnet).len(), Links::default());
@@ -50,33 +51,33 @@ impl Base {
         Self { regions: nodes.iter().map(|region| places[region]).collect(), table, width }
     }
 
-    /// The same for all links.
+    /// Returns a base in which all links have the same settings.
     pub fn uniform(nodes: usize, links: Links) -> Self {
         Self { regions: vec![0; nodes], table: vec![links], width: 1 }
     }
 
-    /// No link has latency, loss, a rate or the like configured.
+    /// Returns whether no link has any setting, such as latency, loss or a rate.
     pub fn is_empty(&self) -> bool {
         self.table.iter().all(Links::is_empty)
     }
 
-    /// The configured state, if it is the same for all links.
+    /// Returns the configured state, if it is the same for all links.
     pub fn all_alike(&self) -> Option<Links> {
         let first = *self.table.first()?;
         self.table.iter().all(|links| *links == first).then(|| settle(first))
     }
 
-    /// The link between two nodes, without faults.
+    /// Returns the state of the link between two nodes without faults.
     pub fn link(&self, from: NodeIndex, to: NodeIndex) -> Links {
         settle(self.given(from, to))
     }
 
-    /// The same with the fields that faults give it.
+    /// Returns the state of the link after faults have overridden the fields that are set in `given`.
     pub(crate) fn changed(&self, from: NodeIndex, to: NodeIndex, given: Links) -> Links {
         settle(over(self.given(from, to), given))
     }
 
-    /// The nodes of one zone have the same links. Zones are numbered below [`Self::zones`].
+    /// Returns the node's zone, a number below [`Self::zones`]. The nodes of one zone have the same links.
     pub fn zone(&self, node: NodeIndex) -> usize {
         self.regions[node]
     }
@@ -90,7 +91,7 @@ impl Base {
     }
 }
 
-/// Every directed link with latency, loss, a rate or the like in the base.
+/// Returns every directed link that has any setting in the base, such as latency, loss or a rate.
 pub fn base_links(base: &Base) -> Vec<LinkRow> {
     let nodes = base.regions.len();
     let ends = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
@@ -100,8 +101,9 @@ pub fn base_links(base: &Base) -> Vec<LinkRow> {
         .collect()
 }
 
-/// The links that a fault touches, each with its whole state. The order of `faults` never matters: of several
-/// values for one link the worst counts, and without one the base.
+/// Returns the links that any fault changes, each with its complete state. The order of `faults` never
+/// matters. If several faults set the same field of a link, the worst value counts, and if none does, the
+/// base applies.
 pub fn faulted_links(base: &Base, faults: &[LinkFault]) -> Vec<LinkRow> {
     let mut changed: BTreeMap<(NodeIndex, NodeIndex), Links> = BTreeMap::new();
     for fault in faults {
@@ -120,7 +122,7 @@ pub fn faulted_links(base: &Base, faults: &[LinkFault]) -> Vec<LinkRow> {
         .collect()
 }
 
-/// Commutative, associative, and the same twice is the same once.
+/// Returns the worse value of each field. The operation is commutative, associative and idempotent.
 pub(crate) fn worst(a: Links, b: Links) -> Links {
     Links {
         latency: a.latency.max(b.latency),
@@ -146,7 +148,7 @@ fn over(base: Links, given: Links) -> Links {
     }
 }
 
-/// Jitter is at most the latency, also where a fault makes a link faster.
+/// Limits the jitter to the latency. This also applies where a fault makes a link faster.
 fn settle(links: Links) -> Links {
     Links { jitter: links.jitter.map(|jitter| jitter.min(links.latency.unwrap_or_default())), ..links }
 }

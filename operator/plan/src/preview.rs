@@ -1,7 +1,7 @@
-//! What a run would do, as stretches of time in which no fault begins or ends.
+//! Previews what a run would do, as stretches of time in which no fault begins or ends.
 //!
-//! A run of 1,000 nodes has up to 200 stretches of a million links each, so a stretch keeps the rules of its
-//! faults, and links are worked out when they are asked for.
+//! A run of 1,000 nodes has up to 200 stretches of a million links each. A stretch therefore keeps only the
+//! rules of its faults, and computes its links on demand.
 
 mod links;
 
@@ -17,16 +17,16 @@ use crate::links::Base;
 /// The faults of one stretch of time, and their effect.
 #[derive(Clone, Debug)]
 pub struct Stretch {
-    /// Milliseconds since the run's start, if the baseline takes no longer than configured and faults are
-    /// applied at once.
+    /// The start of the stretch, in milliseconds since the run's start. It assumes that the baseline takes no
+    /// longer than configured, and that faults are applied at once.
     pub from_ms: u64,
     pub to_ms: u64,
     /// Ids of the faults that are in force, in the order of the spec.
     pub faults: Vec<String>,
     pub links: LinksInForce,
-    /// Held nodes; of several faults the strongest counts.
+    /// The suspended nodes. If several faults suspend a node, the strongest one counts.
     pub nodes: Vec<(NodeIndex, NodeFault)>,
-    /// Clocks that are off, by the sum of the faults' offsets.
+    /// The shifted clocks, each with the sum of its faults' offsets.
     pub clocks: Vec<(NodeIndex, Offset)>,
     /// What all other faults do to nodes.
     pub others: Vec<OnNodes>,
@@ -35,13 +35,13 @@ pub struct Stretch {
 /// What one fault does to each of its nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnNodes {
-    /// Ascending.
+    /// The nodes, in ascending order.
     pub nodes: Arc<[NodeIndex]>,
-    /// In words: `disk delay 200ms`.
+    /// The effect in words, such as `disk delay 200ms`.
     pub does: String,
 }
 
-/// A fault on the run's clock, as all its stretches share it.
+/// A fault with its times on the run's clock. All stretches of the fault share it.
 struct Timed<'a> {
     id: &'a str,
     at_ms: u64,
@@ -74,8 +74,8 @@ impl<'a> Timed<'a> {
     }
 }
 
-/// The stretches of a run in order, from its start to the end of its settling. The first is the baseline, if
-/// there is one.
+/// Returns the stretches of a run in order, from its start to the end of `settle`. The first stretch is the
+/// baseline, if there is one.
 pub fn preview(experiment: &ValidExperiment, base: &Base) -> Vec<Stretch> {
     let nodes = experiment.nodes.len();
     let faults: Vec<Timed<'_>> = experiment.faults.iter().map(|fault| Timed::of(fault, nodes)).collect();

@@ -1,17 +1,17 @@
-//! Lists of nodes in few bytes: a run of consecutive nodes is written as its first and last. In a partition
-//! of 200 single nodes each is cut off from all others, and the state of a run has to fit into one Kubernetes
-//! object.
+//! Serializes lists of nodes compactly, by writing a range of consecutive nodes as its first and last index.
+//! This matters because the state of a run has to fit into one Kubernetes object, and in a partition of 200
+//! single nodes each one is cut off from all others.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// Far more nodes than a testnet can have: bounds what a malformed state can allocate.
+/// A limit on what a malformed state can allocate. It is far more nodes than a testnet can have.
 const LONGEST: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Span {
     One(usize),
-    /// Both inclusive.
+    /// The first and the last node of a range, both inclusive.
     Several(usize, usize),
 }
 
@@ -37,7 +37,7 @@ pub fn serialize<S: Serializer>(nodes: &[usize], serializer: S) -> Result<S::Ok,
     spans.serialize(serializer)
 }
 
-/// Also reads plain lists.
+/// Reads a list of nodes and ranges. A plain list of nodes is therefore valid, too.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<usize>, D::Error> {
     let mut nodes = Vec::new();
     for span in Vec::<Span>::deserialize(deserializer)? {

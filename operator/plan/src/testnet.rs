@@ -1,4 +1,4 @@
-//! From a testnet's spec to its nodes.
+//! Turns a testnet's spec into the plan of its nodes.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 pub struct TestnetPlan {
     pub name: String,
     pub chain: Chain,
-    /// Unless the chain is built in.
+    /// The declaration of the chain, or `None` if the chain is built in.
     #[serde(skip)]
     pub declaration: Option<Arc<Declaration>>,
-    /// Where the relative paths of its groups' programs begin.
+    /// The folder against which the relative paths of the groups' programs are resolved.
     #[serde(skip)]
     pub folder: Option<PathBuf>,
     /// The seed of all randomness, keys included.
@@ -26,7 +26,7 @@ pub struct TestnetPlan {
     pub block_time: Duration,
     #[serde(default, skip_serializing_if = "Timeouts::is_empty")]
     pub timeouts: Timeouts,
-    /// Unless it is `bft`, which the two fields above describe.
+    /// The consensus, or `None` for `bft`, which `block_time` and `timeouts` describe.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consensus: Option<Consensus>,
     pub topology: Topology,
@@ -43,21 +43,21 @@ pub struct TestnetPlan {
     pub retention: Option<Retention>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_lag: Option<u64>,
-    /// The revision of the built-in chain's rules; the newest without it.
+    /// The revision of the built-in chain's rules, or `None` for the newest one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<netsplit_spec::FileLimits>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dandelion: bool,
-    /// By index: `nodes[i].index == i`.
+    /// The nodes, ordered so that `nodes[i].index == i`.
     pub nodes: Vec<PlannedNode>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PlannedNode {
-    /// `group-ordinal`, unique in the testnet.
+    /// The name in the form `group-ordinal`, which is unique in the testnet.
     pub name: String,
     pub group: String,
     pub role: Role,
@@ -65,19 +65,19 @@ pub struct PlannedNode {
     pub conduct: Conduct,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stake: Option<u32>,
-    /// Of a miner, in millionths.
+    /// A miner's hash rate, in millionths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash_rate: Option<u32>,
     /// What its group adds to the chain's command and files.
     #[serde(skip)]
     pub software: Arc<Software>,
-    /// Index in its group.
+    /// The node's index in its group.
     pub ordinal: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// Index in the testnet.
+    /// The node's index in the testnet.
     pub index: NodeIndex,
-    /// Its neighbours, ascending; symmetric.
+    /// The node's neighbours, in ascending order. The relation is symmetric.
     pub peers: Vec<NodeIndex>,
 }
 
@@ -86,14 +86,14 @@ impl PlannedNode {
         self.conduct.byzantine.is_none()
     }
 
-    /// It has whole blocks, and passes on what it gets.
+    /// Returns whether the node is honest and has whole blocks, so that it relays what it receives.
     pub fn serves_honestly(&self) -> bool {
         self.is_honest() && self.role != Role::Light
     }
 }
 
 impl TestnetPlan {
-    /// How long a transaction usually takes to become final.
+    /// Returns how long a transaction usually takes to become final.
     pub fn time_to_finality(&self) -> Duration {
         match self.consensus {
             Some(Consensus::Pow { final_depth, .. }) => self.block_time * (final_depth + 1),
@@ -101,7 +101,8 @@ impl TestnetPlan {
         }
     }
 
-    /// The longest that a packet takes from one node to another, as long as no fault slows it down.
+    /// Returns the longest time that a packet takes from one node to another, as long as no fault slows it
+    /// down.
     pub fn farthest(&self) -> Duration {
         let Some(base) = &self.links else { return Duration::ZERO };
         let regions: std::collections::BTreeSet<&str> =
@@ -113,7 +114,7 @@ impl TestnetPlan {
         latencies.flatten().max().unwrap_or_default() + base.links.jitter.unwrap_or_default()
     }
 
-    /// The sessions that a node should have; with discovery, at least.
+    /// Returns the number of sessions that a node should have. With discovery, this is a minimum.
     pub fn wanted_peers(&self, node: NodeIndex) -> usize {
         match &self.discovery {
             None => self.nodes[node].peers.len(),
@@ -125,7 +126,8 @@ impl TestnetPlan {
         .min(self.nodes.len() - 1)
     }
 
-    /// The same plan for pods, where a group's image has the chain's own program.
+    /// Adapts the plan for pods. If a group has both an image and a program, it runs the chain's own program
+    /// from that image.
     #[must_use]
     pub fn in_pods(mut self) -> Self {
         let has_both =
@@ -145,7 +147,8 @@ impl TestnetPlan {
     }
 }
 
-/// The plan of a testnet that [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] has passed.
+/// Returns the plan of a testnet, which [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] must
+/// have accepted.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
     let members = testnet.nodes.iter().flat_map(|group| {
         let software = Arc::new(group.software.clone());

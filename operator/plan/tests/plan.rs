@@ -1,4 +1,4 @@
-//! Plans against golden files, and cuts against their definition.
+//! Tests plans against golden files, and cuts against their definition.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -70,15 +70,15 @@ fn union<'a>(link_sets: impl IntoIterator<Item = &'a LinkSet>) -> Links2 {
     pairs.filter(|(from, to)| from != to).collect()
 }
 
-/// Of a checked fault.
+/// The kind of a validated fault.
 type Kind = FaultKind<NodeIndex>;
 
-/// The links that a fault cuts or changes.
+/// Returns the links that a fault cuts or changes.
 fn link_sets(kind: &Kind) -> Vec<LinkSet> {
     Effect::of(kind, None).kind().link_sets().to_vec()
 }
 
-/// The definition, link by link. It shares no code with the compiler of faults.
+/// Defines for a single link whether it is cut. This shares no code with the implementation of faults.
 fn is_cut(kind: &Kind, from: NodeIndex, to: NodeIndex) -> bool {
     let (sources, targets, one_way) = match kind {
         FaultKind::Partition { partition, .. } => {
@@ -116,8 +116,8 @@ fn links() -> impl Strategy<Value = Links> {
     )
 }
 
-/// Nine nodes over up to three regions, and some rows between those; fields beside the rows hold where a row
-/// has none.
+/// Generates nine nodes in up to three regions, with some matrix rows between the regions. The fields beside
+/// the matrix apply where a row does not set them.
 fn linked() -> impl Strategy<Value = Testnet> {
     let name = |region: usize| format!("region-{region}");
     let rows = prop::collection::vec(prop::option::of(links()), 9);
@@ -143,7 +143,7 @@ fn link_faults() -> impl Strategy<Value = Vec<LinkFault>> {
     prop::collection::vec(one, 0..5)
 }
 
-/// By all that may become of one probe.
+/// Asserts the shares by enumerating everything that can happen to one probe.
 fn assert_shares(found: Shares, links: &Links) {
     let share = |share: Option<Share>| f64::from(share.map_or(0, Share::as_millionths)) / 1e6;
     let (loss, duplicate, corrupt) = (share(links.loss), share(links.duplicate), share(links.corrupt));
@@ -162,7 +162,8 @@ fn assert_shares(found: Shares, links: &Links) {
 }
 
 proptest! {
-    /// Added in any order, and some of them removed again: what holds depends only on which are active.
+    /// Faults are added in any order, and some are removed again. The result depends only on which are
+    /// active.
     #[test]
     fn the_order_of_link_faults_never_matters(
         testnet in linked(),
@@ -176,7 +177,7 @@ proptest! {
         if !other.is_empty() {
             let turn = order.index(other.len());
             other.rotate_left(turn);
-            // Twice the same fault is that fault.
+            // Applying the same fault twice is the same as applying it once.
             other.push(other[0].clone());
         }
         prop_assert_eq!(faulted_links(&base, &other), table);
@@ -220,7 +221,8 @@ fn the_base_is_every_link_both_ways() {
     assert!(base_links(&Base::uniform(4, Links::default())).is_empty());
 }
 
-/// Twice as many nodes as the pack has regions: the first half in one each, and the second as the first.
+/// Returns a testnet with two nodes for each region. The first half of the nodes has one in each region, and
+/// the second half repeats the first.
 fn spread_over(pack: &str, regions: &[&str]) -> Testnet {
     let mut testnet = quickstart();
     testnet.nodes.truncate(1);
@@ -254,7 +256,7 @@ fn a_link_takes_half_of_what_the_pack_measured_there_and_back() {
     }
 }
 
-/// Two directions that are exchanged, as a table could be wired, are measured as something else.
+/// If a link table had its two directions swapped, the measurement would differ from the expected value.
 #[test]
 fn the_directions_of_an_uneven_pack_are_told_apart() {
     let testnet = spread_over("seattle-peers", &["n07", "n20", "n21", "n33"]);
@@ -264,7 +266,7 @@ fn the_directions_of_an_uneven_pack_are_told_apart() {
         let there = base.link(*from, *to).latency.unwrap();
         there.abs_diff(expected.latency(&[], *to, *from)) > netsplit_plan::expected::tolerance(there)
     });
-    // 150 and 120 ms there and back, 90 and 70, 60 and 90; three more pairs are even.
+    // The uneven pairs have 150 and 120 ms, 90 and 70 ms, and 60 and 90 ms. Three more pairs are even.
     assert_eq!(apart.count(), 3);
     let rates = spread_over("simblock-2015", &["japan", "south-america"]);
     let base = Base::of(&rates);
@@ -272,7 +274,7 @@ fn the_directions_of_an_uneven_pack_are_told_apart() {
 }
 
 fn kind() -> impl Strategy<Value = Kind> {
-    // Each node's side; side 4 stands for none: a bridge.
+    // Each number is a node's side. The number 4 means that the node is on no side, and so is a bridge.
     let partition = prop::collection::vec(0usize..5, NODES).prop_map(|places| {
         let side = |side| (0..NODES).filter(|node| places[*node] == side).collect::<Vec<_>>();
         let partition = (0..4).map(side).filter(|side| !side.is_empty()).collect();
@@ -331,7 +333,7 @@ proptest! {
     }
 }
 
-/// 100 nodes in two halves: two rectangles of 50, not 5,000 pairs.
+/// Splitting 100 nodes in half takes two link sets with 50 nodes at each end, not 5,000 pairs.
 #[test]
 fn a_half_half_cut_stays_small() {
     let partition = vec![(0..50).collect(), (50..100).collect()];

@@ -40,7 +40,8 @@ pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
     }
 }
 
-/// What else is known of a fork, to follow [`fork_text`]: its sides, the last common block, and the faults.
+/// Describes the sides of a fork, the last common block, and the faults. The text is meant to follow
+/// [`fork_text`].
 pub(crate) fn fork_story(conflict: &Conflict, record: &Record<'_>) -> String {
     let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
     let mut parts = vec![String::new()];

@@ -1,4 +1,4 @@
-//! `anonymity`: the spies guess the origin of at most a share of the load's transfers.
+//! `anonymity`: the spies guess the origin of at most a given share of the load's transfers.
 
 use netsplit_spec::Share;
 use serde::{Deserialize, Serialize};
@@ -6,13 +6,14 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{Guesses, Reason, evidence::Need, record::Record};
 
-/// With fewer, one transfer moves the share by more than two points.
+/// The minimum number of guesses. If there were fewer, one transfer would change the share by more than two
+/// percentage points.
 const MIN_GUESSES: u64 = 50;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Anonymity {
     at_most: Share,
-    /// As last observed. They begin anew when another operator takes the run over.
+    /// The counts at the last step. They start from zero again when another operator takes over the run.
     last: Option<Guesses>,
     of_run: Guesses,
 }

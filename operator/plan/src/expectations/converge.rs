@@ -1,7 +1,9 @@
-//! `converge`: `within` a fault's heal, the best branches of all nodes have one block above all before the heal.
+//! `converge`: within a time limit after a fault's heal, the best branches of all nodes share a block that is
+//! higher than every block from before the heal.
 //!
-//! A node's limit is paused while other faults hold it or cut it off. Before its limit expires, the node has to agree
-//! with all nodes that have had as much time. The expectation is met once all honest nodes agree at the same moment.
+//! A node's limit is paused while other faults suspend it or cut it off. Before its limit expires, the node
+//! has to agree with all nodes that have had at least as much time. The expectation is met once all honest
+//! nodes agree at the same moment.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,7 +28,7 @@ use crate::experiment::{
 pub(super) struct Converge {
     within_ms: u64,
     fault: usize,
-    /// The highest block before the heal.
+    /// The height of the highest block from before the heal.
     target: u64,
     seen: Branches,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -34,7 +36,8 @@ pub(super) struct Converge {
     /// The nodes that have converged, in time or not, and how long each took.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     took_ms: BTreeMap<NodeIndex, u64>,
-    /// The last step at which a new operator could judge nothing, because it lacked this node's blocks.
+    /// A node whose blocks a new operator was still reading, and the last step at which that prevented
+    /// judging.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unread: Option<(NodeIndex, u64)>,
     /// The highest block that may be from before the heal, but has not raised the target.
@@ -43,13 +46,15 @@ pub(super) struct Converge {
     /// The nodes that have agreed on a new block, but on none that is certain to be from after the heal.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     in_doubt: BTreeSet<NodeIndex>,
-    /// The same for all honest nodes at one moment.
+    /// Whether all honest nodes have agreed at one moment, but only on a block that may be from before the
+    /// heal.
     #[serde(default, skip_serializing_if = "is_default")]
     is_in_doubt: bool,
     /// The nodes that have answered a poll that was sent after the heal.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     polled: BTreeSet<NodeIndex>,
-    /// Earlier releases stored this instead of `pauses`: until when other faults held any node.
+    /// The time until which other faults suspended any node. Earlier releases stored this instead of
+    /// `pauses`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
 }
@@ -63,14 +68,14 @@ struct Doubtful {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Doubt {
-    /// netsplit was held up before it read the block at this time.
+    /// netsplit was delayed before it read the block at this time.
     ReadLate(u64),
-    /// This node has reported it late.
+    /// This node reported the block late.
     Untimed(NodeIndex),
-    /// This node may have made it before a fault paused or ended it.
+    /// This node may have made the block before a fault suspended it.
     #[serde(rename = "Held")]
     Suspended(NodeIndex),
-    /// It is not final, and the first poll after the heal has shown it.
+    /// The block is not final, and the first poll after the heal has shown it.
     Polled,
 }
 
@@ -118,7 +123,8 @@ impl Converge {
             self.unread = unread.map(|(node, _)| (node, record.now_ms));
         }
         let Some(healed_ms) = record.faults[self.fault].healed_at_ms else {
-            // Branches are polled and may be stale. Final blocks are streamed, and each has `depth` blocks above it.
+            // Branches are polled and may be stale. Final blocks are streamed, and each has `depth` blocks
+            // above it.
             let depth = u64::from(record.finality.depth);
             let implied = if depth > 0 { record.nodes.height + depth } else { 0 };
             self.target = self.target.max(observed.branches.top).max(implied);
@@ -153,7 +159,7 @@ impl Converge {
         }
     }
 
-    /// A block from before the heal may be reported in the step that sees the heal, or later.
+    /// Handles blocks from before the heal that are reported in the step that sees the heal, or later.
     fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
         for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.longest_lag_ms()) {
             let top = block.height + u64::from(record.finality.depth);
@@ -170,7 +176,8 @@ impl Converge {
         }
     }
 
-    /// Branches show a replayed block before it is final, and before its report arrives.
+    /// Marks the blocks of a replay as doubtful. Branches show a replayed block before it is final, and
+    /// before its report arrives.
     fn see_replays(&mut self, record: &Record<'_>, healed_ms: u64) {
         for (index, node) in record.honest().filter(|(index, node)| node.up && !record.is_suspended(*index)) {
             if let Some(replay) = node.unseen.replay.filter(|replay| replay.since_ms < healed_ms) {
@@ -179,7 +186,8 @@ impl Converge {
         }
     }
 
-    /// Where the final height does not tell the head, as with epochs, only polls show when a block was made.
+    /// Marks the heads in the first polls after the heal as doubtful. If the head does not follow from the
+    /// final height, as with epochs, only polls show when a block was made.
     fn see_first_polls(&mut self, record: &Record<'_>, observed: &Observed, healed_ms: u64) {
         for (index, node) in record.honest() {
             if let Some(seen) = observed.node(index, &node.name)
@@ -198,12 +206,12 @@ impl Converge {
         }
     }
 
-    /// A block above this height is certain to be from after the heal.
+    /// Returns the height above which a block is certain to be from after the heal.
     fn certain_target(&self) -> u64 {
         self.target.max(self.doubtful.map_or(0, |block| block.top))
     }
 
-    /// The honest nodes whose limit runs now, and how much of it each has used.
+    /// Returns the honest nodes whose limit is running now, and how much of it each has used.
     fn free_nodes(&self, record: &Record<'_>, healed_ms: u64) -> BTreeMap<NodeIndex, u64> {
         let is_blocked = record.blocked_nodes(self.fault);
         let since_heal = Span::new(healed_ms, record.now_ms);
@@ -211,7 +219,7 @@ impl Converge {
         free.map(|node| (node, self.pauses.counted_ms(node, since_heal))).collect()
     }
 
-    /// Whether these nodes have a block above the target in common.
+    /// Returns whether the nodes of `group` have a block above `target` in common.
     fn do_agree(&self, record: &Record<'_>, observed: &Observed, group: &[NodeIndex], target: u64) -> bool {
         if !group.iter().all(|node| record.nodes.list[*node].is_watched()) {
             return false;
@@ -246,7 +254,8 @@ impl Converge {
             }
             let window = Span::new(limit.from_ms, record.now_ms);
             let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
-            // Also for a node that a fault still holds, or this miss would hide that it never converges.
+            // Nodes that are still suspended count too. Otherwise this miss would hide that they never
+            // converge.
             let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
             let delay = self.delay(record, window, used_ms, goes_on);
             return Some(self.missed(record, &having_had(&free, used_ms), delay, &after));
@@ -292,7 +301,7 @@ impl Converge {
         )
     }
 
-    /// The nodes of `group` have not agreed in time.
+    /// Returns the ruling for a `group` of nodes that have not agreed in time.
     fn missed(&self, record: &Record<'_>, group: &[NodeIndex], delay: Delay, after: &str) -> Ruling {
         let nodes = || group.iter().map(|node| &record.nodes.list[*node]);
         // A node whose stream has only just returned may have agreed in time.
@@ -324,7 +333,7 @@ impl Converge {
     }
 }
 
-/// The nodes that have used at least so much of their limit.
+/// Returns the nodes that have used at least `time_ms` of their limit.
 fn having_had(free: &BTreeMap<NodeIndex, u64>, time_ms: u64) -> Vec<NodeIndex> {
     free.iter().filter(|(_, used_ms)| **used_ms >= time_ms).map(|(node, _)| *node).collect()
 }

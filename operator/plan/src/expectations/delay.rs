@@ -10,14 +10,15 @@ use crate::experiment::{
 
 /// How a time limit was missed.
 pub(super) struct Delay {
-    /// From the start of the limit until it expired.
+    /// The time from the start of the limit until it expired.
     pub window: Span,
-    /// By how much the limit was exceeded so far, and when that delay ended. It ends now if it goes on.
+    /// By how much the limit has been exceeded so far.
     pub by_ms: u64,
+    /// When the delay ended, or the current time if it is still going on.
     pub until_ms: u64,
-    /// The nodes that the expectation still waits for. Empty if the chain has come back.
+    /// The nodes that the expectation still waits for. The list is empty if the chain has recovered.
     pub awaited: Vec<NodeIndex>,
-    /// The limit, from which the length of a watch follows.
+    /// The length of the limit, which determines the length of a watch.
     pub limit_ms: u64,
     /// Why the delay does not show that the chain has stopped, even if its nodes can work.
     pub hindrance: Option<&'static str>,
@@ -29,7 +30,7 @@ pub(super) struct Delay {
 pub(super) const CATCHING_UP: &str = "the late nodes are still catching up";
 
 impl Delay {
-    /// A delay that has ended by now.
+    /// Returns a delay that has ended by now.
     pub fn new(record: &Record<'_>, window: Span, by_ms: u64) -> Self {
         Self {
             window,
@@ -42,18 +43,19 @@ impl Delay {
         }
     }
 
-    /// For work that was ended at its limit. It might have finished a moment later, so any overload explains that.
+    /// Returns a delay of unknown length, for work that was stopped at its limit. The work might have
+    /// finished a moment later, so any overload explains the miss.
     pub fn unknown(record: &Record<'_>, window: Span) -> Self {
         Self::new(record, window, 0)
     }
 
-    /// If `goes_on`, the expectation with this limit still waits for the chain as a whole.
+    /// Sets the limit and, if `goes_on` is true, marks the delay as still waiting for all honest nodes.
     pub fn awaiting_chain(self, record: &Record<'_>, limit_ms: u64, goes_on: bool) -> Self {
         let awaited = record.honest().map(|(node, _)| node).filter(|_| goes_on).collect();
         Self { awaited, limit_ms, ..self }
     }
 
-    /// Why this delay says nothing about the chain, as far as is known now.
+    /// Returns the reason, if one is known so far, why this delay says nothing about the chain.
     pub fn excuse(&self, record: &Record<'_>) -> Option<Problem> {
         if let Some(interference) = record.interference(self.window) {
             return Some(interference);

@@ -34,7 +34,7 @@ impl Download {
         Self { wanted, seen: None, overrun: None }
     }
 
-    /// Whether it has ended, or its limit has expired.
+    /// Returns whether the download has ended, or its limit has expired.
     pub fn has_finding(&self) -> bool {
         self.seen.is_some()
     }
@@ -46,7 +46,7 @@ impl Download {
                 self.seen = Some(news.clone());
                 self.overrun = Some(Overrun { from_ms: now_ms });
             }
-            // Also if a new operator has begun again, and that attempt was in time.
+            // It stays late even if a new operator has restarted the download, and that attempt was in time.
             (Some(Downloaded::Overdue { detail }), _) if !matches!(news, Downloaded::Overdue { .. }) => {
                 self.seen = Some(Downloaded::Late(detail.clone()));
             }

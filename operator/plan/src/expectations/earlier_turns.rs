@@ -1,6 +1,8 @@
-//! Without `after`, `stall`, `recover` and `converge` also cover the earlier repeats and turns of their fault.
+//! Without `after`, the expectations `stall`, `recover` and `converge` also cover the earlier repeats and
+//! turns of their fault.
 //!
-//! A turn is judged if its limit expires before the next one begins. In a storm it does not, and says nothing.
+//! A turn is judged only if its limit expires before the next turn begins. In a rapid series of faults, the
+//! limit does not expire in time, and the turn says nothing about the chain.
 
 use netsplit_spec::ValidExpectation;
 use serde::{Deserialize, Serialize};
@@ -10,20 +12,21 @@ use crate::experiment::{ExpectationResult, Outcome, Reason, log::listed, record:
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EarlierTurns {
-    /// The limit, if it counts from the heal. That of `stall` always expires during the fault.
+    /// The limit, if it counts from the heal. The limit of `stall` always expires during the fault.
     after_heal_ms: Option<u64>,
     undecided: Vec<Turn>,
-    /// How many have met the expectation, and the longest time that one of them took.
+    /// The number of turns that have met the expectation.
     met: usize,
+    /// The longest time that one of those turns took.
     slowest_ms: Option<u64>,
     not_judged: Vec<usize>,
-    /// The first that has failed, or else the first that is Invalid.
+    /// The first turn that has failed, or else the first that is Invalid.
     worst: Option<Decision>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Turn {
-    /// The next turn follows it in the list of faults.
+    /// The index of the turn's fault. The next turn follows it in the list of faults.
     fault: usize,
     judge: Judge,
 }
@@ -35,7 +38,7 @@ pub(super) struct Decision {
 }
 
 impl EarlierTurns {
-    /// The turns before the fault that this expectation is about.
+    /// Returns the turns that come before the fault which the expectation `last` is about.
     pub fn before(last: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
         use ValidExpectation::{Converge, Recover, Stall};
         let (Stall { within, fault: last_fault }
@@ -62,7 +65,7 @@ impl EarlierTurns {
         }
     }
 
-    /// The judges of the turns that still need observations.
+    /// Returns the judges of the turns that still need observations.
     pub fn judges(&mut self) -> impl Iterator<Item = &mut Judge> {
         self.undecided.iter_mut().map(|turn| &mut turn.judge).filter(|judge| judge.result.is_none())
     }
@@ -102,7 +105,7 @@ impl EarlierTurns {
         }
     }
 
-    /// `next_ms` is when the next turn began.
+    /// Records the decision for one turn. `next_ms` is when the next turn began.
     fn take(&mut self, record: &Record<'_>, fault: usize, mut turn: Decision, next_ms: Option<u64>) {
         // Other faults can pause a node's limit until the next turn has begun.
         let was_extended = self.after_heal_ms.is_some()

@@ -1,4 +1,4 @@
-//! `forks`: few mined blocks lose, and no long branch.
+//! `forks`: only few mined blocks end up on losing branches, and no losing branch is long.
 
 use netsplit_spec::{ForkLimits, Share};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ pub(super) struct Forks {
     limits: ForkLimits,
     /// The counts of the whole run.
     seen: Option<Branches>,
-    /// Those of earlier operators: each begins its tree of blocks anew.
+    /// The counts of earlier operators. Each operator starts with an empty tree of blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     earlier: Option<Branches>,
 }
@@ -68,7 +68,7 @@ impl Forks {
             let needs = [Need::Driven { longest_gap_ms: 0 }, Need::Blocks];
             return Some(Ruling::passed_with(record, &needs, detail, None));
         };
-        // A busy host explains no more losses than blocks were mined meanwhile.
+        // A busy host explains at most as many stale blocks as were mined while it was busy.
         let run = record.so_far();
         let mining_ms = too_deep.max(too_many) * run.lasts_ms() / mined;
         Some(Ruling::failed_unless(record.invalidating_cause_lasting(run, mining_ms), reason, detail))

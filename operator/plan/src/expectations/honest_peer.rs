@@ -20,20 +20,22 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
     within_ms: u64,
-    /// Each node, and since when it has not been seen with one.
+    /// Each node, and the time since which it has not been seen with an honest peer.
     nodes: Vec<(NodeIndex, Option<u64>)>,
-    /// The times since then in which a fault held it.
+    /// The periods since that time in which a fault suspended the node.
     #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
-    /// The times since then in which it was not observed. They prevent a pass, but prove no miss.
+    /// The periods since that time in which the node was not observed. They prevent a pass, but prove no
+    /// miss.
     #[serde(default, skip_serializing_if = "is_default")]
     unseen: Pauses,
-    /// `None` until the nodes are watched.
+    /// The longest time that a node has had no honest peer, or `None` until the nodes are watched.
     longest_ms: Option<u64>,
-    /// By node, how late netsplit may have noticed the loss of its last peer, because it was held up.
+    /// For each node, how late netsplit may have noticed the loss of its last peer, because netsplit was
+    /// delayed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lags_ms: BTreeMap<NodeIndex, u64>,
-    /// The longest time without one, if each such lag is added to it.
+    /// The longest time without an honest peer, if the lag from `lags_ms` is added to each such time.
     #[serde(default, skip_serializing_if = "is_default")]
     longest_with_lag_ms: u64,
 }
@@ -64,7 +66,8 @@ impl HonestPeer {
         let was_away =
             record.gaps.of_run(Span::new(now_ms, now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
         for (node, since_ms) in &mut self.nodes {
-            // Peers are sampled, so the node may have had none for the whole time in which netsplit was away or held up.
+            // Peers are sampled, so the node may have had none for the whole time in which netsplit was
+            // absent or delayed.
             if was_away && !record.is_suspended(*node) {
                 let from_ms = *since_ms.get_or_insert(record.last_step_ms);
                 let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
@@ -100,7 +103,8 @@ impl HonestPeer {
         }
     }
 
-    /// `watch` is present if an overload has explained an earlier time without a peer.
+    /// Judges the expectation. `watch` is present if an overload has explained an earlier time without a
+    /// peer.
     pub fn judge(&self, record: &Record<'_>, watch: Option<&Watch>) -> Option<Ruling> {
         let longest_ms = self.longest_ms?;
         if !self.can_end() {
@@ -110,12 +114,13 @@ impl HonestPeer {
         record.at_end.then(|| watch.map_or_else(|| self.without_miss(record, longest_ms), Watch::excused))
     }
 
-    /// The nodes that are not seen with a peer now, and for which time.
+    /// Returns the nodes that are not seen with an honest peer now, each with the period that this has
+    /// lasted.
     fn lacking(&self, now_ms: u64) -> impl Iterator<Item = (NodeIndex, Span)> {
         self.nodes.iter().filter_map(move |&(node, since_ms)| Some((node, Span::new(since_ms?, now_ms))))
     }
 
-    /// The miss of the node that was observed without a peer for longest.
+    /// Returns the miss, if any, of the node that was observed without a peer for the longest time.
     fn missed(&self, record: &Record<'_>) -> Option<Ruling> {
         let observed = self.lacking(record.now_ms).map(|(node, span)| {
             // A peer may have come and gone in a long gap.
@@ -132,7 +137,8 @@ impl HonestPeer {
         Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(lacked_ms)))
     }
 
-    /// Invalid if a node's limit has expired and its stream is disconnected, or if netsplit is still held up long after that.
+    /// Returns an Invalid ruling if a node's limit has expired and its stream is disconnected, or if netsplit
+    /// is still being delayed long after the limit.
     fn not_watched(&self, record: &Record<'_>) -> Option<Ruling> {
         let (node, window) = self.lacking(record.now_ms).find(|(node, window)| {
             let is_given_up = record.step().lasts_ms() > STEP_GAP_MS
@@ -143,7 +149,7 @@ impl HonestPeer {
         Some(Ruling::invalid_because(record.not_watched(&[&record.nodes.list[node]], window)))
     }
 
-    /// The result of a run in which no miss was proven.
+    /// Returns the ruling for a run in which no miss was proven.
     fn without_miss(&self, record: &Record<'_>, longest_ms: u64) -> Ruling {
         let longest = seconds(longest_ms);
         if let Err(gap) = record.evidence(&[Need::Driven { longest_gap_ms: self.within_ms }]) {
@@ -169,7 +175,8 @@ impl HonestPeer {
         }
     }
 
-    /// The run goes on until each node has a peer, or its time is over.
+    /// Returns whether every node has an honest peer. The run continues until this is true, or until a node's
+    /// limit expires.
     pub fn can_end(&self) -> bool {
         self.longest_ms.is_some() && self.nodes.iter().all(|(_, since_ms)| since_ms.is_none())
     }

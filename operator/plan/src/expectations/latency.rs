@@ -1,4 +1,5 @@
-//! `latency`: quantiles of the time from a transfer's submit to its finality stay within their limits.
+//! `latency`: the quantiles of the time from a transfer's submission to its finality stay within their
+//! limits.
 
 use netsplit_spec::{LatencyLimits, units::format_duration};
 
@@ -13,14 +14,15 @@ pub(super) fn text(limits: &LatencyLimits) -> String {
     format!("latency {}", given.join(", "))
 }
 
-/// A transfer that still waits is a miss once it is older than every limit.
+/// Returns whether the run has waited long enough. A pending transfer is a miss once it is older than every
+/// limit.
 pub(super) fn can_end(record: &Record<'_>, limits: &LatencyLimits) -> bool {
     let largest = limits.given().map(|(_, _, limit)| limit).max().unwrap_or_default();
     record.load.is_settled(largest.as_millis() as u64)
 }
 
-/// The delay of the quantile that has missed its limit by most. It goes on while the transfers that are not final are
-/// enough to miss a limit.
+/// Returns the delay of the quantile that has missed its limit by the most. The delay is still going on if
+/// the transfers that are not final are enough to miss a limit.
 fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay {
     let all = (window.measured() + window.never_final()).max(1) as f64;
     let mut by_ms = 0;
@@ -30,7 +32,7 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
     for (_, share, limit) in limits.given() {
         let limit_ms = limit.as_millis() as u64;
         let allowed = (1.0 - share) * all;
-        // An overload slows down only the transfers of its own time, and those that were on their way.
+        // An overload slows down only the transfers that are sent during it, or are already in flight.
         let excess = (window.slower_than(limit_ms) as f64 - allowed).max(0.0);
         let sending_ms = excess / all * window.span.lasts_ms() as f64;
         let worst_ms = window.latency_ms(share).unwrap_or(0.0).max(sending_ms) as u64;
@@ -40,10 +42,11 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
         let slow_before_closing = window.slower_than(limit_ms) - window.stragglers_slower_than(limit_ms);
         is_missed_before_closing |= slow_before_closing as f64 > allowed;
     }
-    // The limits of the last transfers expire after the final audit has begun, so an overload can still delay them then.
+    // The limits of the last transfers expire after the final audit has begun, so an overload can still delay
+    // them then.
     let extension_ms = if is_missed_before_closing { 0 } else { largest_ms };
     let span = Span::new(window.span.from_ms, (window.span.to_ms + extension_ms).min(record.now_ms));
-    // However late the blocks are read, that explains no transfer that is refused or lost.
+    // Reading blocks late cannot explain a transfer that was refused or lost.
     let is_finite = limits.given().all(|(_, share, _)| window.latency_ms(share).is_some());
     // A transfer is timed by the node that shows its block first.
     let poll_lag_ms = record.nodes.poll_lags_ms().min().filter(|_| is_finite).unwrap_or(0);
@@ -99,7 +102,8 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }
-    // Only the node's word says that the load is at fault. That may excuse some transfers, but not most of them.
+    // Only the node's error message says that the load is to blame. That may excuse some transfers, but not
+    // most of them.
     if window.blamed_on_load > window.measured() {
         let why = format!(
             "{detail}; most transfers were refused, so the rest prove too little: check how the load makes them, \
@@ -108,7 +112,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         return Some(Ruling::invalid(Reason::LoadNotSent, why));
     }
     for (_, share, limit) in limits.given() {
-        // The usual pause of the chain is no stall, however low the limit.
+        // The usual pause of the chain does not count as a stall, however low the limit is.
         let stall_ms = record.usual_pause_ms() + record.block_time_ms;
         let avoided = window.avoided((limit.as_millis() as u64).max(stall_ms));
         // After the hang, a transfer would still have had to become final.

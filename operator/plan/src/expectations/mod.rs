@@ -1,5 +1,5 @@
-//! The expectations of an experiment, one a file: what each notes, what evidence it needs, and how it is
-//! judged.
+//! The expectations of an experiment. Each has its own file, which defines what it records, what evidence it
+//! needs, and how it is judged.
 
 mod agreement;
 mod anonymity;
@@ -44,7 +44,8 @@ use crate::experiment::{
     span::Pause,
 };
 
-/// One expectation of a run. Part of its stored state: another release may have written it, or may read it.
+/// The state of one expectation in a run. It is part of the run's stored state, so another release may have
+/// written it, or may read it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Judge {
     text: String,
@@ -55,12 +56,13 @@ pub(crate) struct Judge {
     missed_at_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     earlier: EarlierTurns,
-    /// Present from a miss that an overload explains until the result.
+    /// The watch that runs from a miss that an overload explains until the result is decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     watch: Option<Watch>,
 }
 
-/// Times are milliseconds; `fault` is an index into the list of faults.
+/// The kind of an expectation, with its state. Times are in milliseconds, and `fault` is an index into the
+/// list of faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Rule {
     Stall(Stall),
@@ -79,7 +81,7 @@ enum Rule {
 }
 
 impl Judge {
-    /// `index` is its place among the expectations.
+    /// Creates the judge for the expectation at `index` in the experiment's list.
     pub fn new(index: usize, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
         let (text, rule) = match *expectation {
             ValidExpectation::Stall { within, fault } => {
@@ -117,12 +119,12 @@ impl Judge {
         Self { text, rule, result: None, missed_at_ms: None, earlier: EarlierTurns::default(), watch: None }
     }
 
-    /// Also judges the turns of the fault before the one that the expectation is about.
+    /// Makes this judge also cover the earlier turns of the fault that the expectation is about.
     pub fn add_earlier_turns(&mut self, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) {
         self.earlier = EarlierTurns::before(expectation, fault_ids, nodes);
     }
 
-    /// `NotJudged` if the run ended first, or Invalid if it ended during a watch.
+    /// Returns the result. If none is decided, that is `NotJudged`, or Invalid during a watch.
     pub fn result(&self) -> ExpectationResult {
         let excused = || self.watch.as_ref().map(|watch| watch.excused().of(&self.text));
         self.result.clone().or_else(excused).unwrap_or_else(|| ExpectationResult {
@@ -134,7 +136,8 @@ impl Judge {
         })
     }
 
-    /// To be called before this step's blocks are seen: `height` is the highest final height so far.
+    /// Records that the heal of the fault `healed` was requested. Call it before this step's blocks are
+    /// recorded. `height` is the highest final height so far.
     pub fn heal_requested(&mut self, healed: usize, height: u64) {
         self.earlier.judges().for_each(|judge| judge.heal_requested(healed, height));
         if let Rule::Recover(recover) = &mut self.rule {
@@ -142,7 +145,7 @@ impl Judge {
         }
     }
 
-    /// Another process takes the run over.
+    /// Records that another process has taken over the run.
     pub fn resume(&mut self) {
         match &mut self.rule {
             Rule::Forks(rule) => rule.resume(),
@@ -159,7 +162,7 @@ impl Judge {
         if let Rule::Check(check) = &mut self.rule { Some(check) } else { None }
     }
 
-    /// At each step after the baseline, once the record has this step's observations.
+    /// Records one step after the baseline. Call it once the record has this step's observations.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         self.earlier.judges().for_each(|judge| judge.see(record, observed, fresh));
         match &mut self.rule {
@@ -175,21 +178,21 @@ impl Judge {
         }
     }
 
-    /// At each step of the baseline.
+    /// Records one step of the baseline.
     pub fn see_baseline(&mut self, record: &Record<'_>, observed: &Observed) {
         if let Some(check) = self.check_mut().filter(|check| check.forbids_lines()) {
             check.see(record, observed);
         }
     }
 
-    /// The chain's highest final height rose after this pause.
+    /// Records that the chain's highest final height has increased after this pause.
     pub fn advanced(&mut self, pause: Pause) {
         if let Rule::Progress(progress) = &mut self.rule {
             progress.advanced(pause);
         }
     }
 
-    /// Whether this call has decided it.
+    /// Tries to decide the expectation, and returns whether this call has decided it.
     pub fn judge(&mut self, record: &Record<'_>) -> bool {
         if self.result.is_some() {
             return false;
@@ -210,7 +213,8 @@ impl Judge {
         self.result.is_some()
     }
 
-    /// What the record shows now. Any result but a failure can still be replaced at the end, if a node has stopped following the chain.
+    /// Returns the ruling that the record supports now. Any result except a failure can still be replaced at
+    /// the end, if a node has stopped following the chain.
     fn ruling(&self, record: &Record<'_>) -> Option<Ruling> {
         match &self.result {
             None => self.ruling_of_rule(record).map(|ruling| {
@@ -245,7 +249,7 @@ impl Judge {
         }
     }
 
-    /// Makes the ruling the result, unless the run can still watch whether the chain comes back.
+    /// Makes the ruling the result, unless the run can still watch whether the chain recovers.
     fn decide(&mut self, ruling: Option<Ruling>, record: &Record<'_>) {
         let reviewed = ruling.map(|ruling| Watch::review(&mut self.watch, ruling, record));
         if let Some(ruling) = reviewed.filter(|ruling| record.at_end || !ruling.is_open()) {
@@ -255,7 +259,8 @@ impl Judge {
         }
     }
 
-    /// Whether a run that could end now has to keep watching for this expectation. It decides nothing.
+    /// Returns whether a run that could end now has to keep watching for this expectation. It does not decide
+    /// the result.
     pub fn keeps_watching(&mut self, record: &Record<'_>) -> bool {
         self.ruling(record).is_some_and(|ruling| Watch::review(&mut self.watch, ruling, record).is_open())
     }
@@ -264,7 +269,8 @@ impl Judge {
         self.watch.is_some() || (self.result.is_none() && self.earlier.are_watching())
     }
 
-    /// At each step after the baseline, also if the expectation is met. `step_ms` is the observed time since the last one.
+    /// Updates the watch. Call it at each step after the baseline, even if the expectation is met. `step_ms`
+    /// is the observed time since the last step.
     pub fn see_watch(&mut self, log: &mut Log, record: &Record<'_>, observed: &Observed, step_ms: u64) {
         self.earlier.judges().for_each(|judge| judge.see_watch(log, record, observed, step_ms));
         let Some(watch) = &mut self.watch else { return };
@@ -278,7 +284,7 @@ impl Judge {
         }
     }
 
-    /// Its limit, if it fails when a node stops following the chain.
+    /// Returns the expectation's limit, if it is one that fails when a node stops following the chain.
     pub fn limit_for_nodes_ms(&self) -> Option<u64> {
         match &self.rule {
             Rule::Recover(Recover { within_ms, .. }) | Rule::Progress(Progress { within_ms, .. }) => {
@@ -305,7 +311,8 @@ impl Judge {
         is_replaced
     }
 
-    /// For a run that ends early: fails an expectation that waits for the end, but was missed by this time.
+    /// Fails an expectation that is normally judged at the end, if it was missed by `by_ms`. This is for a
+    /// run that ends early.
     pub fn fail_if_missed_by(&mut self, record: &Record<'_>, by_ms: u64) {
         if let Rule::Progress(progress) = &self.rule {
             let is_in_time = |ruling: &Ruling| ruling.missed_at_ms(record.now_ms) <= Some(by_ms);
@@ -313,7 +320,8 @@ impl Judge {
         }
     }
 
-    /// For a run that ends early, possibly in its baseline.
+    /// Fails a `log` check that has found a forbidden line. This is for a run that ends early, possibly in
+    /// its baseline.
     pub fn fail_for_forbidden_line(&mut self, record: &Record<'_>) {
         let ruling = self.check().filter(|check| check.forbids_lines()).and_then(|check| check.judge(record));
         self.decide(ruling.filter(Ruling::has_failed), record);
@@ -332,12 +340,13 @@ impl Judge {
         }
     }
 
-    /// A violation fails the run at once, in every phase.
+    /// Returns whether this is a safety expectation, whose violation fails the run at once and in every
+    /// phase.
     pub fn is_of_safety(&self) -> bool {
         matches!(self.rule, Rule::Agreement | Rule::Validity)
     }
 
-    /// It judges how long the load's transfers take.
+    /// Returns whether this is the `latency` expectation.
     pub fn is_of_latency(&self) -> bool {
         matches!(self.rule, Rule::Latency(_))
     }
@@ -346,7 +355,7 @@ impl Judge {
         self.result.is_none() && matches!(self.rule, Rule::Download(_))
     }
 
-    /// It is judged at the end of the run.
+    /// Returns whether the expectation is judged at the end of the run.
     pub fn waits_for_end(&self) -> bool {
         match &self.rule {
             Rule::Stall(_) | Rule::Recover(_) | Rule::Converge(_) => false,
@@ -390,7 +399,7 @@ impl<'a> Sides<'a> {
     }
 }
 
-/// The beginning of `id`; and the place where it differs from `other`, if that comes later.
+/// Returns the beginning of `id`. If it differs from `other` only further on, that part is shown too.
 fn short(id: &str, other: &str) -> String {
     const SHOWN: usize = 12;
     const CONTEXT: usize = 4;

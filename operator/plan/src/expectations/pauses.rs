@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::ruling::Ruling;
 use crate::experiment::{Reason, record::Record, span::Span};
 
-/// By node, the times that do not count, in order. Adjacent ones are merged.
+/// The periods that do not count towards each node's limit, in order of time. Adjacent periods are merged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pauses(BTreeMap<NodeIndex, Vec<Span>>);
 
 impl Pauses {
-    /// `span` must not end before one that was added earlier.
+    /// Adds a pause. `span` must not end before a span that was added earlier.
     pub fn add(&mut self, node: NodeIndex, span: Span) {
         let spans = self.0.entry(node).or_default();
         match spans.last_mut() {
@@ -26,22 +26,23 @@ impl Pauses {
         self.0.remove(&node);
     }
 
-    /// The end of the last pause of any node.
+    /// Returns the end of the last pause of any node.
     pub fn last_end_ms(&self) -> Option<u64> {
         self.0.values().filter_map(|spans| Some(spans.last()?.to_ms)).max()
     }
 
-    /// The end of the node's last pause that was longer than this.
+    /// Returns the end of the node's last pause that was longer than `length_ms`.
     pub fn end_of_last_longer_than(&self, node: NodeIndex, length_ms: u64) -> Option<u64> {
         Some(self.0.get(&node)?.iter().rfind(|span| span.lasts_ms() > length_ms)?.to_ms)
     }
 
-    /// How much of this time counts for the node.
+    /// Returns how much of `span` counts towards the node's limit.
     pub fn counted_ms(&self, node: NodeIndex, span: Span) -> u64 {
         span.lasts_ms() - self.within(node, span).map(Span::lasts_ms).sum::<u64>()
     }
 
-    /// From the first moment that counts for the node until its limit expires. It grows while the limit is paused.
+    /// Returns the time from the first moment that counts for the node until its limit expires. The window
+    /// grows while the limit is paused.
     pub fn window(&self, node: NodeIndex, from_ms: u64, limit_ms: u64) -> Span {
         let mut window = Span::new(from_ms, from_ms + limit_ms);
         for pause in self.within(node, Span::new(from_ms, u64::MAX)) {
@@ -56,8 +57,9 @@ impl Pauses {
         window
     }
 
-    /// Turns a pass into Invalid if other faults paused every node for the whole limit after the heal: the chain then got
-    /// over those faults, and not over this one. A miss stands, since the nodes still had all of their time.
+    /// Turns a pass into Invalid if other faults paused every node for the whole limit after the heal. The
+    /// chain has then recovered from those faults, and not from this one. A miss stands, because the nodes
+    /// still had all of their time.
     pub fn unless_all_suspended(
         &self,
         record: &Record<'_>,
@@ -74,7 +76,7 @@ impl Pauses {
         ruling
     }
 
-    /// Names the start of the node's time, for a sentence about this time since a heal.
+    /// Names the moment from which the node's time counts, for use in a message about `since_heal`.
     pub fn origin(&self, node: NodeIndex, since_heal: Span) -> &'static str {
         match self.within(node, since_heal).last() {
             None => "the heal",
@@ -83,7 +85,7 @@ impl Pauses {
         }
     }
 
-    /// The parts of the node's pauses that lie in this time.
+    /// Returns the parts of the node's pauses that lie within `span`.
     fn within(&self, node: NodeIndex, span: Span) -> impl Iterator<Item = Span> {
         let clip =
             move |pause: &Span| Span::new(pause.from_ms.max(span.from_ms), pause.to_ms.min(span.to_ms));

@@ -15,13 +15,14 @@ use crate::experiment::{
     span::{Pause, Span},
 };
 
-/// The longest ones are kept. Each may have an excuse, and one without fails the run.
+/// The maximum number of misses that are kept, longest first. Each of them may have an excuse, and any miss
+/// without one fails the run.
 const MAX_MISSES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub within_ms: u64,
-    /// The longest pause that has ended, and when it did.
+    /// The length of the longest pause that has ended, and the time at which it ended.
     longest: (u64, u64),
     /// The pauses above the limit, the longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -58,7 +59,7 @@ impl Progress {
         pause.most.lasts_ms() + pause.lag_ms > self.within_ms
     }
 
-    /// The pause that has not ended.
+    /// Returns the pause that has not ended yet.
     fn open_pause(record: &Record<'_>) -> Pause {
         let since =
             |at_ms: Option<u64>| Span::new(at_ms.unwrap_or_default().max(record.started_ms), record.now_ms);
@@ -72,8 +73,8 @@ impl Progress {
         }
     }
 
-    /// The pause that is open when the run begins to close may be the one that never ends, so the run waits for
-    /// its end, or for the limit.
+    /// Returns whether the run may end. The pause that is open when the final audit begins might never end,
+    /// so the run waits until it ends or exceeds the limit.
     pub fn can_end(&self, record: &Record<'_>) -> bool {
         let Pause { most, least_ms, .. } = Self::open_pause(record);
         let grace_ms = if record.unwatched().is_some() { UNWATCHED_MS } else { REPORT_GRACE_MS };
@@ -82,7 +83,7 @@ impl Progress {
         goes_on || (least_ms > self.within_ms + grace_ms && !awaits_poll)
     }
 
-    /// At the end, so that its figure is that of the whole run.
+    /// Judges the expectation only at the end, so that the measured pause covers the whole run.
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         if !record.at_end {
             return None;
@@ -100,19 +101,20 @@ impl Progress {
         })
     }
 
-    /// The miss that is already certain when a run ends early.
+    /// Returns the failure, if any, that is already certain when a run ends early.
     pub fn failure_so_far(&self, record: &Record<'_>) -> Option<Ruling> {
         let is_overdue = |open: &Pause| open.least_ms > self.within_ms + REPORT_GRACE_MS;
         let open = Some(Self::open_pause(record)).filter(is_overdue);
         self.worst_miss(record, open).filter(Ruling::has_failed)
     }
 
-    /// The longest pause above the limit that has no excuse, or else one that may lose its excuse, or else the longest.
+    /// Returns the ruling for the worst pause above the limit. That is the longest one without an excuse, or
+    /// else the longest one that may lose its excuse, or else the longest of all.
     fn worst_miss(&self, record: &Record<'_>, open: Option<Pause>) -> Option<Ruling> {
         let (longest_ms, ended_ms) = self.longest;
         let mut misses = self.misses.clone();
         if misses.is_empty() {
-            // An earlier release has stored only the longest.
+            // A state from an earlier release has only the longest pause.
             let most = Span::new(ended_ms - longest_ms, ended_ms);
             misses.push(Pause { most, least_ms: longest_ms, lag_ms: 0 });
         }

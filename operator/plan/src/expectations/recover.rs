@@ -1,5 +1,6 @@
-//! `recover`: `within` a fault's heal, every node finalizes a block above all that were final before the
-//! heal. A node's limit is paused while other faults hold it or cut it off.
+//! `recover`: within a time limit after a fault's heal, every node finalizes a block that is higher than all
+//! blocks that were final before the heal. A node's limit is paused while other faults suspend it or cut it
+//! off.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -29,11 +30,12 @@ pub(super) struct Recover {
     fault: usize,
     /// The highest final height when the heal began.
     target: Option<u64>,
-    /// By node: when it first finalized a block above the target.
+    /// For each node, when it first finalized a block above the target.
     back_ms: Vec<Option<u64>>,
     #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
-    /// Earlier releases stored this instead of `pauses`: until when other faults held each node.
+    /// The time until which other faults suspended each node. Earlier releases stored this instead of
+    /// `pauses`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     released_ms: BTreeMap<NodeIndex, u64>,
     /// The height of each block of `back_ms`: a late report may still raise the target above it.
@@ -45,7 +47,7 @@ pub(super) struct Recover {
     /// The highest block that seems to be from after the heal only because it may have been read late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     lagged: Option<LaggedBlock>,
-    /// When each node first finalized a block above that one.
+    /// When each node first finalized a block above `lagged`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     past_lagged_ms: BTreeMap<NodeIndex, u64>,
 }
@@ -54,10 +56,10 @@ pub(super) struct Recover {
 #[derive(Clone, Copy)]
 struct Comeback {
     node: NodeIndex,
-    /// The time that it has.
+    /// The time that the node has to recover.
     window: Span,
     back_ms: Option<u64>,
-    /// From the heal until then, without pauses.
+    /// The time from the heal until `back_ms`, excluding pauses.
     took_ms: Option<u64>,
 }
 
@@ -96,7 +98,8 @@ impl Recover {
     pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
         let fault = &record.faults[self.fault];
         let Some(mut heal_ms) = fault.heal_requested_at_ms else { return };
-        // An old version that is slow to end goes on finalizing: nothing counts before the new one has started.
+        // An old version that is slow to exit keeps finalizing, so nothing counts before the new one has
+        // started.
         if fault.plan.effect.upgrade().is_some() {
             let Some(started_ms) = fault.healed_at_ms else { return self.see_blocks(fresh, u64::MAX) };
             heal_ms = started_ms;
@@ -203,10 +206,10 @@ impl Recover {
         Some(self.pauses.unless_all_suspended(record, limit, "recover", passed))
     }
 
-    /// `due` are the nodes whose time is over.
+    /// Returns the ruling for the nodes in `due`, whose limits have expired.
     fn missed(&self, record: &Record<'_>, due: &[Comeback], healed_ms: u64) -> Option<Ruling> {
         let node = |one: &Comeback| &record.nodes.list[one.node];
-        // Neither the silence of a node that was not watched counts, nor when its reports arrived.
+        // If a node was not watched, neither its silence nor the arrival time of its reports counts.
         let is_disconnected = |one: &Comeback| {
             !(node(one).is_watched() || node(one).is_known_down() || record.is_suspended(one.node))
         };
@@ -252,7 +255,8 @@ impl Recover {
         Some(Ruling::late(record, delay, Reason::NotRecovered, detail).measured(worst.took_ms))
     }
 
-    /// The delay of the slowest node. It goes on while any node is not back, even one that still has time.
+    /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one
+    /// that still has time.
     fn delay(&self, record: &Record<'_>, worst: &Comeback, healed_ms: u64) -> Delay {
         let so_far_ms = self.pauses.counted_ms(worst.node, Span::new(healed_ms, record.now_ms));
         let by_ms = worst.took_ms.unwrap_or(so_far_ms).saturating_sub(self.within_ms);

@@ -1,4 +1,5 @@
-//! The judgement of one expectation. Its fields are private, so that one is met only with [`Evidence`].
+//! The judgement of one expectation. Its fields are private, so that an expectation can pass only with
+//! [`Evidence`].
 
 use super::{delay::Delay, watch::OpenMiss};
 use crate::experiment::{
@@ -9,7 +10,7 @@ use crate::experiment::{
 
 pub(super) struct Ruling {
     outcome: Outcome,
-    /// `None` if the expectation is met.
+    /// The reason code, or `None` if the expectation is met.
     reason: Option<Reason>,
     detail: String,
     measured_ms: Option<u64>,
@@ -17,7 +18,7 @@ pub(super) struct Ruling {
     missed_at_ms: Option<u64>,
     /// When the limit began to run, if this is a missed time limit.
     limit_from_ms: Option<u64>,
-    /// Present if it is Invalid only until a watch has shown whether the chain comes back.
+    /// The miss, if the ruling is Invalid only until a watch has shown whether the chain recovers.
     open: Option<OpenMiss>,
 }
 
@@ -38,7 +39,7 @@ impl Ruling {
         Self::new(Outcome::Passed, None, detail.into()).measured(measured_ms)
     }
 
-    /// Passed, or Invalid if the record lacks one of these.
+    /// Returns a Passed ruling, or an Invalid one if the record does not meet all of `needs`.
     pub fn passed_with(
         record: &Record<'_>,
         needs: &[Need],
@@ -64,7 +65,8 @@ impl Ruling {
         Self::new(Outcome::Failed, Some(reason), detail)
     }
 
-    /// A missed time limit: Failed, or Invalid if the record has an excuse for the delay.
+    /// Returns the ruling for a missed time limit. It is Failed, or Invalid if the record has an excuse for
+    /// the delay.
     pub fn late(record: &Record<'_>, delay: Delay, reason: Reason, detail: String) -> Self {
         let excuse = delay.excuse(record);
         let miss = Problem::new(reason.clone(), detail.clone());
@@ -91,17 +93,17 @@ impl Ruling {
         Self { missed_at_ms: Some(at_ms), ..self }
     }
 
-    /// When the expectation was missed, or found to lack evidence. `None` if it is met.
+    /// Returns when the expectation was missed or its evidence was found missing, or `None` if it is met.
     pub fn missed_at_ms(&self, now_ms: u64) -> Option<u64> {
         (self.outcome != Outcome::Passed).then(|| self.missed_at_ms.unwrap_or(now_ms))
     }
 
-    /// Whether it is about a time limit that began to run after this time.
+    /// Returns whether the ruling is about a time limit that began to run after `at_ms`.
     pub fn began_after(&self, at_ms: u64) -> bool {
         self.limit_from_ms > Some(at_ms)
     }
 
-    /// Whether it is closer to a failure than the other one.
+    /// Returns whether this ruling is closer to a failure than `other`.
     pub fn is_worse_than(&self, other: &Self) -> bool {
         let rank = |ruling: &Self| (ruling.has_failed(), ruling.is_open(), !ruling.is_met());
         rank(self) > rank(other)
@@ -123,7 +125,7 @@ impl Ruling {
         self.outcome == Outcome::Failed
     }
 
-    /// The result of the expectation with this text.
+    /// Converts the ruling into the result of the expectation with this text.
     pub fn of(self, text: &str) -> ExpectationResult {
         let Self { outcome, reason, detail, measured_ms, .. } = self;
         ExpectationResult { text: text.to_owned(), outcome, reason, detail, measured_ms }

@@ -1,7 +1,7 @@
 //! How much of a chain's silence a slow disk or a slow link can explain.
 //!
-//! Such faults leave the chain its quorum, but each block takes longer. The estimates are generous, because a silence
-//! that is put down to the wrong fault is a wrong Passed.
+//! Such faults leave the chain its quorum, but each block takes longer. The estimates are generous, because
+//! attributing a silence to the wrong fault would let a run pass wrongly.
 
 use netsplit_spec::{Links, Share};
 
@@ -10,11 +10,11 @@ use crate::experiment::{faults::FaultState, record::Record, span::Span};
 
 /// How many writes a node may make, one after the other, before it answers again or a block becomes final.
 pub(super) const WRITES_IN_A_ROW: u64 = 20;
-/// The same for messages between nodes.
+/// How many messages nodes may exchange, one after the other, before a block becomes final.
 const MESSAGES_IN_A_ROW: u64 = 10;
 /// The size of such a message, which may be a block, and of the transactions that are queued before it.
 const MESSAGE_BITS: u64 = 8 * 1_000_000;
-/// If so many packets of a million are lost or corrupted, TCP may back off for any length of time.
+/// The number of lost or corrupted packets per million from which TCP may back off for any length of time.
 const CRIPPLING_LOSS: u32 = 100_000;
 
 pub(super) struct Slowdown<'a> {
@@ -24,7 +24,7 @@ pub(super) struct Slowdown<'a> {
 }
 
 impl<'a> Slowdown<'a> {
-    /// The sum over all faults but one. `None` if they explain nothing.
+    /// Returns the total time that the faults other than `except` explain, or `None` if they explain nothing.
     pub fn during(record: &Record<'a>, except: usize, silence: Span) -> Option<Self> {
         let explained_ms = |fault: &FaultState| {
             let span = fault.span(record.now_ms).filter(|span| span.overlaps(silence))?;
@@ -38,7 +38,7 @@ impl<'a> Slowdown<'a> {
     }
 }
 
-/// How much longer a block may take under this fault.
+/// Returns how much longer a block may take under this fault.
 fn block_delay_ms(effect: &Effect) -> u64 {
     match effect {
         Effect::Disk(disk) => WRITES_IN_A_ROW * u64::from(disk.delay_ms),

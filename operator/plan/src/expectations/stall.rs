@@ -1,4 +1,4 @@
-//! `stall`: finality stops `within` a fault's start, and stays stopped until its heal.
+//! `stall`: finality stops within a time limit after a fault's start, and stays stopped until the heal.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -30,7 +30,7 @@ pub(super) struct Stall {
     fault: usize,
     /// The first new block after the limit.
     offence: Option<Offence>,
-    /// The last block before the stall.
+    /// The time of the last block before the stall.
     last_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     seen: Option<Seen>,
@@ -42,7 +42,8 @@ struct Seen {
     allowed_height: u64,
     /// The highest block after the limit.
     highest: Option<Offence>,
-    /// The highest block that may be from the time of the stall, but has no known time; and its node.
+    /// The height and the node of the highest block that may be from the time of the stall, but has no known
+    /// time.
     untimed: Option<(u64, usize)>,
     /// The highest block that seems to be from after the heal only because it may have been read late.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,13 +53,15 @@ struct Seen {
     free_ms: u64,
     #[serde(default)]
     checked_ms: u64,
-    /// An honest node that runs and does not answer. Once that has lasted [`MUTE_MS`], it is kept.
+    /// An honest node that is running but does not answer. Once that has lasted for [`MUTE_MS`], this entry
+    /// stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mute: Option<Mute>,
     /// The nodes that ran unread after the limit. A node is removed once it has been read again for a while.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unread: BTreeMap<usize, Unread>,
-    /// The highest block that was final on some node before both the limit and the fault's proof had come.
+    /// The highest block that was final on some node by the limit, or by the fault's proof if that came
+    /// later.
     #[serde(default)]
     proven_height: u64,
     /// How long the chain had been without a block and without a fault when this one began.
@@ -75,18 +78,21 @@ struct Mute {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Unread {
     until_ms: u64,
-    /// Another fault has held the node since. Otherwise, its next answer shows its blocks with their lag.
+    /// Whether another fault has suspended the node since. If not, its next answer shows its blocks with
+    /// their lag.
     #[serde(rename = "was_held")]
     was_suspended: bool,
 }
 
 impl Seen {
-    /// Silence shows a stall only where the chain had time for a block.
+    /// Returns whether other faults left the chain enough time to make a block. Only then does silence show a
+    /// stall.
     fn could_go_on(&self, record: &Record<'_>) -> bool {
         self.free_ms >= FREE_BLOCKS * record.block_time_ms
     }
 
-    /// `so_far`: from the limit until now, or until the heal. It may be seen late, after a change of operator.
+    /// Adds up the time in which other faults let a node make progress. `so_far` runs from the limit until
+    /// now, or until the heal. After a change of operator, that period may be seen late.
     fn see_others(&mut self, record: &Record<'_>, fault: usize, so_far: Span) {
         let step = Span::new(self.checked_ms.max(so_far.from_ms), so_far.to_ms);
         if step.lasts_ms() == 0 {
@@ -103,7 +109,8 @@ impl Seen {
         self.checked_ms = step.to_ms;
     }
 
-    /// Silence proves a stall only on nodes that run and report, and only if the fault is its one cause.
+    /// Returns a cause other than the fault that may explain the silence. Silence proves a stall only on
+    /// nodes that run and report, and only if the fault is its sole cause.
     fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
         if !self.could_go_on(record) {
             let text = "faults held every node, or others left no quorum: the silence proves no stall";
@@ -143,7 +150,8 @@ impl Seen {
         record.other_fault(fault).or_else(exited).or_else(hung).or_else(hidden)
     }
 
-    /// A node shows such blocks only when it answers again. After the heal, they look like new ones.
+    /// Tracks the nodes that may be finalizing blocks unseen. A node shows such blocks only when it answers
+    /// again, and after the heal they look like new ones.
     fn see_hidden(&mut self, record: &Record<'_>, fault: &FaultState) {
         for (index, node) in record.honest().filter(|(index, _)| !fault.suspends(*index)) {
             if node.runs_unread(record.now_ms) {
@@ -166,7 +174,8 @@ impl Seen {
         self.mute.filter(|mute| mute.during.lasts_ms() >= MUTE_MS)
     }
 
-    /// The stream of a node that hangs stays connected.
+    /// Tracks a node that does not answer. The stream cannot show this, because it stays connected while a
+    /// node hangs.
     fn see_mute(&mut self, record: &Record<'_>, observed: &Observed) {
         let is_mute = |name: &str| observed.nodes.iter().any(|seen| seen.is_mute && seen.name == name);
         let mut running =
@@ -179,7 +188,7 @@ impl Seen {
     }
 }
 
-/// A block after the limit. It is stored as a list of its fields, as earlier releases read it.
+/// A block after the limit. It is stored as a list of its fields, because earlier releases read that format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "(usize, u64, u64)", into = "(usize, u64, u64)")]
 struct Offence {
@@ -204,7 +213,8 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
     format!("stall within {} of `{fault}`", format_duration(within))
 }
 
-/// The time since the last block, or since the end of the last other fault, until this one was asked for.
+/// Returns the time from the last block, or from the end of the last other fault, until this fault was
+/// requested.
 fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     let others = record.faults.iter().enumerate().filter(|(other, _)| *other != fault);
     // A fault that only slows the chain down, and that lasts, would also explain the silence that follows.
@@ -217,7 +227,8 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
 }
 
-/// The disk fault with the longest delay on this node at that time, unless all delays together are too short to explain a silence.
+/// Returns the disk fault with the longest delay on this node at that time, unless all delays together are
+/// too short to explain a silence.
 fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'a FaultState> {
     let delay_ms = |fault: &&FaultState| match &fault.plan.effect {
         Effect::Disk(disk) if disk.nodes.contains(&node) => u64::from(disk.delay_ms),
@@ -229,7 +240,8 @@ fn slowest_disk<'a>(record: &Record<'a>, node: usize, during: Span) -> Option<&'
     faults.max_by_key(delay_ms).filter(|_| total_ms * WRITES_IN_A_ROW >= MUTE_MS)
 }
 
-/// A poll may take seconds to show a block. Only a node's first block after the heal shows that no earlier one is on its way.
+/// Returns whether a poll may still show a block from before the heal, which can take seconds. Only a node's
+/// first block after the heal shows that no earlier one is on its way.
 fn may_poll_earlier_block(record: &Record<'_>, heal_ms: u64) -> bool {
     let is_silent = |(index, node): (usize, &NodeState)| {
         node.is_watched() && !record.is_suspended(index) && node.last_final_at_ms < Some(heal_ms)
@@ -237,7 +249,8 @@ fn may_poll_earlier_block(record: &Record<'_>, heal_ms: u64) -> bool {
     record.nodes.are_polled && record.honest().any(is_silent)
 }
 
-/// Without an operator, blocks and the ends of other faults are seen late. A doubt about such a time names the gap.
+/// Adds to `doubt` a gap without an operator, if there was one during `span`. In such a gap, blocks and the
+/// ends of other faults are seen late.
 fn unless_away(record: &Record<'_>, span: Span, doubt: Problem) -> Problem {
     doubt.unless(record.gaps.of_run(span).map(|gap| record.not_driven(gap)))
 }
@@ -275,7 +288,8 @@ impl Stall {
         seen.proven_height = before_proof.map(|block| block.height).fold(seen.proven_height, u64::max);
         let is_new = |offence: &Offence| offence.height > seen.allowed_height;
         self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
-        // Without an operator, the fault stays in force after its time. A block from then casts doubt on the stall.
+        // Without an operator, the fault stays in force after its time. A block from then casts doubt on the
+        // stall.
         let was_unattended =
             |at_ms: &u64| *at_ms > heal_ms && record.gaps.of_run(Span::new(heal_ms, *at_ms)).is_some();
         let end_ms = fault.confirmed_at_ms.filter(was_unattended).unwrap_or(heal_ms);
@@ -300,7 +314,8 @@ impl Stall {
         }
     }
 
-    /// The chain made more blocks under the proven fault than a slow host can have held back.
+    /// Returns the highest block if the chain made more blocks under the proven fault than a slow host can
+    /// have delayed.
     fn went_on(&self, fault: &FaultState) -> Option<Offence> {
         let seen = self.seen.as_ref()?;
         let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
@@ -309,7 +324,8 @@ impl Stall {
             .filter(|highest| highest.height > highest_in_flight && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
 
-    /// A silence proves nothing if the chain is as silent without this fault. `silent_ms` is the part of `silence` that counts.
+    /// Returns a problem if the chain could have been silent for as long without this fault, so that the
+    /// silence proves nothing. `silent_ms` is the part of `silence` that counts.
     fn too_short(&self, record: &Record<'_>, silence: Span, silent_ms: u64) -> Option<Problem> {
         let usual_ms = record.usual_pause_ms();
         // Pauses vary a little, and so do their measurements.
@@ -343,12 +359,13 @@ impl Stall {
         let fault = &record.faults[self.fault];
         let applied_ms = fault.applied_at_ms?;
         let unwatched = record.unwatched();
-        // From the request, not from the planned end: a judge that was away meanwhile has read no report yet.
+        // The wait counts from the request of the heal, not from its planned time, because an operator that
+        // was absent in between has read no report yet.
         let has_waited = |wait_ms| {
             fault.heal_requested_at_ms.is_some_and(|at_ms| record.now_ms >= at_ms.saturating_add(wait_ms))
         };
         let is_given_up = has_waited(UNWATCHED_MS);
-        // The heal, once the blocks from before it have had their time to arrive.
+        // This is the time of the heal, once the blocks from before it have had time to arrive.
         let reported_ms = fault.heals_from_ms().filter(|_| has_waited(REPORT_GRACE_MS));
         // A node whose stream is disconnected may have had the block in time.
         if let Some(offence) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
@@ -359,7 +376,7 @@ impl Stall {
             };
             let window = Span::new(applied_ms, offence.at_ms);
             let measured_ms = Some(window.lasts_ms());
-            // A slow host delays a few blocks. Whether more follow shows by the end of the fault.
+            // A slow host delays a few blocks. Only the end of the fault shows whether more of them follow.
             if record.invalidating_cause(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded)
             {
                 if let Some(later) = self.went_on(fault) {

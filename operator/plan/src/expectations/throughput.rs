@@ -1,4 +1,4 @@
-//! `throughput`: the chain finalizes at least so many of the load's transfers a second.
+//! `throughput`: the chain finalizes at least a given number of the load's transfers per second.
 
 use super::{
     delay::{CATCHING_UP, Delay},
@@ -29,7 +29,8 @@ pub(super) fn can_end(record: &Record<'_>) -> bool {
     })
 }
 
-/// A backlog from the baseline can make up the rate although the chain refuses or loses the transfers of the run itself.
+/// Returns a miss if the chain refuses or loses too many transfers of the run itself. A backlog from the
+/// baseline could otherwise make up the rate.
 fn miss_by_dropped(record: &Record<'_>, window: &Window, at_least: f64) -> Option<Ruling> {
     // Each end of the window may have counted refusals without their transfers.
     let certain_ms = window.span.lasts_ms().saturating_sub(2 * STALE_LOAD_MS);
@@ -46,10 +47,11 @@ fn miss_by_dropped(record: &Record<'_>, window: &Window, at_least: f64) -> Optio
     Some(Ruling::late(record, delay, Reason::ThroughputTooLow, window.with_unmeasured(detail)))
 }
 
-/// At the expected rate, the missing transfers would take this long. The chain has reached `share` of that rate.
+/// Returns a delay as long as the missing transfers would take at the expected rate. The chain has reached
+/// `share` of that rate.
 fn delay(record: &Record<'_>, window: &Window, share: f64, goes_on: bool) -> Delay {
     let by_ms = ((1.0 - share) * window.span.lasts_ms() as f64) as u64;
-    // Whatever has held up the final audit has also kept the last blocks from being counted.
+    // Whatever has delayed the final audit has also kept the last blocks from being counted.
     let to_ms = if record.load.awaited_distance().is_some() { record.now_ms } else { window.span.to_ms };
     Delay::new(record, Span::new(window.span.from_ms, to_ms), by_ms).awaiting_chain(
         record,
@@ -72,8 +74,8 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let lasted = seconds(window.span.lasts_ms());
     let detail = format!("{rate:.1}/s: {} transfers finalized in {lasted}", window.committed);
     let detail = window.with_unmeasured(detail);
-    // Transfers become final an epoch at a time, so those of the window were sent in a time that may be one epoch longer
-    // or shorter. That does not matter if the chain reports its head.
+    // Transfers become final an epoch at a time, so those of the window were sent in a time that may be one
+    // epoch longer or shorter. That does not matter if the chain reports its head.
     let epoch_ms = if window.is_by_made_blocks { 0 } else { record.pace.epoch_ms(record.block_time_ms) };
     let is_met_in = |time_ms: u64| window.committed as f64 * 1_000.0 >= at_least * time_ms as f64;
     let lasted_ms = window.span.lasts_ms();
@@ -109,7 +111,8 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
         Ruling::invalid(Reason::LoadNotSent, why)
     } else {
         let stands_still = record.nodes.advanced_at_ms < record.final_audit.began_ms;
-        // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never come.
+        // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never
+        // come.
         let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));
         let lately_ms = record.now_ms.saturating_sub(CLOSING_MS.max(record.finality_ms()));
         let delay = Delay {
@@ -117,7 +120,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
             ..delay(record, &window, rate / at_least, goes_on)
         };
         let ruling = Ruling::late(record, delay, Reason::ThroughputTooLow, detail.clone());
-        // With too small a load, a quiet host would not have helped.
+        // If the load was too small, an idle host would not have helped.
         if offered < at_least && !goes_on && !ruling.has_failed() { sent_too_few() } else { ruling }
     })
 }

@@ -1,7 +1,8 @@
-//! The second half of the rule for time limits: overload can make a chain late, but cannot stop it for good.
+//! The second half of the rule for time limits: an overload can make a chain late, but cannot stop it
+//! permanently.
 //!
-//! When an overload explains a [`Delay`] that still goes on, the run keeps watching. The miss is Invalid if the chain
-//! comes back, or if its nodes could not work. Otherwise it is Failed. It never becomes a pass.
+//! When an overload explains a [`Delay`] that is still going on, the run keeps watching. The miss is Invalid
+//! if the chain recovers, or if its nodes could not work. Otherwise it is Failed. It never becomes a pass.
 
 use std::collections::BTreeMap;
 
@@ -31,18 +32,18 @@ impl OpenMiss {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Watch {
-    /// The result if the chain comes back, or if the run ends first.
+    /// The result if the chain recovers, or if the run ends first.
     excused: Problem,
     missed_at_ms: u64,
     length_ms: u64,
-    /// For how long the awaited nodes have been observed while no fault affected them.
+    /// How long the awaited nodes have been observed while no fault affected them.
     elapsed_ms: u64,
     awaited: Vec<NodeIndex>,
     conditions: BTreeMap<NodeIndex, Conditions>,
     is_announced: bool,
 }
 
-/// How one node has fared in the elapsed time.
+/// The conditions under which one node ran during the elapsed time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Conditions {
     cpu: CpuWait,
@@ -66,7 +67,7 @@ impl Watch {
     ///
     /// The run has to keep watching while the returned ruling [is open](Ruling::is_open).
     pub fn review(slot: &mut Option<Self>, ruling: Ruling, record: &Record<'_>) -> Ruling {
-        // The chain came back from the watched miss, and this later one is judged by itself.
+        // The chain recovered from the watched miss, so this later miss is judged on its own.
         if slot.as_ref().is_some_and(|watch| ruling.began_after(watch.missed_at_ms)) {
             *slot = None;
         }
@@ -88,7 +89,7 @@ impl Watch {
         Ruling::invalid_because(self.excused.clone()).missed_at(self.missed_at_ms)
     }
 
-    /// To be called at each step, which `step_ms` of observed time have preceded.
+    /// Records one step. `step_ms` is the observed time since the last step.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, step_ms: u64) {
         let affected = record.affected();
         if self.awaited.iter().any(|node| affected[*node]) {
@@ -110,12 +111,12 @@ impl Watch {
         }
     }
 
-    /// The length of the watch, at the first call only.
+    /// Returns the length of the watch at the first call, and `None` afterwards.
     pub fn announce(&mut self) -> Option<u64> {
         (!std::mem::replace(&mut self.is_announced, true)).then_some(self.length_ms)
     }
 
-    /// The chain has not come back.
+    /// Returns the ruling for a chain that has not recovered by the end of the watch.
     fn conclude(&self, open: &OpenMiss, record: &Record<'_>) -> Ruling {
         let elapsed = seconds(self.elapsed_ms);
         let mut running = self.awaited.iter().filter(|node| !record.nodes.list[**node].is_known_down());
@@ -135,7 +136,7 @@ impl Watch {
         Ruling::failed(open.miss.reason.clone(), detail)
     }
 
-    /// Why the node may have been unable to work during the watch.
+    /// Returns the reason, if any, why the node may have been unable to work during the watch.
     fn hindrance(&self, node: NodeIndex, record: &Record<'_>) -> Option<String> {
         let name = record.nodes.name(node);
         let Conditions { cpu, unanswered_ms } = self.conditions.get(&node).copied().unwrap_or_default();

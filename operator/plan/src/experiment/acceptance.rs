@@ -1,4 +1,5 @@
-//! Whether the load has reached the chain. A run that was meant to be under load proves too little without it.
+//! Tracks whether the load has reached the chain. A run that was meant to be under load proves too little if
+//! no transaction was accepted.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,7 +21,7 @@ impl Acceptance {
     pub fn see(&mut self, now: Option<&Accepted>) {
         *self = match (&*self, now) {
             (Self::Seen, _) => Self::Seen,
-            // A load that was started anew counts from zero again.
+            // A load that was restarted counts from zero again.
             (Self::Awaited(before), Some(now)) if now.count > 0 && now.count != before.count => Self::Seen,
             (_, Some(now)) => Self::Awaited(now.clone()),
             (_, None) => Self::NoLoad,

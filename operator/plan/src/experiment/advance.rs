@@ -23,8 +23,8 @@ impl State {
         self.see_host(log, observed);
         let watched_ms = log.now_ms.saturating_sub(self.last_step_ms).min(STEP_GAP_MS);
         let mut invalid = Vec::new();
-        // As of the step before: the step that shows a node running again also shows the restart by its
-        // fault.
+        // Take the suspensions as of the previous step, because the step that shows a node running again also
+        // shows the restart that its fault caused.
         let mut suspensions: Vec<Suspension> =
             (0..self.nodes.list.len()).map(|node| self.suspension_of(node)).collect();
         let had_faults = !self.faults.iter().all(FaultState::is_over);
@@ -41,7 +41,7 @@ impl State {
         for (node, suspension) in suspensions.iter_mut().enumerate() {
             suspension.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
         }
-        // A fault by hand continues whatever other links do.
+        // A run without expectations, such as a manual fault, continues whatever other links do.
         if !self.has_no_expectations() {
             self.others.see(log, self.started_ms, &observed.other_faults);
             self.others.see_restarts(log, &self.nodes, &observed.nodes);
@@ -99,7 +99,8 @@ impl State {
         self.finish(log, watched_ms)
     }
 
-    /// A recent fault from outside the run, such as a restart by hand, may be why one of the run's own did not work.
+    /// Adds a recent fault from outside the run, such as a manual restart, to the text of each problem. It
+    /// may be the reason why one of the run's own faults did not work.
     fn name_other_fault(&self, now_ms: u64, problems: &mut [Problem]) {
         if problems.is_empty() {
             return;
@@ -111,7 +112,7 @@ impl State {
         }
     }
 
-    /// To be called at each step from the one that ends the baseline.
+    /// Records the load. Call it at each step, starting with the one that ends the baseline.
     fn see_load(&mut self, now_ms: u64, observed: &Observed) {
         let is_closing = self.closing.began_ms.is_some();
         if let Some(load) = observed.load.as_ref().filter(|_| !is_closing) {
@@ -124,13 +125,14 @@ impl State {
         self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
     }
 
-    /// Whether a plain fault that was proven concerns a node that does not answer now. It also holds in a new
-    /// pod, which may take longer to start than a proof may.
+    /// Returns whether this is a proven fault, in a run without expectations, that affects a node which does
+    /// not answer now. The fault also applies in a new pod, which may need longer to start than a proof is
+    /// allowed to take.
     fn awaits_its_node(&self, fault: usize) -> bool {
         let fault = &self.faults[fault];
         let kind = fault.plan.effect.kind();
         let is_away = |node: &usize| !self.nodes.list[*node].is_watched();
-        // The pod of a node that a fault has ended is still there, and proves its links.
+        // The pod of a node that a fault keeps down still exists, and proves its links.
         let has_no_pod = |node: &usize| is_away(node) && !self.nodes.list[*node].is_down_as_asked();
         let mut ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
         self.has_no_expectations()
@@ -140,7 +142,7 @@ impl State {
             && (kind.nodes().iter().any(is_away) || ends.any(has_no_pod))
     }
 
-    /// Notes why this step is late, if it is.
+    /// Records the pressure on the host, and the reason if this step is late.
     fn see_host(&mut self, log: &mut Log, observed: &Observed) {
         let mut from_ms = self.last_step_ms;
         if std::mem::take(&mut self.is_resumed) {
@@ -150,7 +152,7 @@ impl State {
             log.note_at(from_ms, TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
             from_ms = log.now_ms;
         } else if log.now_ms.saturating_sub(from_ms) > STEP_GAP_MS {
-            // The blocks are read by the same process, so those of this time arrive only now.
+            // The same process reads the blocks, so the blocks from this gap arrive only now.
             self.nodes.unwatched_since(from_ms, log.now_ms);
         }
         if let Some(text) = self.pressure.record(from_ms, log.now_ms, &observed.host) {
@@ -158,8 +160,8 @@ impl State {
         }
     }
 
-    /// By node, whether it runs; `None` for a node that another fault holds, or that has exited at its start.
-    /// Empty for a fault that waits for no node.
+    /// Returns for each node whether it runs, or `None` if another fault suspends it or it has exited right
+    /// after its start. The list is empty if the fault waits for no node.
     fn seen_up(&self, observed: &Observed, fault: usize) -> Vec<Option<bool>> {
         if !self.faults[fault].waits_for_nodes() {
             return Vec::new();
@@ -190,7 +192,8 @@ impl State {
         }
     }
 
-    /// An error of the link emulation since the run began: it lost packets, or let them pass unshaped.
+    /// Returns a problem if the link emulation has lost packets, or let them pass unshaped, since the run
+    /// began.
     fn see_emulation(&mut self, observed: &Observed) -> Option<Problem> {
         let errors = observed.emulation_faults.as_ref()?;
         let earlier = self.earlier_emulation_faults.get_or_insert_with(|| errors.clone());
@@ -199,7 +202,8 @@ impl State {
         Some(Problem::new(Reason::LinkEmulationFailed, text))
     }
 
-    /// A link that has differed from the testnet's `links` for more than [`PROOF_MS`], unless a busy host made it late.
+    /// Returns a problem if a link has differed from the testnet's `links` for more than [`PROOF_MS`], unless
+    /// a busy host made it late.
     fn see_links(&mut self, log: &mut Log, watched_ms: u64, observed: &Observed) -> Option<Problem> {
         self.late_links.see(watched_ms, observed);
         let step = Span::new(log.now_ms - watched_ms, log.now_ms);

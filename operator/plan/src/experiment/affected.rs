@@ -1,5 +1,6 @@
-//! Whether a fault does anything. The backend proves the state of a node, but not which fault has caused it: a
-//! node that is dead already looks killed, paused or wiped. And a link that is cut cannot be slow.
+//! Determines whether a fault has any effect. The backend proves the state of a node, but not which fault
+//! caused it, so a node that is already dead looks killed, paused or wiped. Likewise, a link that is cut
+//! cannot be slow.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,8 @@ use super::{
 use crate::faults::LinkSet;
 
 impl State {
-    /// To be called at each step, after faults were requested.
+    /// Records which nodes and links each active fault has affected. Call it at each step, after faults have
+    /// been requested.
     pub(super) fn note_affected(&mut self) {
         for n in 0..self.faults.len() {
             if self.faults[n].is_active() {
@@ -25,7 +27,8 @@ impl State {
         }
     }
 
-    /// To be called at each step. A version that hangs at its start has a process and a digest, too.
+    /// Records which upgraded nodes have answered or exited. A version that hangs at its start also has a
+    /// process and a digest, so these are not enough. Call it at each step.
     pub(super) fn note_answers(&mut self, now_ms: u64) {
         for n in 0..self.faults.len() {
             if self.faults[n].healed_at_ms.is_some() {
@@ -65,19 +68,19 @@ impl State {
             fault.plan.effect.process().and_then(|suspension| suspension.process.clone())
         };
         let own = name(&self.faults[fault]);
-        // Another fault of the whole node, or an earlier one of the same process.
+        // The fault is masked by another fault on the whole node, or by an earlier one on the same process.
         let hides = |other: &FaultState| {
             name(other).is_none() || (name(other) == own && other.applied_at_ms.is_some())
         };
         let is_hidden = others().any(|(_, other)| hides(other));
-        // Of two pauses that begin together, neither finds the node paused.
+        // If two pauses begin together, neither finds the node paused.
         let is_paused = others().any(|(_, other)| other.applied_at_ms.is_some() && name(other).is_none());
         let node = &self.nodes.list[node];
         match process.map(|process| process.what) {
             Some(_) if own.is_some() => node.up && !is_hidden,
-            // What runs afterwards shows its effect.
+            // The program that runs afterwards shows the effect of an upgrade.
             Some(NodeFault::Upgrade) => true,
-            // To keep a node down that another fault has released is an effect, too.
+            // Keeping a node down after another fault has released it is an effect, too.
             Some(NodeFault::Kill | NodeFault::Restart | NodeFault::Leave) => {
                 node.up || (node.is_down_as_asked() && !is_ended)
             }
@@ -88,7 +91,8 @@ impl State {
         }
     }
 
-    /// Why a fault whose time is over is not proven, though its nodes or links were as it asked.
+    /// Returns why a fault whose time is over is not proven, although its nodes or links were in the
+    /// requested state.
     pub fn no_effect(&self, fault: &FaultState) -> Option<String> {
         fault.heal_requested_at_ms?;
         let on_node = fault.unaffected.first().map(|node| {

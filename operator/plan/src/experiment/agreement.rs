@@ -1,4 +1,4 @@
-//! Compares what nodes report of each height: the final block, or the state after it.
+//! Compares what the nodes report for each height, which is either the final block or the state after it.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use super::is_default;
 
-/// Heights kept below the slowest node, to notice a node that reports a second block for a recent height.
+/// The number of heights that are kept below the slowest node, in order to notice a node that reports a
+/// second block for a recent height.
 const TAIL: u64 = 64;
-/// Heights kept at most. Blocks of a node that is further behind are counted as not compared.
+/// The maximum number of heights that are kept. The blocks of a node that is further behind count as not
+/// compared.
 const MAX_HEIGHTS: usize = 4_096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,11 +18,11 @@ pub(crate) struct Agreement {
     /// The first report of each height, and its node.
     #[serde(rename = "told")]
     first: BTreeMap<u64, (String, usize)>,
-    /// Heights up to this were dropped before all nodes had reported them.
+    /// Heights up to this one were dropped before all nodes had reported them.
     dropped_to: u64,
-    /// Blocks that could not be compared.
+    /// The number of blocks that could not be compared.
     uncompared: u64,
-    /// Reports that were compared with another node's.
+    /// The number of reports that matched another node's report.
     compared: u64,
     conflict: Option<Conflict>,
 }
@@ -31,16 +33,17 @@ pub(crate) struct Conflict {
     pub nodes: (usize, usize),
     #[serde(rename = "told")]
     pub reports: (String, String),
-    /// Further nodes that have reported something else than the first one.
+    /// Any further nodes whose report differs from that of the first node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dissenters: Vec<usize>,
-    /// The second node's report followed that of the height before, which had agreed.
+    /// Whether the second node's report directly followed its report of the previous height, which had
+    /// matched.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_next: bool,
 }
 
 impl Agreement {
-    /// `highest` is the highest height that this node has reported before.
+    /// Compares one report. `highest` is the highest height that this node has reported before.
     pub fn see(&mut self, node: usize, highest: u64, height: u64, report: &str) {
         match self.first.get(&height) {
             Some((known, first)) if known == report => self.compared += u64::from(*first != node),
@@ -67,7 +70,8 @@ impl Agreement {
         }
     }
 
-    /// Compares a node's answer to an audit. `streamed` is another block that this run may not have seen.
+    /// Compares a node's answer to an audit. `streamed` is a different block that the streams have shown at
+    /// that height, possibly before this run.
     pub fn audit(&mut self, node: usize, height: u64, report: &str, streamed: Option<&str>) {
         let kept = self.first.get(&height).map(|(known, first)| (known.as_str(), *first));
         let kept = kept.filter(|(known, _)| *known != report);
@@ -87,7 +91,7 @@ impl Agreement {
         self.uncompared = self.uncompared.saturating_add(blocks);
     }
 
-    /// `slowest`: all nodes have reported every height up to it.
+    /// Drops the heights that are not needed any more. All nodes have reported every height up to `slowest`.
     pub fn prune(&mut self, slowest: u64) {
         self.first = self.first.split_off(&slowest.saturating_sub(TAIL));
         while self.first.len() > MAX_HEIGHTS {

@@ -5,29 +5,31 @@ use serde::{Deserialize, Serialize};
 
 use super::CpuWait;
 
-/// News for one check.
+/// An update for one check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Checked {
-    /// At each step, for each of its nodes.
+    /// The state of a log. The caller sends it at each step, for each node of the check.
     Log(LogRead),
     Sample(Sample),
     Round(Round),
     Script(ScriptEnd),
-    /// A script goes on after its deadline, and has waited for a processor for so long since.
+    /// A script is still running after its deadline, and has waited this long for a processor since then.
     ScriptOverdue(CpuWait),
     Recount(Recount),
 }
 
-/// One node's log, since this caller began to follow it.
+/// What has been read from one node's log since this caller began to follow it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogRead {
     pub node: NodeIndex,
-    /// The first and the last line that match.
+    /// The first line that matches.
     pub first: Option<LogLine>,
+    /// The last line that matches.
     pub last: Option<LogLine>,
     /// Why lines may be missing.
     pub lost: Option<String>,
-    /// All was read that the node had logged when the check [became due](super::State::due_checks).
+    /// Whether everything has been read that the node had logged when the check [became
+    /// due](super::State::due_checks).
     pub is_whole: bool,
 }
 
@@ -39,37 +41,39 @@ pub struct LogLine {
     pub text: String,
 }
 
-/// One look at a node's metrics.
+/// One sample of a node's metrics.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     pub node: NodeIndex,
     /// When the node was asked.
     pub at_ms: u64,
-    /// Each series that the check means; or why the node did not answer.
+    /// The value of each series that the check selects, or the reason why the node did not answer.
     pub values: Result<Vec<SeriesValue>, String>,
 }
 
 /// An expression, evaluated on all of a check's nodes at the same time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// When they were asked.
+    /// When the nodes were asked.
     pub at_ms: u64,
-    /// In the order of the check's nodes.
+    /// The answers, in the order of the check's nodes.
     pub answers: Vec<Answer>,
 }
 
-/// What an expression gives on one node.
+/// The result of an expression on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     Truth(bool),
-    /// Any other value that is not empty. Two are equal if their digests are; `shown` may be shortened.
+    /// Any other value that is not empty. Two values are equal if their digests are. `shown` may be
+    /// shortened.
     Value {
         shown: String,
         digest: String,
     },
-    /// `null`, an empty text, or a list or map of nothing else. The text is the error to show for it.
+    /// `null`, an empty string, or a list or map that contains only such values. The text is the error to
+    /// show for it.
     Empty(String),
-    /// Why it has no value, though the node answered.
+    /// The node answered, but the expression has no value. The text says why.
     Unusable(String),
     Unanswered(String),
 }
@@ -77,20 +81,20 @@ pub enum Answer {
 /// How a script has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptEnd {
-    /// By itself. `code` is 128 more than a signal that ended it.
+    /// The script exited by itself. If a signal terminated it, `code` is 128 plus the signal's number.
     Exited { code: i32, last_line: String },
-    /// It was killed at its deadline.
+    /// The script was killed at its deadline.
     Late { last_line: String },
-    /// Why it did not start, or its end is not known.
+    /// The script did not start, or its result is not known. The text says why.
     NotRun(String),
 }
 
-/// The load's final transactions, held against the chain as nodes have it now.
+/// A comparison of the load's final transactions with the chain that the nodes have now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recount {
-    /// Transactions that were reported final, and kept.
+    /// The number of transactions that were reported as final, and remembered for this comparison.
     pub reported: u64,
-    /// There were more than could be kept.
+    /// Whether there were more transactions than could be remembered.
     pub has_overflowed: bool,
     pub chains: Vec<ChainRead>,
 }
@@ -102,23 +106,24 @@ pub struct ChainRead {
     pub found: Found,
 }
 
-/// What a node's final blocks hold of the reported transactions.
+/// Whether a node's final blocks contain the reported transactions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Found {
     EachOnce,
     Missing(Wrong),
     Repeated(Wrong),
-    /// It says that it does not keep the first of those blocks.
+    /// The node says that it does not keep the first of the blocks in question.
     Pruned,
-    /// Why its blocks could not be read.
+    /// The node's blocks could not be read. The text says why.
     Unread(String),
 }
 
-/// Transactions that are not there exactly once.
+/// The transactions that do not appear exactly once in a node's chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wrong {
     pub count: u64,
-    /// The earliest of them, and the block in which it was reported.
+    /// The id of the earliest of these transactions.
     pub id: String,
+    /// The height of the block in which that transaction was reported.
     pub height: u64,
 }

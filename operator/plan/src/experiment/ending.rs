@@ -1,4 +1,4 @@
-//! How a run ends: its outcome, the heals, the verdict.
+//! Ends a run: decides its outcome, waits for the heals, and builds the verdict.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,15 +14,15 @@ use super::validity::Validity;
 use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
 use crate::expectations::{Judge, fork_story, fork_text, states_text};
 
-/// The outcome is known; faults are still being healed.
+/// The end of a run whose outcome is known, but whose faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Ending {
     phase: Phase,
     reasons: Vec<String>,
-    /// The code of each; empty if a release without codes decided it.
+    /// The code of each reason. The list is empty if a release without reason codes decided the outcome.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     reason_codes: Vec<Reason>,
-    /// How long the heals were waited for, without the time in which no operator observed.
+    /// How long the run has waited for the heals, excluding any time without an operator.
     #[serde(default)]
     waited_ms: u64,
 }
@@ -35,17 +35,17 @@ pub(super) enum End {
     Aborted(Problem),
 }
 
-/// What may end a run before its time.
+/// The problems that may end a run early.
 pub(super) struct Troubles {
-    /// The machine has done something after which nothing counts that nodes do.
+    /// A problem of the machine, after which nothing that the nodes do counts any more.
     pub spoiled: Option<Problem>,
-    /// Faults or links are not as configured.
+    /// The faults or links that are not as configured.
     pub invalid: Vec<Problem>,
     pub abort: Option<Problem>,
 }
 
 impl State {
-    /// The limit of `abort` that the chain has exceeded since the baseline.
+    /// Returns a problem if the chain has exceeded the limit of `abort` after the baseline.
     pub(super) fn exceeded_abort(&self, now_ms: u64) -> Option<Problem> {
         let abort = self.abort.filter(|_| self.phase.is_after_baseline())?;
         let limit_ms = abort.silent?.as_millis() as u64;
@@ -58,15 +58,16 @@ impl State {
         })
     }
 
-    /// Ends the run at once if nodes differ, if one has exited, or if there is a problem.
+    /// Ends the run early if nodes disagree, if a node has exited, or if there is a problem.
     pub(super) fn end_early(&mut self, log: &mut Log, Troubles { spoiled, invalid, abort }: Troubles) {
-        // Only the machine excuses an exit. Anything else, such as a load script that fails, may be its effect.
+        // Only a problem of the machine excuses an exit. Any other problem, such as a failing load script,
+        // may be a result of the exit.
         let has_exit = self.exits().next().is_some();
         let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
         if let Some(conflict) = self.conflict() {
             self.end_by_conflict(log, conflict);
         } else if self.ending.is_some() {
-            // The first end counts.
+            // The outcome that was decided first stands.
         } else if let Some(abort) = abort {
             let failure = match abort.reason {
                 Reason::Interrupted => None,
@@ -76,7 +77,7 @@ impl State {
         } else if let Some(spoiled) = spoiled {
             self.end_invalid(log.now_ms, [spoiled].into_iter().chain(invalid).collect());
         } else if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
-            // An exit also breaks the proofs of faults, which is then not what to report.
+            // An exit also breaks the proofs of faults, but the exit is the cause to report.
             if log.now_ms >= first_ms + EXIT_GRACE_MS {
                 self.end(End::Failed(
                     self.exits().map(|(node, exit)| self.exit_problem(node, exit)).collect(),
@@ -89,7 +90,7 @@ impl State {
         }
     }
 
-    /// A conflict replaces any other end, once.
+    /// Ends the run because nodes disagree. A conflict replaces any other outcome, but only once.
     fn end_by_conflict(&mut self, log: &mut Log, mut conflict: Problem) {
         let is_reported =
             |ending: &Ending| ending.reasons.iter().any(|reason| reason.contains(&conflict.text));
@@ -100,7 +101,7 @@ impl State {
             conflict.text.push_str(&fork_story(fork, &self.record(log.now_ms, false)));
         }
         log.note(TimelineKind::Fork, conflict.text.as_str());
-        // Miners that an overloaded host keeps apart fork as those that a split does.
+        // Miners that an overloaded host keeps apart fork just as they do in a partition.
         let depth = u64::from(self.finality.depth);
         let made =
             Span::new(log.now_ms.saturating_sub(CLOSING_FINALITIES * depth * self.block_time_ms), log.now_ms);
@@ -124,21 +125,22 @@ impl State {
         self.end(End::Failed(vec![conflict]));
     }
 
-    /// The nodes whose exits and crashes fail the run.
+    /// Returns the nodes whose exits and crashes fail the run.
     fn nodes_that_must_not_exit(&self) -> impl Iterator<Item = &NodeState> {
-        // An upgrade into a program that dies has not worked, whatever is expected of the chain.
+        // An upgrade to a program that dies has not worked, whatever is expected of the chain.
         let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
         let counts =
             !self.allow_exits && self.phase != Phase::Pending && (!self.has_no_expectations() || upgrades());
         self.nodes.list.iter().filter(move |node| counts && node.is_honest())
     }
 
-    /// The exits that fail the run.
+    /// Returns the exits that fail the run.
     pub(super) fn exits(&self) -> impl Iterator<Item = (&NodeState, &Exit)> {
         self.nodes_that_must_not_exit().filter_map(|node| Some((node, node.exit.as_ref()?)))
     }
 
-    /// A shutdown that would have failed the run if a panic message had been found in its output.
+    /// Returns a problem for a shutdown that would have failed the run if a panic message had been found in
+    /// its output.
     fn possible_crash(&self) -> Option<Problem> {
         let counts = |event: &&ExitEvent| {
             event.at_ms > self.nodes.exits_forgotten_at_ms
@@ -172,7 +174,7 @@ impl State {
         } else {
             "exited during the run without a fault"
         };
-        // `explore` and `compare` tell exits apart by what stands between the colon and the message.
+        // `explore` and `compare` distinguish exits by the text between the colon and the logged message.
         let (process, message) = exit
             .process
             .as_ref()
@@ -182,7 +184,8 @@ impl State {
         Problem::new(Reason::NodeExited, text)
     }
 
-    /// Two nodes with different blocks or different states, or one that has changed a final block.
+    /// Returns a problem if two nodes have different blocks or states, or if a node has changed a final
+    /// block.
     fn conflict(&self) -> Option<Problem> {
         if let Some(fork) = self.agreement.conflict() {
             return Some(Problem::new(Reason::Fork, format!("fork: {}", fork_text(fork, &self.nodes))));
@@ -206,7 +209,7 @@ impl State {
         self.ending = Some(Ending { phase, reasons, reason_codes, waited_ms: 0 });
     }
 
-    /// The expectations that have this outcome.
+    /// Returns a problem for each expectation that has this outcome.
     pub(super) fn problems_of(&self, outcome: Outcome) -> Vec<Problem> {
         let problem = |result: ExpectationResult| Problem {
             reason: result.reason.unwrap_or(Reason::Unspecified),
@@ -242,7 +245,7 @@ impl State {
         failed.extend(self.closing.lost_blocks(&record));
         let mut needs: Vec<Need> =
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
-        // A fork fails every run with expectations, so each has to rule one out.
+        // A fork fails every run with expectations, so every such run has to rule out a fork.
         if !self.has_no_expectations() {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
@@ -255,7 +258,8 @@ impl State {
         self.end(end);
     }
 
-    /// A criterion of the user fails on any host, but the reader should know if the host was busy.
+    /// Returns a remark if the host was busy when a user-defined check failed. The check fails on any host,
+    /// but the reader should know about the overload.
     fn busy_host_remark(&self, now_ms: u64) -> Option<Problem> {
         let record = self.record(now_ms, true);
         let mut failed = self.expect.iter().filter(|judge| judge.result().outcome == Outcome::Failed);
@@ -264,7 +268,7 @@ impl State {
         Some(Problem::new(Reason::HostOverloaded, text))
     }
 
-    /// The verdict, once every fault is healed or [`PROOF_MS`] have passed.
+    /// Returns the verdict once every fault is healed, or [`PROOF_MS`] have passed.
     pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64) -> Option<Verdict> {
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);

@@ -1,5 +1,5 @@
-//! What has to be in the record before anything passes. docs/internals/verdicts.md has a table of what each
-//! expectation needs.
+//! The evidence that the record must contain before anything passes. docs/internals/verdicts.md has a table
+//! of what each expectation needs.
 
 use super::{
     log::listed,
@@ -9,7 +9,8 @@ use super::{
     span::Span,
 };
 
-/// The record has what was needed. Only [`Record::evidence`] makes one, and nothing passes without one.
+/// A token which proves that the record contains the required evidence. Only [`Record::evidence`] creates
+/// one, and nothing passes without one.
 #[derive(Debug)]
 pub(crate) struct Evidence(());
 
@@ -18,13 +19,14 @@ pub(crate) struct Evidence(());
 pub(crate) enum Need {
     /// This fault was proven.
     Proof(usize),
-    /// Its links were seen open again, or its nodes running: only that shows that the heal took effect.
+    /// This fault's links were seen open again, or its nodes were seen running. Only that shows that the heal
+    /// took effect.
     Heal(usize),
-    /// If it is an upgrade, each of its new processes has answered.
+    /// If this fault is an upgrade, each of its new processes has answered.
     Answers(usize),
     /// The block stream of each honest node that may run is connected, so it has reported all that it has.
     Streams,
-    /// No time without an operator was longer than this: what is sampled cannot be read again.
+    /// No time without an operator was longer than this. Sampled values cannot be read after the fact.
     Driven { longest_gap_ms: u64 },
     /// Each honest node has reported the blocks from the time of the faults, and has confirmed its chain in
     /// the final audit.
@@ -36,7 +38,7 @@ pub(crate) enum Need {
 }
 
 impl Record<'_> {
-    /// Fails with the first thing that is missing.
+    /// Checks that all of `needs` are met, and otherwise returns the first one that is missing as a problem.
     pub fn evidence(&self, needs: &[Need]) -> Result<Evidence, Problem> {
         needs.iter().find_map(|need| self.lack(*need)).map_or(Ok(Evidence(())), Err)
     }
@@ -95,7 +97,7 @@ impl Record<'_> {
         })
     }
 
-    /// Why the silence of these nodes in this time says nothing.
+    /// Returns the problem that explains why the silence of these nodes in this window proves nothing.
     pub fn not_watched(&self, nodes: &[&NodeState], window: Span) -> Problem {
         let names = listed(nodes.iter().map(|node| node.name.clone()));
         if nodes.iter().all(|node| node.outran_stream) {
@@ -105,7 +107,8 @@ impl Record<'_> {
         self.unanswered(format!("the block stream of {names} was disconnected"), window)
     }
 
-    /// A node that gets no processor, or is paused by hand, looks like one that hangs, and the user has to mend something else.
+    /// Returns the problem for nodes that did not answer. It names an overload or a manual fault if there was
+    /// one, because a starved or paused node looks like one that hangs, but needs a different fix.
     fn unanswered(&self, text: String, window: Span) -> Problem {
         let excuse = self.invalidating_cause(window).filter(|excuse| excuse.reason != Reason::RunNotWatched);
         Problem::new(Reason::NodeNotWatched, text).unless(excuse)

@@ -9,7 +9,8 @@ use super::{is_default, log::Log, verdict::TimelineKind};
 
 /// In the reason for a node's exit, these words separate the exit status from what the process logged.
 pub const EXIT_MESSAGE: &str = "; it logged: ";
-/// The most exits that a run keeps with their lines. Its state has to fit into the status of an object.
+/// The maximum number of exits that a run keeps with their log lines. The run's state has to fit into the
+/// status of a Kubernetes object.
 const MAX_EXITS: usize = 64;
 
 /// How one process has exited.
@@ -21,40 +22,43 @@ pub struct ProcessExit {
     /// For a child, `node` or the name of the sidecar that started it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_of: Option<String>,
-    /// `exited (101)` or `killed (11)`.
+    /// The exit status, such as `exited (101)` or `killed (11)`.
     pub status: String,
     pub cause: ExitCause,
-    /// It died of a crash signal, or exited from a shutdown with a non-zero code and a panic message.
+    /// Whether the process died of a crash signal, or exited from a shutdown with a non-zero code and a panic
+    /// message.
     #[serde(default, skip_serializing_if = "is_default")]
     pub crashed: bool,
-    /// It has failed in a shutdown, and the lines that would show whether it has panicked were lost or changed.
+    /// Whether the process failed during a shutdown, and the lines that would show a panic were lost or
+    /// changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_have_crashed: bool,
     /// The first panic message of the shutdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
-    /// Its last lines. A child shares them with its parent.
+    /// The last lines of the process's output. A child shares them with its parent.
     pub lines: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ExitCause {
-    /// It got no signal from netsplit.
+    /// The process got no signal from netsplit.
     ByItself,
     Shutdown,
-    /// It was killed at the end of its grace period.
+    /// The process was killed at the end of its grace period.
     GraceExpired,
-    /// A fault or a user killed it.
+    /// A fault or a user killed the process.
     Killed,
-    /// It exited while a fault kept another process of its node killed.
+    /// The process exited while a fault kept another process of its node down.
     Dependency,
 }
 
-/// An exit as the backend reports it, usually at many steps.
+/// An exit as the backend reports it. The same exit is usually reported at many steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitObserved {
-    /// Grows with each exit of the node, unless the node has moved to a machine whose clock is behind.
+    /// An id that increases with each exit of the node, unless the node has moved to a machine whose clock is
+    /// behind.
     pub id: u64,
     pub exit: ProcessExit,
 }
@@ -71,7 +75,8 @@ pub struct ExitEvent {
 }
 
 impl ExitObserved {
-    /// Returns the process that has exited by itself and so has left its node with this status, such as `exited (7)`.
+    /// Returns the process that has exited by itself and so has left its node with this status, such as
+    /// `exited (7)`.
     pub fn cause_of<'a>(status: &str, all: &'a [Self]) -> Option<&'a ProcessExit> {
         all.iter()
             .map(|one| &one.exit)
@@ -80,7 +85,7 @@ impl ExitObserved {
 }
 
 impl ProcessExit {
-    /// Whether it fails a run although the node was asked to end.
+    /// Returns whether this exit fails a run although the node was asked to shut down.
     pub(super) fn is_crash_in_shutdown(&self) -> bool {
         self.crashed && !matches!(self.cause, ExitCause::ByItself | ExitCause::Dependency)
     }
@@ -98,7 +103,8 @@ impl ProcessExit {
         if is_own { String::new() } else { format!(" ({})", self.name()) }
     }
 
-    /// Returns its panic message or else its last line, after [`EXIT_MESSAGE`]; nothing if it has logged nothing.
+    /// Returns [`EXIT_MESSAGE`] followed by the process's panic message, or else by its last line. Returns an
+    /// empty string if the process has logged nothing.
     pub(super) fn message(&self) -> String {
         self.panic
             .as_ref()
@@ -109,7 +115,7 @@ impl ProcessExit {
 }
 
 impl fmt::Display for ProcessExit {
-    /// ``process `app` exited (2) in the shutdown; it logged: panic: closed channel``
+    /// Writes a text such as ``process `app` exited (2) in the shutdown; it logged: panic: closed channel``.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let when = match self.cause {
             ExitCause::ByItself => "by itself",
@@ -125,7 +131,7 @@ impl fmt::Display for ProcessExit {
 /// Returns the exits after the one with this id.
 pub(super) fn after(last_id: Option<u64>, all: &[ExitObserved]) -> &[ExitObserved] {
     let newest_id = all.last().map(|newest| newest.id);
-    // If even the newest one is older, they were all recorded on a machine with another clock.
+    // If even the newest id is lower, all of these exits were recorded on a machine with another clock.
     let known = all.iter().take_while(|one| Some(one.id) <= last_id && newest_id >= last_id).count();
     &all[known..]
 }
@@ -139,7 +145,8 @@ impl ExitLog {
         &self.0
     }
 
-    /// When the log is full, the oldest exit that netsplit has caused makes room. The timeline still has that one.
+    /// Adds an exit. If the log is full, it drops the oldest exit that netsplit caused, which remains in the
+    /// timeline.
     pub fn add(&mut self, log: &mut Log, node: &str, exit: &ProcessExit, is_ended_by_fault: bool) {
         // A full disk and `join` make the node end its own process.
         let is_intended = is_ended_by_fault && exit.cause == ExitCause::ByItself;

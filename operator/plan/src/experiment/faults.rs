@@ -1,4 +1,4 @@
-//! The life of a fault: requested, applied, proven, healed, its links open again.
+//! The life cycle of a fault, which is requested, applied, proven, healed, and finally seen to be over.
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
@@ -25,30 +25,30 @@ pub struct FaultState {
     /// The last step before its heal at which it was proven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) confirmed_at_ms: Option<u64>,
-    /// How long the next change (applied, proven, healed, open) is overdue. Time without an observation is
-    /// not counted, because another operator may have taken over the run.
+    /// How long the run has waited for the fault to be applied, proven, healed or seen to be over. Time
+    /// without an observation does not count, because another operator may have taken over the run.
     #[serde(default)]
     waited_ms: u64,
-    /// It did not do what was configured.
+    /// Whether the fault has failed to do what was configured.
     #[serde(default)]
     violated: bool,
     /// When its heal began.
     #[serde(rename = "heal_asked_at_ms")]
     pub heal_requested_at_ms: Option<u64>,
-    /// When its rules were gone, once observed.
+    /// When its rules were removed, once observed.
     pub healed_at_ms: Option<u64>,
     pub(crate) open_at_ms: Option<u64>,
-    /// When its pending action was given last.
+    /// When its pending action was last sent to the caller.
     given_at_ms: Option<u64>,
-    /// Repeat the action at the next step: the caller has restarted.
+    /// Whether the next step must repeat the action, because the caller has restarted.
     again: bool,
-    /// Those of its nodes on which it has had no effect so far.
+    /// The fault's nodes on which it has had no effect so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unaffected: Vec<NodeIndex>,
-    /// Of an upgrade, the nodes whose new process has neither answered nor exited so far.
+    /// For an upgrade, the nodes whose new process has neither answered nor exited so far.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unanswered: Vec<NodeIndex>,
-    /// It changes links, and so far all of them were cut.
+    /// Whether the fault shapes links, and other faults have cut all of these links so far.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) is_covered: bool,
     /// How much longer than usual it may take to apply, because of sidecars and the chain's grace period.
@@ -57,12 +57,12 @@ pub struct FaultState {
     /// How much longer a clock may take to prove, because a node with a slow disk reports its time late.
     #[serde(default, skip_serializing_if = "super::is_default")]
     extra_disk_ms: u64,
-    /// It is an upgrade that is healed, and waits for [its proof](FaultObserved::is_proof_pending).
+    /// Whether the fault is a healed upgrade that waits for [its proof](FaultObserved::is_proof_pending).
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) awaits_proof: bool,
 }
 
-/// The sentence, followed by what the fault's evidence lacks.
+/// Returns a problem with this text, followed by the evidence that is missing.
 fn not_proven(text: String, seen: &FaultObserved) -> Problem {
     let text = match &seen.doubt {
         Some(doubt) => format!("{text}: {doubt}"),
@@ -71,7 +71,8 @@ fn not_proven(text: String, seen: &FaultObserved) -> Problem {
     Problem::new(Reason::FaultNotProven, text)
 }
 
-/// Whether a delayed write may be in progress during the other fault or its proof. The times of triggers are unknown.
+/// Returns whether a write that `disk` delays may be in progress during the other fault or its proof. This is
+/// assumed if either fault has a trigger, because its time is then unknown.
 fn may_slow_down(disk: &PlannedFault, other: &PlannedFault) -> bool {
     let span = |fault: &PlannedFault| {
         let proof_ms = PROOF_MS + fault.effect.kind().extra_proof_ms();
@@ -81,7 +82,7 @@ fn may_slow_down(disk: &PlannedFault, other: &PlannedFault) -> bool {
 }
 
 impl FaultState {
-    /// `all` are the faults of the run.
+    /// Creates the state of a fault that has not been requested yet. `all` lists every fault of the run.
     pub(crate) fn new(plan: PlannedFault, all: &[PlannedFault], extra_shutdown_ms: u64) -> Self {
         let clocks = plan.effect.clock().map_or(&[][..], |clock| &clock.nodes);
         let disks = all.iter().filter(|other| matches!(other.effect, Effect::Disk(_)));
@@ -109,17 +110,18 @@ impl FaultState {
         }
     }
 
-    /// When it was first proven.
+    /// Returns when the fault was first proven.
     pub fn proven_at_ms(&self) -> Option<u64> {
         self.proven_at_ms
     }
 
-    /// Whether it was ever proven.
+    /// Returns whether the fault was ever proven.
     pub fn was_proven(&self) -> bool {
         self.proven_at_ms.is_some()
     }
 
-    /// The time from which nothing shows that it was as planned. `None` if it is known to be so until now.
+    /// Returns the time since which nothing shows that the fault worked as planned, or `None` if it is
+    /// confirmed up to now.
     pub(crate) fn unconfirmed_since_ms(&self, now_ms: u64) -> Option<u64> {
         let requested_ms = self.requested_at_ms?;
         let Some(proven_ms) = self.proven_at_ms else { return Some(requested_ms) };
@@ -131,12 +133,12 @@ impl FaultState {
         self.heals_from_ms().filter(|_| is_healing && !self.is_over())
     }
 
-    /// From its start until its heal, or until now.
+    /// Returns the time from the fault's start until its heal, or until now.
     pub(crate) fn span(&self, now_ms: u64) -> Option<Span> {
         Some(Span::new(self.applied_at_ms?, self.healed_at_ms.unwrap_or(now_ms)))
     }
 
-    /// Requested, and not seen to be over.
+    /// Returns whether the fault was requested, and has not been seen to be over.
     pub(crate) fn has_effect(&self) -> bool {
         self.requested_at_ms.is_some() && self.open_at_ms.is_none()
     }
@@ -154,24 +156,25 @@ impl FaultState {
         self.plan.effect.process()
     }
 
-    /// Its nodes, if it is an upgrade.
+    /// Returns the fault's nodes if it is an upgrade, and otherwise an empty list.
     pub(crate) fn upgraded(&self) -> &[NodeIndex] {
         if self.plan.effect.upgrade().is_some() { self.kind().nodes() } else { &[] }
     }
 
-    /// No node that it has ended starts again before this time.
+    /// Returns the earliest time at which a node that the fault keeps down can start again.
     pub(crate) fn earliest_release_ms(&self) -> Option<u64> {
         Some(self.applied_at_ms? + self.plan.lasts_ms.saturating_sub(EARLY_MS))
     }
 
-    /// From this time on it may be healed. The caller's own timer begins the heal when the fault's time is over, and
-    /// a freed node can report a block before that heal is observed or requested.
+    /// Returns the time from which the fault may be healed. The caller's own timer begins the heal when the
+    /// fault's time is over, and a released node can report a block before that heal is observed or
+    /// requested.
     pub(crate) fn heals_from_ms(&self) -> Option<u64> {
         let planned_ms = self.applied_at_ms?.saturating_add(self.plan.lasts_ms);
         Some(self.heal_requested_at_ms.map_or(planned_ms, |requested_ms| requested_ms.min(planned_ms)))
     }
 
-    /// The longest time without proof.
+    /// Returns how long the fault may go without proof.
     fn proof_ms(&self) -> u64 {
         let is_shutting_down = self.applied_at_ms.is_none() && self.heal_requested_at_ms.is_none();
         PROOF_MS
@@ -180,13 +183,13 @@ impl FaultState {
             + if is_shutting_down { self.extra_shutdown_ms } else { 0 }
     }
 
-    /// Whether it holds this node, or held it and the node has not been seen running since. Nothing is
-    /// expected of such a node.
+    /// Returns whether the fault suspends this node, or did so and the node has not been seen running since.
+    /// Nothing is expected of such a node.
     pub(crate) fn suspends(&self, node: NodeIndex) -> bool {
         self.waits_for_nodes() && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
-    /// As [`Self::suspends`], for a fault that ends the process.
+    /// Returns whether the fault [suspends](Self::suspends) this node in a way that leaves it no process.
     pub(crate) fn ends(&self, node: NodeIndex) -> bool {
         self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
@@ -199,18 +202,18 @@ impl FaultState {
         self.again = true;
     }
 
-    /// Requested, not known to be healed.
+    /// Returns whether the fault was requested, and is not known to be healed.
     pub(crate) fn is_out(&self) -> bool {
         self.requested_at_ms.is_some() && self.healed_at_ms.is_none()
     }
 
-    /// It holds or held nodes that have not been seen running since. Its heal may be observed before it is
-    /// requested.
+    /// Returns whether the fault suspends nodes, or did so and they have not been seen running since. Its
+    /// heal may be observed before it is requested.
     pub(crate) fn waits_for_nodes(&self) -> bool {
         self.process().is_some() && self.has_effect()
     }
 
-    /// Whether it holds this node now, as far as is known.
+    /// Returns whether the fault suspends this node now, as far as is known.
     pub(crate) fn has(&self, node: NodeIndex) -> bool {
         self.is_out() && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
@@ -219,15 +222,15 @@ impl FaultState {
         self.requested_at_ms.is_some() && self.heal_requested_at_ms.is_none()
     }
 
-    /// Healed, and its links seen open.
+    /// Returns whether the fault is healed, and its links have been seen open.
     pub(crate) fn is_over(&self) -> bool {
         self.healed_at_ms.is_some() && self.open_at_ms.is_some()
     }
 
-    /// Takes in an observation. Returns the problem that makes the run Invalid, if there is one.
+    /// Records an observation. Returns the problem that makes the run Invalid, if there is one.
     ///
-    /// `watched_ms`: the time since the last step that counts.
-    /// `up`: by node, whether the backend reports it as running; `None` for one that another fault holds.
+    /// `watched_ms` is the observed time since the last step. `up` says for each node whether the backend
+    /// reports it as running, and is `None` for a node that another fault suspends.
     pub(crate) fn see(
         &mut self,
         log: &mut Log,
@@ -253,7 +256,7 @@ impl FaultState {
             self.waited_ms = self.waited_ms.min(now_ms.saturating_sub(at_ms));
             log.note_at(at_ms, TimelineKind::FaultApplied, format!("{} applied", self.id()));
         }
-        // Once: a later violation must not delay the heal.
+        // Only the first violation returns early, so that a later one does not delay the heal.
         if !self.violated
             && self.can_be_violated()
             && let Some(violation) = self.violation(seen)
@@ -285,7 +288,7 @@ impl FaultState {
                 Problem::new(Reason::FaultNotApplied, text)
             });
         };
-        // Only what runs afterwards proves an upgrade.
+        // An upgrade is proven only by the program that runs afterwards.
         if self.plan.effect.upgrade().is_some() {
             return None;
         }
@@ -318,7 +321,8 @@ impl FaultState {
         self.waited_ms > self.proof_ms()
     }
 
-    /// A setting in a node is read once more when it is removed, and a node that answers late reports a loss only then.
+    /// Returns whether a violation still counts. A clock or disk setting is read once more when it is
+    /// removed, and a node that answers late reports only then that it has lost the setting.
     fn can_be_violated(&self) -> bool {
         match self.plan.effect {
             Effect::Clock(_) | Effect::Disk(_) => self.open_at_ms.is_none(),
@@ -401,7 +405,8 @@ impl FaultState {
         None
     }
 
-    /// A new process has as long to report its version as a node has to answer at the start of a run.
+    /// Waits for the proof of a healed upgrade. A new process has as long to report its version as a node has
+    /// to answer at the start of a run.
     fn see_pending_proof(&mut self, log: &mut Log, seen: &FaultObserved) -> Option<Problem> {
         if !self.awaits_proof || (seen.is_proof_pending && self.waited_ms <= PENDING_MS) {
             return None;
@@ -418,7 +423,8 @@ impl FaultState {
         None
     }
 
-    /// Requests the fault once it `is_due`, and its heal when its time is over. The run's clock is zero at `zero_ms`.
+    /// Requests the fault once it `is_due`, and its heal when its time is over. The run's clock is zero at
+    /// `zero_ms`.
     pub(crate) fn drive(&mut self, log: &mut Log, zero_ms: u64, is_due: bool) {
         let now_ms = log.now_ms;
         if self.requested_at_ms.is_none() {
@@ -438,7 +444,7 @@ impl FaultState {
         }
     }
 
-    /// Begins its heal, if it was requested.
+    /// Begins the heal, if the fault was requested.
     pub(crate) fn heal(&mut self, from_ms: u64) {
         if self.requested_at_ms.is_some() && self.heal_requested_at_ms.is_none() {
             self.heal_requested_at_ms = Some(from_ms);
@@ -447,7 +453,7 @@ impl FaultState {
         }
     }
 
-    /// Gives the action whose effect is not observed yet, every [`REPEAT_MS`].
+    /// Sends the action whose effect has not been observed yet, and repeats it every [`REPEAT_MS`].
     pub(crate) fn act(&mut self, log: &mut Log) {
         let again = std::mem::take(&mut self.again);
         if !self.is_out() {

@@ -1,4 +1,5 @@
-//! The final audit ends a run: it waits for the blocks from the time of its faults, and asks every node anew.
+//! The final audit ends a run. It waits for the blocks from the time of the run's faults, and asks every node
+//! directly for its newest final block.
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
@@ -15,18 +16,21 @@ use super::{
 /// The final audit records which blocks the run still needs, and what the nodes have answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FinalAudit {
-    /// The highest block, final or not, that was made before the last heal; at least one of this run.
+    /// The height of the highest block, final or not, that was made before the last heal. It is high enough
+    /// to include at least one block of this run.
     pub needed_height: u64,
-    /// Unfinal blocks from before the last heal may be shown as late as this: they are polled, not streamed.
+    /// The time until which blocks from before the last heal that are not final may still appear. They are
+    /// polled, not streamed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     mined_until_ms: Option<u64>,
     /// When `settle` was over, and every expectation with a limit of its own was decided.
     pub began_ms: Option<u64>,
-    /// The highest final block at that time.
+    /// The highest final height at `began_ms`.
     pub final_height: u64,
-    /// How long it has waited since, without the time in which no operator observed.
+    /// How long the run has waited since `began_ms`, excluding any time without an operator.
     waited_ms: u64,
-    /// By node, its final height in the newest audit if it has answered; empty before the first audit.
+    /// Each node's final height in the newest audit, if it has answered. The list is empty before the first
+    /// audit.
     audited: Vec<Option<u64>>,
     /// The first final block that has kept its id, while another of its fields has changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +42,8 @@ impl FinalAudit {
         self.needed_height = self.needed_height.max(height);
     }
 
-    /// To be called at each step after the baseline. `had_faults`: at the step before, some were not over.
+    /// Raises the needed height. Call it at each step after the baseline. `had_faults` says whether any fault
+    /// was not yet over at the previous step.
     pub fn see_heights(&mut self, now_ms: u64, had_faults: bool, final_height: u64, top: u64) {
         if had_faults {
             self.need(final_height);
@@ -58,13 +63,14 @@ impl FinalAudit {
         }
     }
 
-    /// An audit that another operator made is not one of the end.
+    /// Discards the answers of an audit that another operator made, because they may not be from the end of
+    /// the run.
     pub fn resume(&mut self) {
         self.audited.clear();
     }
 
-    /// A node has a prefix of the chain that the streams have shown, if its newest final block is in that chain
-    /// and it has replaced no older one.
+    /// Compares the answers of an audit with the streams. A node has a prefix of the chain that the streams
+    /// have shown if its newest final block is in that chain, and it has replaced no older block.
     pub fn see(
         &mut self,
         watched_ms: u64,
@@ -103,8 +109,8 @@ impl FinalAudit {
         self.audited.get(node).copied().flatten()
     }
 
-    /// Whether the blocks that are still missing will not come. A node that fetches blocks which are final on
-    /// others has time for as long as it advances.
+    /// Returns whether the run should stop waiting for the missing blocks. A node that is fetching blocks
+    /// which are final on other nodes gets more time for as long as it advances.
     pub fn gives_up(&self, record: &Record<'_>) -> bool {
         let catches_up = record.nodes.height >= self.needed_height
             && record.honest().any(|(_, node)| {
@@ -116,14 +122,15 @@ impl FinalAudit {
             && !catches_up
     }
 
-    /// How long the needed blocks usually take to become final. A chain with epochs may need several steps for them.
+    /// Returns how long the needed blocks usually take to become final. A chain with epochs may need several
+    /// steps for them.
     fn finality_ms(&self, record: &Record<'_>) -> u64 {
         let unfinal = self.needed_height.saturating_sub(self.final_height).min(MAX_UNFINAL_BLOCKS);
         let by_distance_ms = if record.finality.depth == 0 { unfinal * record.block_time_ms } else { 0 };
         record.finality_ms().max(by_distance_ms)
     }
 
-    /// Every honest node has come back lower than a block that was final.
+    /// Returns a problem if every honest node has answered with a height below a block that was final.
     pub fn lost_blocks(&self, record: &Record<'_>) -> Option<Problem> {
         let heights: Option<Vec<u64>> = record.honest().map(|(node, _)| self.audited_height(node)).collect();
         let highest = heights?.into_iter().max().filter(|highest| *highest < self.final_height)?;
@@ -132,7 +139,8 @@ impl FinalAudit {
     }
 }
 
-/// `None` for another id, which makes it another block: that is a fork like any other.
+/// Returns the problem for a changed field of a final block. Returns `None` if the id has changed, because
+/// that makes it a different block, and so an ordinary fork.
 fn rewrite(node: &str, Replaced { height, field, was, is }: &Replaced) -> Option<Problem> {
     let (reason, name) = match field {
         BlockField::Id => return None,

@@ -1,4 +1,4 @@
-//! What the chain as a whole does: its highest final block, and its elections.
+//! Tracks the chain as a whole: its highest final block, and its elections.
 
 use super::{
     Phase, State, TimelineKind,
@@ -14,7 +14,8 @@ fn followed_honest(observed: &Observed) -> impl Iterator<Item = &NodeObserved> {
     observed.nodes.iter().filter(|seen| seen.following && seen.conduct == ConductObserved::Honest)
 }
 
-/// The highest head of an honest node that has blocks which are not final yet; 0 if there is none.
+/// Returns the highest head among the honest nodes that have blocks which are not final yet, or 0 if there is
+/// no such node.
 pub(super) fn highest_head(observed: &Observed) -> u64 {
     let ahead = followed_honest(observed).filter(|seen| seen.unfinal_blocks > 0);
     ahead.map(|seen| seen.final_height.saturating_add(seen.unfinal_blocks)).max().unwrap_or(0)
@@ -51,7 +52,8 @@ impl State {
         Heights { final_height, head, widest_distance: depth.saturating_add(self.pace.most_unfinal()) }
     }
 
-    /// When the last fault ended, including faults from outside the run. `u64::MAX` while one of the run is in force.
+    /// Returns when the last fault ended, including faults from outside the run. Returns `u64::MAX` while one
+    /// of the run's own faults is in force.
     fn calm_since_ms(&self) -> u64 {
         let ends = self.faults().map(|fault| fault.open_at_ms.unwrap_or(u64::MAX));
         ends.chain(self.others.last_end_ms()).max().unwrap_or(0)

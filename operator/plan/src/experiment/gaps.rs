@@ -1,11 +1,12 @@
-//! When a run, or one of its nodes, was not watched.
+//! The times in which a run, or one of its nodes, was not watched.
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::span::Span;
 
-/// A further gap extends the last one to all nodes: the error is towards Invalid.
+/// The maximum number of gaps. Any further gap is merged into the last one, which then applies to all nodes.
+/// This errs towards Invalid.
 const MAX_GAPS: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,7 +14,7 @@ pub(crate) struct Gaps(Vec<Gap>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gap {
-    /// It ran while its block stream was disconnected. `None`: no operator drove the run.
+    /// The node that ran while its block stream was disconnected, or `None` if no operator drove the run.
     pub node: Option<NodeIndex>,
     pub span: Span,
 }
@@ -28,13 +29,13 @@ impl Gaps {
         }
     }
 
-    /// The longest time without an operator that overlaps this one.
+    /// Returns the longest time without an operator that overlaps `during`.
     pub fn of_run(&self, during: Span) -> Option<Span> {
         let gaps = self.during(during).filter(|gap| gap.node.is_none());
         gaps.map(|gap| gap.span).max_by_key(|span| span.lasts_ms())
     }
 
-    /// The nodes that were not watched for a part of this time.
+    /// Returns the nodes that were not watched for some part of `during`.
     pub fn nodes(&self, during: Span) -> impl Iterator<Item = NodeIndex> {
         self.during(during).filter_map(|gap| gap.node)
     }

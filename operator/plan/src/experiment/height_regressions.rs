@@ -1,4 +1,5 @@
-//! A process that has reported a block as final must not take that back. A node that has restarted may be lower.
+//! Detects final heights that decrease. A process that has reported a block as final must not take that back,
+//! but a node that has restarted may report a lower height.
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,8 @@ struct NodeFall {
 }
 
 impl HeightRegressions {
-    /// With a `depth`, a branch may be replaced by a shorter one: only a fall by more than that loses final blocks.
+    /// Records new regressions, and drops those that a restart explains. On a chain with a finality `depth`,
+    /// a branch may be replaced by a shorter one, so only a decrease by more than `depth` loses final blocks.
     pub fn see(&mut self, started_ms: u64, depth: u32, nodes: &Nodes, observed: &Observed) {
         for seen in &observed.nodes {
             let Some(fall) = seen.fall else { continue };
@@ -45,7 +47,8 @@ impl HeightRegressions {
         self.unexplained.is_empty()
     }
 
-    /// The backend may report a restart later than the new process answers.
+    /// Returns a problem for a regression that is still unexplained after [`EXIT_GRACE_MS`]. The wait is
+    /// needed because a new process may answer before the backend reports its restart.
     pub fn problem(&self, record: &Record<'_>) -> Option<Problem> {
         let is_sure = |known: &&NodeFall| record.now_ms >= known.fall.at_ms + EXIT_GRACE_MS;
         let NodeFall { node, fall: Fall { from, to, .. } } = self.unexplained.iter().find(is_sure)?;

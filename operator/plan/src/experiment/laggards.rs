@@ -14,23 +14,23 @@ use super::{
     span::Span,
 };
 
-/// The nodes that answer the audit with a lower height.
+/// The nodes that answer the audit with a height below the one that they have to reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Laggards(BTreeMap<NodeIndex, Laggard>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Laggard {
-    /// The highest that it has answered with.
+    /// The highest height with which the node has answered.
     height: u64,
-    /// The time since the first audit with that height ended, without the time in which no operator observed.
+    /// The time since the end of the first audit with that height, excluding any time without an operator.
     known_ms: u64,
-    /// How much of that time had passed when the latest audit ended.
+    /// The value of `known_ms` when the latest audit ended.
     audited_ms: u64,
-    /// For how long it is proven not to have exceeded that height. An audit waits for the slowest node, so an answer
-    /// may be as old as the end of the audit before.
+    /// How long the node is proven not to have exceeded that height. An audit waits for the slowest node, so
+    /// an answer may be as old as the end of the previous audit.
     still_ms: u64,
-    /// A node that was allowed to exit, and was down in that time. It may have been the only way to this one, or the only
-    /// one with the newest blocks.
+    /// A node that was allowed to exit, and was down during that time. It may have been this node's only
+    /// peer, or the only node with the newest blocks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     down_node: Option<NodeIndex>,
 }
@@ -39,13 +39,15 @@ struct Laggard {
 pub(crate) struct Stopped {
     pub nodes: Vec<NodeIndex>,
     pub text: String,
-    /// The time in which all of them stood still, and by how much that is longer than allowed.
+    /// The time in which none of these nodes advanced.
     pub window: Span,
+    /// How much longer that time is than allowed.
     pub by_ms: u64,
 }
 
 impl Laggards {
-    /// The nodes that are behind after this step, which `watched_ms` have preceded.
+    /// Returns the nodes that are behind after this step. `watched_ms` is the observed time since the last
+    /// step.
     pub fn next(&self, record: &Record<'_>, observed: &Observed, watched_ms: u64) -> Self {
         // If every node is lower, there is no chain left to follow, which fails the run by itself.
         if record.final_audit.lost_blocks(record).is_some() {
@@ -77,12 +79,13 @@ impl Laggards {
         Self(behind.collect())
     }
 
-    /// Whether a node is behind, and has not stood still for long enough to count as stopped.
+    /// Returns whether a node is behind, but has not been stuck for long enough to count as stopped.
     pub fn may_catch_up(&self, record: &Record<'_>, limit_ms: u64) -> bool {
         self.0.values().any(|laggard| laggard.still_ms <= patience_ms(record, limit_ms))
     }
 
-    /// The nodes that have stopped by their own fault, for an expectation with this limit.
+    /// Returns the nodes that count as stopped for an expectation with this limit. Returns `None` if another
+    /// node that was down may be the cause.
     pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
         self.standing_still(record, limit_ms).filter(|_| self.down_node().is_none())
     }
@@ -128,8 +131,8 @@ impl Laggards {
     }
 }
 
-/// A node has stopped if it gains no block for longer than this. The time to finality is the usual pause, plus the depth
-/// for a mined chain, whose single pauses vary too much.
+/// Returns how long a node may go without a new block before it counts as stopped. The time to finality is
+/// the usual pause, plus the finality depth on a mined chain, whose individual pauses vary too much.
 fn patience_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
     CLOSING_MS.max(limit_ms).max(CLOSING_FINALITIES * record.finality_ms())
 }

@@ -1,4 +1,5 @@
-//! Links without a fault that are slightly late. On a busy host that is an overload, and not a wrong link.
+//! Tracks links that have no fault, but are slightly late. On a busy host, this counts as an overload rather
+//! than as a misconfigured link.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,15 +11,16 @@ use super::{
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LateLinks {
-    /// For how long links have been late without a break, and for how much of that time the host was seen to be busy.
+    /// How long links have been late without interruption.
     lasted_ms: u64,
+    /// The part of `lasted_ms` in which the host was seen to be busy.
     busy_ms: u64,
-    /// How the first link was late that has counted as an overload.
+    /// The description of the first late link that counted as an overload.
     first: Option<String>,
 }
 
 impl LateLinks {
-    /// To be called at each step, which `watched_ms` of observed time have preceded.
+    /// Records one step. `watched_ms` is the observed time since the last step.
     pub fn see(&mut self, watched_ms: u64, observed: &Observed) {
         let Some((problem, lateness)) = observed.link_problem.as_ref().zip(observed.link_lateness) else {
             self.lasted_ms = 0;
@@ -34,17 +36,18 @@ impl LateLinks {
         }
     }
 
-    /// Whether links are late now, and the host explains that.
+    /// Returns whether links are late now, and the host explains that.
     pub fn is_explained(&self) -> bool {
         self.lasted_ms > 0 && 2 * self.busy_ms >= self.lasted_ms
     }
 
-    /// A link may differ for as long as a proof may take, without any consequence.
+    /// Returns whether the lateness counts as an overload. A link may differ without any consequence for as
+    /// long as a proof may take.
     pub fn is_overload(&self) -> bool {
         self.is_explained() && self.lasted_ms > PROOF_MS
     }
 
-    /// What the reader of a run that has passed should know.
+    /// Returns a remark about late links, for the verdict of a run that has passed.
     pub fn remark(&self) -> Option<Problem> {
         let text = format!(
             "the host was busy, and links were late by less than a tenth of the block time: {}",
@@ -54,7 +57,8 @@ impl LateLinks {
     }
 }
 
-/// It takes far less than an overload to delay a packet by a few milliseconds.
+/// Returns whether the host is busy enough to delay a packet by a few milliseconds, which takes far less than
+/// an overload.
 fn is_contended(host: &HostPressure) -> bool {
     host.lag_max_ms > CONTENDED_LAG_MS || host.cpu_pressure.is_some_and(|share| share > CONTENDED_PRESSURE)
 }

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, ops::RangeBounds};
 
 use serde::{Deserialize, Serialize};
 
-/// The ratio of two neighbouring buckets of a [`LatencyHistogram`], and so its largest relative error.
+/// The ratio between two neighbouring buckets of a [`LatencyHistogram`], which determines its largest
+/// relative error.
 const WIDTH: f64 = 1.02;
 
 /// A histogram of latencies, of bounded size.
@@ -22,7 +23,7 @@ impl LatencyHistogram {
         *self.counts.entry(bucket(latency_us)).or_default() += count;
     }
 
-    /// How many latencies it has.
+    /// Returns the number of recorded latencies.
     pub fn total(&self) -> u64 {
         self.counts.values().sum()
     }
@@ -33,23 +34,23 @@ impl LatencyHistogram {
         }
     }
 
-    /// Without the latencies below this one.
+    /// Returns a copy without the latencies below `least_ms`.
     #[must_use]
     pub fn at_least_ms(&self, least_ms: u64) -> Self {
         self.within(bucket(least_ms * 1_000)..)
     }
 
-    /// What [`Self::at_least_ms`] leaves out.
+    /// Returns the latencies that [`Self::at_least_ms`] leaves out.
     pub(super) fn below_ms(&self, least_ms: u64) -> Self {
         self.within(..bucket(least_ms * 1_000))
     }
 
-    /// Without the latencies above this one.
+    /// Returns a copy without the latencies above `most_ms`.
     pub(super) fn at_most_ms(&self, most_ms: u64) -> Self {
         self.within(..=bucket(most_ms * 1_000))
     }
 
-    /// What [`Self::at_most_ms`] leaves out.
+    /// Returns the latencies that [`Self::at_most_ms`] leaves out.
     pub(super) fn above_ms(&self, most_ms: u64) -> Self {
         self.within(bucket(most_ms * 1_000) + 1..)
     }
@@ -58,7 +59,8 @@ impl LatencyHistogram {
         Self { counts: self.counts.range(buckets).map(|(bucket, count)| (*bucket, *count)).collect() }
     }
 
-    /// What was added since `before`; `None` if `before` is not an earlier state of this histogram.
+    /// Returns what was added since `before`, or `None` if `before` is not an earlier state of this
+    /// histogram.
     pub(super) fn since(&self, before: &Self) -> Option<Self> {
         let mut counts = self.counts.clone();
         for (bucket, count) in &before.counts {
@@ -69,8 +71,8 @@ impl LatencyHistogram {
         Some(Self { counts })
     }
 
-    /// The quantile at `share`, 0 to 1, in microseconds, if `slower` more latencies were above all of these.
-    /// `None` if it is one of those, or if there is no latency.
+    /// Returns the quantile at `share` (0 to 1) in microseconds, assuming `slower` additional latencies above
+    /// all recorded ones. Returns `None` if the quantile is one of those, or if there is no latency.
     pub(super) fn quantile_us(&self, share: f64, slower: u64) -> Option<u64> {
         let wanted = ((self.total() + slower) as f64 * share).ceil().max(1.0) as u64;
         let mut passed = 0;

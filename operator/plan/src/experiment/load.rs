@@ -1,4 +1,4 @@
-//! The load on the chain, from the baseline's end on.
+//! Measures the load on the chain, starting at the end of the baseline.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,12 +11,12 @@ use super::reason::{Problem, Reason};
 use super::send_errors::SendErrorsSeen;
 use super::span::Span;
 
-/// The first and the last observation of the load, from the baseline's end until the run begins to close.
+/// The first and the last observation of the load between the end of the baseline and the final audit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LoadSeen {
     first: Option<(u64, LoadObserved)>,
     last: Option<(u64, LoadObserved)>,
-    /// The load ended, or another one replaced it.
+    /// Whether the load has ended, or another load has replaced it.
     is_broken: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stragglers: Option<Stragglers>,
@@ -38,16 +38,16 @@ pub(crate) struct LoadSeen {
 struct Lost {
     /// [`LoadObserved::lost`] at the last step.
     seen: LatencyHistogram,
-    /// How many of them were sent between the first observation and the final audit.
+    /// The number of lost transfers that were sent between the first observation and the final audit.
     count: u64,
 }
 
-/// The transfers that could not be sent, by how long the chain's pause was in which they were due.
+/// The transfers that could not be sent, by the length of the chain's pause in which they were due.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Unsent {
     in_ended_pauses: LatencyHistogram,
     in_open_pause: u64,
-    /// How long that one has lasted.
+    /// How long the current pause has lasted.
     open_ms: u64,
 }
 
@@ -61,29 +61,30 @@ impl Unsent {
     }
 }
 
-/// The transfers that were sent, and not final, when the run began to close. A transfer's latency tells when
-/// it was sent, so later ones are left out: of those only the quick ones would be seen.
+/// The transfers that were sent, but not final, when the final audit began. A transfer's latency shows when
+/// it was sent. Later transfers are left out, because only the fast ones among them would be seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Stragglers {
     /// The load's latencies at the last step.
     seen: LatencyHistogram,
     finalized: LatencyHistogram,
-    /// Their ages.
+    /// The ages of the stragglers that are still not final.
     waiting: LatencyHistogram,
-    /// The least age that one of them can have.
+    /// The minimum age that a straggler can have.
     age_ms: u64,
     /// [`LoadObserved::unread_ms`] at the last step.
     #[serde(default, skip_serializing_if = "super::is_default")]
     unread_ms: u64,
-    /// When one of them last became final.
+    /// The last time at which a straggler became final.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     finalized_at_ms: Option<u64>,
-    /// How many more have a call that is still open, and how many had one that has failed.
+    /// The number of further stragglers whose call is still open, and the number whose call has failed.
     #[serde(default, skip_serializing_if = "super::is_default")]
     open_calls: u64,
     #[serde(default, skip_serializing_if = "super::is_default")]
     failed_calls: u64,
-    /// Latencies that an answer has revealed only afterwards, so they do not tell whether their transfer is one of these.
+    /// The latencies that became known only with a late answer, so they do not show whether their transfer is
+    /// a straggler.
     #[serde(default, skip_serializing_if = "super::is_default")]
     undated: LatencyHistogram,
     /// [`LoadObserved::slow_failures`] and [`LoadObserved::final_before_answer`] at the last step.
@@ -93,16 +94,17 @@ struct Stragglers {
     seen_answers: LatencyHistogram,
 }
 
-/// A load over a time.
+/// The results of a load over a period of time.
 pub(crate) struct Window {
     pub span: Span,
-    /// Finalized transfers.
+    /// The number of finalized transfers.
     pub committed: u64,
-    /// Finality trails the head, so `committed` counts those in the blocks that were made in this time.
+    /// Whether `committed` counts the transfers in the blocks that were made during this period, which it
+    /// does if finality trails the head.
     pub is_by_made_blocks: bool,
-    /// Those that have failed in their blocks, and count neither here nor among the latencies.
+    /// Transfers that failed in their blocks. They count neither as committed nor among the latencies.
     pub failed: u64,
-    /// The transfers that the chain got, or would have got had it finalized those before.
+    /// Transfers that the chain received, or would have received if it had finalized the earlier ones.
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
     pub waiting: u64,
@@ -110,16 +112,18 @@ pub(crate) struct Window {
     lost: u64,
     /// Transfers that a node refused while no fault affected it.
     refused: u64,
-    /// Transfers that the other nodes refused.
+    /// Transfers that a node refused while a fault affected it, or that a Byzantine node refused.
     pub refused_under_faults: u64,
-    /// Calls that gave neither an id nor an error, at nodes that no fault affected, and those that failed in the final audit.
+    /// Calls that returned neither an id nor an error at nodes that no fault affected, plus the calls that
+    /// failed during the final audit.
     pub unusable: u64,
     /// Calls that had timed out or were still open when the window ended. Their transfers may be final.
     unanswered: u64,
     /// [`LoadObserved::unread_ms`] when the window ended, and at the last step of the final audit.
     unread_at_end_ms: u64,
     pub unread_ms: u64,
-    /// Transfers that nodes without a fault refused with an error that blames the load, such as a wrong nonce.
+    /// Transfers that nodes without a fault refused with an error that blames the load, such as a wrong
+    /// nonce.
     pub blamed_on_load: u64,
     most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
@@ -136,11 +140,12 @@ pub(crate) struct Window {
 }
 
 impl LoadSeen {
-    /// To be called at each step until the final audit, before [`Self::see_silence`]. `affected` is by node.
+    /// Records the transfers that nodes did not accept. Call it at each step until the final audit, before
+    /// [`Self::see_silence`]. `affected` is indexed by node.
     pub fn see_send_errors(&mut self, now_ms: u64, seen: &LoadObserved, nodes: &Nodes, affected: &[bool]) {
         self.send_errors.see_faults(now_ms, nodes, affected);
         if let Some((_, before)) = &self.last {
-            // These are no misses, but in a pause of the chain they might have been the slow ones.
+            // These refusals are not misses, but in a pause of the chain they might have been slow transfers.
             self.unsent.in_open_pause += self.send_errors.see(now_ms, before, seen, nodes);
         }
     }
@@ -150,7 +155,8 @@ impl LoadSeen {
         self.send_errors.awaits_recovery(now_ms, nodes)
     }
 
-    /// To be called at each step, before [`Self::see`]. `silent_ms`: the age of the chain's last block.
+    /// Attributes unsent transfers to the chain's pauses. Call it at each step, before [`Self::see`].
+    /// `silent_ms` is the age of the chain's last block.
     pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_closing: bool) {
         let (Some((_, before)), Some(seen)) = (&self.last, seen) else { return };
         if !is_closing {
@@ -162,7 +168,7 @@ impl LoadSeen {
         self.unsent.open_ms = silent_ms;
     }
 
-    /// To be called at each step, before [`Self::see`].
+    /// Records the chain's heights. Call it at each step, before [`Self::see`].
     pub(super) fn see_heights(&mut self, heights: Heights, counts: &[CommittedAt], is_closing: bool) {
         if self.first.is_none() {
             self.made_blocks = MadeBlocks::begin(heights, counts);
@@ -177,7 +183,7 @@ impl LoadSeen {
         self.made_blocks.as_ref().filter(|_| !self.is_broken)?.awaited_distance()
     }
 
-    /// `closing_ms`: when the run began to close.
+    /// Records one observation of the load. `closing_ms` is the time at which the final audit began.
     pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, closing_ms: Option<u64>) {
         let Some(seen) = seen else {
             self.is_broken |= self.first.is_some();
@@ -233,18 +239,18 @@ impl LoadSeen {
         stragglers.seen_failures.clone_from(&seen.slow_failures);
     }
 
-    /// The greatest age that a transfer can have which was sent after the first observation.
+    /// Returns the maximum age of a transfer that was sent after the first observation.
     fn longest_ms(&self, now_ms: u64) -> u64 {
         self.first.as_ref().map_or(0, |(from_ms, _)| now_ms.saturating_sub(*from_ms)) + STALE_LOAD_MS
     }
 
-    /// Whether a transfer from before the final audit has become final since this time.
+    /// Returns whether a transfer from before the final audit has become final after `since_ms`.
     pub fn has_finalized_straggler_since(&self, since_ms: u64) -> bool {
         self.stragglers.as_ref().is_some_and(|left| left.finalized_at_ms > Some(since_ms))
     }
 
-    /// Whether each measured transfer is final, or was older than this when the blocks had last been read. An open call tells
-    /// nothing yet, and times out soon.
+    /// Returns whether each measured transfer is final, or was older than `limit_ms` when the blocks were
+    /// last read. An open call prevents this, because it shows nothing yet and will time out soon.
     pub fn is_settled(&self, limit_ms: u64) -> bool {
         let is_settled = |left: &Stragglers| {
             left.open_calls == 0
@@ -253,7 +259,7 @@ impl LoadSeen {
         self.is_broken || self.last.is_none() || self.stragglers.as_ref().is_some_and(is_settled)
     }
 
-    /// What one load did between the first and the last observation.
+    /// Returns the results of the load between the first and the last observation.
     pub fn window(&self) -> Result<Window, Problem> {
         let (Some((from_ms, first)), Some((to_ms, last))) = (&self.first, &self.last) else {
             return Err(Problem::new(Reason::NoLoad, "no load ran"));
@@ -306,7 +312,7 @@ impl Window {
         transfers as f64 * 1_000.0 / self.span.lasts_ms().max(1) as f64
     }
 
-    /// A figure of the window, with what it leaves out.
+    /// Appends to `detail` the counts of the transfers that its figure leaves out.
     pub fn with_unmeasured(&self, detail: String) -> String {
         let counts = [
             (self.failed, "failed in their blocks"),
@@ -325,33 +331,33 @@ impl Window {
         parts.join("; ")
     }
 
-    /// The transfers that are slower than any limit.
+    /// Counts the lost and refused transfers, which are slower than any limit.
     pub fn never_final(&self) -> u64 {
         self.lost + self.refused
     }
 
-    /// The offered transfers that no node has refused or lost.
+    /// Counts the offered transfers that no node has refused or lost.
     pub fn kept(&self) -> u64 {
         self.offered.saturating_sub(self.never_final() + self.refused_under_faults)
     }
 
-    /// The transfers that count against `latency` and are not final.
+    /// Counts the transfers that matter for `latency` and are not final.
     pub fn unfinished(&self) -> u64 {
         self.never_final() + self.waiting
     }
 
-    /// The transfers that took longer than this, or never became final.
+    /// Counts the transfers that took longer than `limit_ms`, or never became final.
     pub fn slower_than(&self, limit_ms: u64) -> u64 {
         self.spread.above_ms(limit_ms).total() + self.never_final()
     }
 
-    /// Those of [`Self::slower_than`] that were still pending when the final audit began.
+    /// Counts the transfers of [`Self::slower_than`] that were still pending when the final audit began.
     pub fn stragglers_slower_than(&self, limit_ms: u64) -> u64 {
         self.stragglers.above_ms(limit_ms).total()
     }
 
-    /// The transfers that are missing from `committed` only because the chain was late: it has finalized them since the
-    /// final audit began, or its backlog kept them from being sent.
+    /// Counts the transfers that are missing from `committed` only because the chain was late. It has
+    /// finalized them since the final audit began, or its backlog kept them from being sent.
     pub fn delayed(&self) -> u64 {
         let late = if self.is_by_made_blocks {
             (self.spread.total() - self.waiting).saturating_sub(self.committed)
@@ -361,40 +367,45 @@ impl Window {
         late + self.throttled
     }
 
-    /// The transfers that may have become final within the window without being counted, because their call gave no id by
-    /// then or their block was not read yet. Unread blocks are taken to be as full as the others.
+    /// Estimates the transfers that may have become final within the window without being counted, because
+    /// their call had returned no id or their block had not been read. It assumes that unread blocks are as
+    /// full as the others.
     pub fn maybe_committed(&self, block_time_ms: u64) -> u64 {
         let unread_ms =
             if self.unread_at_end_ms > STALE_LOAD_MS { self.unread_at_end_ms + block_time_ms } else { 0 };
         self.unanswered + self.committed * unread_ms / self.span.lasts_ms().max(1)
     }
 
-    /// The transfers whose latencies count.
+    /// Counts the transfers whose latencies are measured.
     pub fn measured(&self) -> u64 {
         self.spread.total()
     }
 
-    /// Transfers that were not sent when they may have taken so long: behind a backlog, or in such a pause.
+    /// Counts the transfers that were not sent, and might have taken `slow_ms` or longer. They were either
+    /// throttled by a backlog, or due during a pause of at least that length.
     pub fn avoided(&self, slow_ms: u64) -> u64 {
         self.throttled + self.unsent.at_least_ms(slow_ms).total()
     }
 
-    /// Transfers that fell due at a node that had hung for so long. Some of them may be [`Self::avoided`], too.
+    /// Counts the transfers that became due at a node that had been hanging for at least `slow_ms`. Some of
+    /// them may be [`Self::avoided`], too.
     pub fn due_in_hangs(&self, slow_ms: u64) -> u64 {
         self.due_in_hangs.at_least_ms(slow_ms).total()
     }
 
-    /// Transfers that took longer than this, and may have been sent before or after the final audit began.
+    /// Counts the transfers that took longer than `limit_ms`, and may have been sent either before or after
+    /// the final audit began.
     pub fn undated_slower_than(&self, limit_ms: u64) -> u64 {
         self.undated.above_ms(limit_ms).total()
     }
 
-    /// The quantile if so many more transfers had been slower than all others; `None` if it is one of those.
+    /// Returns the quantile at `share`, assuming that `avoided` more transfers were slower than all others.
+    /// Returns `None` if the quantile is one of those, or a transfer that never became final.
     pub fn worst_latency_ms(&self, share: f64, avoided: u64) -> Option<f64> {
         self.spread.quantile_us(share, self.never_final() + avoided).map(|us| us as f64 / 1_000.0)
     }
 
-    /// The quantile at `share`, in milliseconds; `None` if that transfer never became final.
+    /// Returns the quantile at `share` in milliseconds, or `None` if that transfer never became final.
     pub fn latency_ms(&self, share: f64) -> Option<f64> {
         self.worst_latency_ms(share, 0)
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Action;
 use super::verdict::{TimelineEvent, TimelineKind};
 
-/// Events kept at most; the verdict is always among them.
+/// The maximum number of events that are kept. The verdict is added even if the timeline is full.
 const MAX_EVENTS: usize = 1_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,8 +14,8 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    /// Adds the events of one step in order of time, and returns those that there was room for. The timeline is
-    /// printed as it grows, so none is dated before an event of an earlier step.
+    /// Adds the events of one step in order of time, and returns the ones that fitted. The timeline is
+    /// printed as it grows, so no event is dated before an event of an earlier step.
     pub fn add(&mut self, mut events: Vec<TimelineEvent>) -> Vec<TimelineEvent> {
         events.sort_by_key(|event| event.at_ms);
         let last_ms = self.events.last().map_or(0, |last| last.at_ms);
@@ -58,18 +58,18 @@ impl Log {
         self.note_at(self.now_ms, kind, text);
     }
 
-    /// For what was observed late.
+    /// Adds an event that happened at `at_ms`, but was observed later.
     pub fn note_at(&mut self, at_ms: u64, kind: TimelineKind, text: impl Into<String>) {
         self.events.push(TimelineEvent { at_ms: at_ms.min(self.now_ms), kind, text: text.into() });
     }
 }
 
-/// `12.3s`
+/// Formats a duration, such as `12.3s`.
 pub(crate) fn seconds(ms: u64) -> String {
     if ms < 10_000 { format!("{:.2}s", ms as f64 / 1_000.0) } else { format!("{:.1}s", ms as f64 / 1_000.0) }
 }
 
-/// `a, b and c`, or `a, b, c, d, e and 2 more`; empty without names.
+/// Joins names as in `a, b and c`, or `a, b, c, d, e and 2 more`. Returns an empty string if there are none.
 pub(crate) fn listed(names: impl Iterator<Item = String>) -> String {
     const MOST: usize = 5;
     let mut names: Vec<String> = names.collect();

@@ -1,13 +1,15 @@
 //! The load's transfers in the blocks that the chain made between the baseline and the final audit.
 //!
-//! If finality trails the head, what becomes final in that time was sent much earlier. That count would include the baseline,
-//! or the time before the load began, and would leave out the end of the run.
+//! If finality trails the head, the transfers that become final in that time were sent much earlier. Counting
+//! them would include the baseline, or the time before the load began, and would leave out the end of the
+//! run.
 
 use serde::{Deserialize, Serialize};
 
 use super::{limits::MAX_UNFINAL_BLOCKS, observed::CommittedAt};
 
-/// A smaller distance between head and final height may be only a report that is on its way.
+/// The minimum distance between head and final height at which finality counts as trailing. A smaller
+/// distance may only mean that a report is still on its way.
 const LEAST_DISTANCE: u64 = 2;
 
 /// The chain's highest blocks at one step.
@@ -15,7 +17,7 @@ const LEAST_DISTANCE: u64 = 2;
 pub(super) struct Heights {
     pub final_height: u64,
     pub head: u64,
-    /// The widest distance between the two so far.
+    /// The widest distance between the head and the final height so far.
     pub widest_distance: u64,
 }
 
@@ -27,7 +29,7 @@ pub(super) struct MadeBlocks {
     first: Mark,
     /// The head when the final audit began.
     last: Option<Mark>,
-    /// The load's count at the last step.
+    /// The load's count of final transfers at the last step.
     committed: u64,
 }
 
@@ -39,7 +41,8 @@ struct Mark {
 }
 
 impl MadeBlocks {
-    /// To be called when the baseline ends. `None` if the chain finalizes its blocks at once, or the load has read none.
+    /// Starts counting at the end of the baseline. Returns `None` if the chain finalizes its blocks at once,
+    /// or if the load has read no block.
     pub fn begin(heights: Heights, counts: &[CommittedAt]) -> Option<Self> {
         (heights.widest_distance >= LEAST_DISTANCE && !counts.is_empty()).then_some(Self {
             usual_distance: heights.widest_distance,
@@ -63,13 +66,14 @@ impl MadeBlocks {
         }
     }
 
-    /// While some of these blocks are not counted yet, by how many blocks finality usually trails the head.
+    /// Returns by how many blocks finality usually trails the head, or `None` once all of the run's blocks
+    /// have been counted.
     pub fn awaited_distance(&self) -> Option<u64> {
         let is_counted = self.last.is_some_and(|last| last.committed.is_some());
         (!is_counted).then_some(self.usual_distance.min(MAX_UNFINAL_BLOCKS))
     }
 
-    /// The transfers in those of these blocks that are final.
+    /// Returns the number of transfers in the run's blocks that are final.
     pub fn transfers(&self) -> u64 {
         let until_last = self.last.and_then(|last| last.committed).unwrap_or(self.committed);
         self.first.committed.map_or(0, |before| until_last.saturating_sub(before))
@@ -80,8 +84,9 @@ impl MadeBlocks {
 mod tests {
     use super::*;
 
-    /// Each step is a final height and a head. The first ends the baseline, and the final audit begins with the third.
-    /// Block 16 has a hundred transfers, and each other block has one.
+    /// Returns the counted transfers. Each step is a final height and a head. The first step ends the
+    /// baseline, and the third begins the final audit. Block 16 has 100 transfers, and every other block has
+    /// one.
     fn counted(steps: &[(u64, u64)]) -> u64 {
         let count =
             |height: u64| CommittedAt { height, committed: if height < 16 { height } else { height + 99 } };

@@ -1,23 +1,24 @@
 //! The experiment's state machine: `step(state, now, observed) -> (state, actions)`.
 //!
-//! Each step adds its observations to one `record`, which all expectations read. `phases` has the plan of a
-//! run, `ending` how it ends:
-//! - Nothing passes without its `evidence`; too little of it is Invalid.
-//! - A fork is Failed, and ends the run at once. So does one block that leads two nodes to different states,
-//!   where `validity` is expected. A fork between miners is Invalid instead if an overloaded host explains it.
-//! - A fault that was not applied, not proven or not healed within [`limits::PROOF_MS`], that was violated or
-//!   that ended early is Invalid, at once; so is a chain that made no progress before the first fault.
-//! - Links that differ from the testnet's `links`, and packets that the emulation lost or let pass unshaped,
-//!   are Invalid. A link that a busy host makes slightly late counts as an overload instead.
-//! - A run that the machine spoils, such as by a full disk, is Invalid, at once.
-//! - A missed expectation is Failed, unless no operator watched, or an overloaded host ([`limits`]) explains the
-//!   delay and the chain comes back. An overload does not excuse a forbidden line, a script's exit code or a metric.
-//! - A node need not make progress while a fault holds it or cuts it off, and is judged afterwards.
-//! - An honest node that exits without a fault fails the run, unless exits are allowed. So does one that takes
-//!   final blocks back while it runs.
-//! - A node whose block stream is disconnected is not judged by its silence (Invalid).
-//! - One Failed expectation outweighs Invalid ones: it was missed under good conditions. It also outweighs a
-//!   problem that ends the run later (`proven_misses`).
+//! Each step adds its observations to one `record`, which all expectations read. The module `phases` moves a
+//! run from one phase to the next, and `ending` decides how it ends. The rules are these:
+//! - Nothing passes without `evidence`. If evidence is missing, the result is Invalid.
+//! - A fork fails the run and ends it at once. If `validity` is expected, so does a block that leads two
+//!   nodes to different states. A fork between miners is Invalid instead if an overloaded host explains it.
+//! - The run ends at once as Invalid if a fault is violated, ends early, or is not applied, proven or healed
+//!   within [`limits::PROOF_MS`]. The same happens if the chain makes no progress before the first fault.
+//! - The run is Invalid if links differ from the testnet's `links`, or if the emulation loses packets or lets
+//!   them pass unshaped. A link that a busy host makes slightly late counts as an overload instead.
+//! - A problem of the machine, such as a full disk, ends the run at once as Invalid.
+//! - A missed expectation is Failed, unless no operator was watching, or an overloaded host (see [`limits`])
+//!   explains the delay and the chain recovers. An overload does not excuse a forbidden log line, a script's
+//!   exit code or a metric.
+//! - A node does not have to make progress while a fault suspends it or cuts it off. It is judged afterwards.
+//! - An honest node that exits without a fault fails the run, unless exits are allowed. A node also fails the
+//!   run if it loses final blocks while it is running.
+//! - If a node's block stream is disconnected, its silence is not a failure, and the result is Invalid.
+//! - One Failed expectation outweighs any Invalid ones, because it was missed under good conditions. It also
+//!   outweighs a problem that ends the run later (see `proven_misses`).
 //!
 //! Every requested fault is healed before the verdict, which names each heal that was not confirmed.
 //!
@@ -103,16 +104,16 @@ use pace::Pace;
 use pressure::Pressure;
 use validity::Validity;
 
-/// The state of a run. Opaque: persist it (serde), hand it back.
+/// The state of a run. It is opaque to the caller, which persists it with serde and passes it back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
     phase: Phase,
     started_ms: u64,
     last_step_ms: u64,
-    /// When the run's clock was zero, from which faults are timed; known once the baseline has begun, and
-    /// moved on while the baseline waits for progress.
+    /// The zero of the run's clock, from which faults are timed. It is known once the baseline has begun, and
+    /// moves forward if the baseline has to wait for progress.
     zero_ms: Option<u64>,
-    /// Since when the start has waited only for blocks from before the run.
+    /// The time since which Pending has been waiting only for blocks from before the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reading_since_ms: Option<u64>,
     /// Each node's height when the baseline began.
@@ -126,7 +127,7 @@ pub struct State {
     faults: Vec<FaultState>,
     expect: Vec<Judge>,
     agreement: Agreement,
-    /// Present if the experiment expects it.
+    /// The comparison of the nodes' states, if the experiment expects `validity`.
     #[serde(default)]
     validity: Option<Validity>,
     pressure: Pressure,
@@ -138,9 +139,9 @@ pub struct State {
     /// Errors of the link emulation from before this run; `None` until the first observation of them.
     #[serde(default)]
     earlier_emulation_faults: Option<Vec<String>>,
-    /// The timeline says that finality stopped.
+    /// Whether the timeline has reported that finality stopped, and not yet that it resumed.
     silent: bool,
-    /// For the timeline, at the first step.
+    /// Notes that the first step adds to the timeline.
     #[serde(default)]
     notes: Vec<String>,
     #[serde(default)]
@@ -159,7 +160,7 @@ pub struct State {
     gaps: Gaps,
     #[serde(default, skip_serializing_if = "is_default")]
     others: Others,
-    /// Another process has taken over since the last step.
+    /// Whether another process has taken over the run since the last step.
     #[serde(default, skip_serializing_if = "is_default")]
     is_resumed: bool,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -173,28 +174,29 @@ pub struct State {
     timeline: Timeline,
 }
 
-/// Such a field is not stored, so that a state of an earlier release is written as it was.
+/// Returns whether `value` is the default. Fields with their default value are not stored, so that a state
+/// from an earlier release is written back unchanged.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// What the caller must do. Each is idempotent.
+/// An action that the caller must perform. Every action is idempotent.
 #[must_use]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Action {
-    /// Apply the fault's effect under a lease, and renew that until `HealFault`, which comes `lasts_ms` after
-    /// [`FaultObserved::applied_at_ms`]. Repeated until that is set.
+    /// Apply the fault's effect under a lease, and renew the lease until `HealFault`, which comes `lasts_ms`
+    /// after [`FaultObserved::applied_at_ms`]. The action is repeated until that field is set.
     ApplyFault(PlannedFault),
-    /// Undo it. Repeated until [`FaultObserved::healed_at_ms`] is set. May come for a fault that was never
-    /// applied.
+    /// Undo the fault. The action is repeated until [`FaultObserved::healed_at_ms`] is set, and may name a
+    /// fault that was never applied.
     HealFault { id: String },
-    /// A new event of the timeline; also in [`State::timeline`].
+    /// Show a new event of the timeline. The event is also in [`State::timeline`].
     Note(TimelineEvent),
-    /// The end. Given again by every later step.
+    /// The run has ended with this verdict. Every later step returns this action again.
     Finish(Verdict),
 }
 
-/// The first state of a run.
+/// Returns the initial state of a run.
 pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let ids: Vec<String> = experiment.faults.iter().map(|fault| fault.id.clone()).collect();
     let nodes = experiment.nodes.len();
@@ -250,15 +252,15 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     }
 }
 
-/// The nodes that a random selector chose.
+/// Describes which nodes a random selector chose.
 fn picked(pick: &Pick, names: &[String]) -> String {
     let nodes: Vec<&str> = pick.nodes.iter().map(|node| names[*node].as_str()).collect();
     format!("`{}` of {} selects {}", pick.selector, pick.fault, nodes.join(", "))
 }
 
-/// For a state that was read back after a restart of the caller: the next step repeats every action that may
-/// have been lost, and `ApplyFault` for every active fault, so that its lease is renewed. The time
-/// until that step is a gap in the record.
+/// Prepares a state that was read back after a restart of the caller. The next step repeats every action that
+/// may have been lost, and returns `ApplyFault` for every active fault so that its lease is renewed. The time
+/// until that step counts as a gap in the record.
 #[must_use]
 pub fn resume(mut state: State) -> State {
     state.faults.iter_mut().for_each(FaultState::resume);
@@ -268,7 +270,8 @@ pub fn resume(mut state: State) -> State {
     state
 }
 
-/// One step. Call it several times a second: gaps above [`limits::STEP_GAP_MS`] count as an overloaded host.
+/// Advances the run by one step. Call it several times a second, because a gap longer than
+/// [`limits::STEP_GAP_MS`] counts as an overloaded host.
 pub fn step(state: &State, now_ms: u64, observed: &Observed) -> (State, Vec<Action>) {
     let mut next = state.clone();
     if let Some(verdict) = &next.verdict {
@@ -290,56 +293,57 @@ impl State {
         self.phase
     }
 
-    /// When the run began.
+    /// Returns the time at which the run began.
     pub fn started_ms(&self) -> u64 {
         self.started_ms
     }
 
-    /// The time of the last step: a stored state has nothing later.
+    /// Returns the time of the last step. The state contains no later observation.
     pub fn last_step_ms(&self) -> u64 {
         self.last_step_ms
     }
 
-    /// Every fault that was requested so far.
+    /// Returns every fault that has been requested so far.
     pub fn faults(&self) -> impl Iterator<Item = &FaultState> {
         self.faults.iter().filter(|fault| fault.requested_at_ms.is_some())
     }
 
-    /// What happened so far, in the order of observation; bounded.
+    /// Returns the events so far, in the order in which they were observed. Their number is bounded.
     pub fn timeline(&self) -> &[TimelineEvent] {
         &self.timeline.events
     }
 
-    /// The exits of the nodes' processes so far; bounded.
+    /// Returns the exits of the nodes' processes so far. Their number is bounded.
     pub fn process_exits(&self) -> &[ExitEvent] {
         self.nodes.exits.events()
     }
 
-    /// The highest final height that the node has reported; 0 without one.
+    /// Returns the highest final height that the node has reported, or 0 if it has reported none.
     pub fn final_height(&self, node: &str) -> u64 {
         self.nodes.list.iter().find(|known| known.name == node).map_or(0, |known| known.height)
     }
 
-    /// When the run's clock was zero, once the baseline has begun. It may still move until the baseline is
-    /// over.
+    /// Returns the zero of the run's clock, once the baseline has begun. It may still move until the baseline
+    /// is over.
     pub fn zero_ms(&self) -> Option<u64> {
         self.zero_ms
     }
 
-    /// Requested faults whose heal has not begun: their leases must be renewed.
+    /// Returns the requested faults whose heal has not begun. The caller must renew their leases.
     pub fn active_faults(&self) -> impl Iterator<Item = &PlannedFault> {
         self.faults.iter().filter(|fault| fault.is_active()).map(|fault| &fault.plan)
     }
 
-    /// Gives a fault other nodes, unless it has been requested.
+    /// Replaces the effect of a fault, so that it targets other nodes. Does nothing if the fault has already
+    /// been requested.
     pub fn aim(&mut self, fault: usize, effect: Effect) {
         if let Some(fault) = self.faults.get_mut(fault).filter(|fault| fault.requested_at_ms.is_none()) {
             fault.plan.effect = effect;
         }
     }
 
-    /// Whether the run waits for an [audit](Observed::audit): at its end, and in a baseline that is overdue,
-    /// since a node that stands still may hold another chain.
+    /// Returns whether the run is waiting for an [audit](Observed::audit). It does so at its end, and also
+    /// when the baseline is overdue, because a node that makes no progress may be on a different chain.
     pub fn wants_audit(&self) -> bool {
         let is_overdue =
             |zero_ms: u64| self.last_step_ms > zero_ms + self.baseline_ms + limits::BASELINE_AUDIT_MS;
@@ -347,12 +351,13 @@ impl State {
         (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.has_no_expectations()
     }
 
-    /// Whether the run keeps watching after a miss on an overloaded host, and needs [`NodeObserved::cpu_wait`].
+    /// Returns whether the run keeps watching after a miss on an overloaded host, for which it needs
+    /// [`NodeObserved::cpu_wait`].
     pub fn is_watching(&self) -> bool {
         self.ending.is_none() && self.expect.iter().any(Judge::is_watching)
     }
 
-    /// Whether some node has reported a block to this run.
+    /// Returns whether any node has reported a block to this run.
     pub fn has_blocks(&self) -> bool {
         self.nodes.height > 0
     }
@@ -361,7 +366,8 @@ impl State {
         self.verdict.as_ref()
     }
 
-    /// Returns whether the run has no expectations. Such a run waits for no node and says nothing about the chain.
+    /// Returns whether the run has no expectations. Such a run waits for no node and says nothing about the
+    /// chain.
     fn has_no_expectations(&self) -> bool {
         self.expect.is_empty()
     }

@@ -21,16 +21,17 @@ use super::verdict::TimelineKind;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Nodes {
     pub list: Vec<NodeState>,
-    /// The highest final height on any node, and when a node first had it.
+    /// The highest final height on any node.
     pub height: u64,
+    /// The time at which a node first had that height.
     pub advanced_at_ms: Option<u64>,
-    /// The exits until this time are shown, but do not count.
+    /// The exits up to this time are shown, but do not count.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub exits_forgotten_at_ms: u64,
-    /// How soon that can have been, if the time of that block is not known.
+    /// The earliest possible value of `advanced_at_ms`, if the time of the highest block is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advanced_earliest_ms: Option<u64>,
-    /// How late that block may have been read.
+    /// How late the highest block may have been read.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub advanced_lag_ms: u64,
     #[serde(default, skip_serializing_if = "super::is_default")]
@@ -48,55 +49,56 @@ pub(crate) struct NodeState {
     pub name: String,
     pub up: bool,
     pub following: bool,
-    /// When it was last not `following`, it made blocks faster than its stream delivered them.
+    /// Whether it made blocks faster than its stream delivered them, the last time that it was not
+    /// `following`.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub outran_stream: bool,
     restarts: Option<u32>,
-    /// Its restarts when a fault last kept it down; `None` again once it runs, and that fault is over.
+    /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
     #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
     restarts_when_kept_down: Option<u32>,
-    /// It has been seen running: from then on its absence is an exit.
+    /// Whether the node has been seen running. From then on, its absence counts as an exit.
     was_up: bool,
     /// When its last exit was observed.
     pub exited_at_ms: Option<u64>,
     /// When it was last seen down or restarted, or a fault kept it down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interrupted_at_ms: Option<u64>,
-    /// Since when only a user would start it again.
+    /// The time since which it has been down in such a way that only a user would start it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stays_down_since_ms: Option<u64>,
     /// The highest height that it has reported.
     pub height: u64,
-    /// It has reported every height from this one to that.
+    /// The node has reported every height from this one up to `height`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     since_height: Option<u64>,
     pub last_final_at_ms: Option<u64>,
-    /// Of a Byzantine node, of which nothing else is believed or expected.
+    /// How often a Byzantine node has attacked. Nothing else is believed or expected of such a node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attack_acts: Option<u64>,
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_light: bool,
-    /// Its votes, where validators are elected.
+    /// The node's voting power, on a chain whose validators are elected.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub power: u64,
-    /// What has ended its process, or is about to; `None` again once a new process runs.
+    /// What has ended its process, or is about to. This is reset once a new process runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
-    /// Its first exit without a fault after the start, if the backend has confirmed one.
+    /// The node's first exit without a fault during the run, if the backend has confirmed one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<Exit>,
     /// The id of the newest exit of one of its processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     last_exit_id: Option<u64>,
-    /// The backend has not known its exits since the run began.
+    /// Whether the backend has not known the node's exits at any time since the run began.
     #[serde(default, skip_serializing_if = "super::is_default")]
     awaits_earlier_exits: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts_by_hand: Option<u32>,
-    /// Since when it runs, and its blocks are not observed.
+    /// The time since which the node has been running without its blocks being observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unwatched_since_ms: Option<u64>,
-    /// A report that arrives until the end of this time may be of a block from its beginning.
+    /// A report that arrives by the end of this span may be of a block from as early as the span's start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Span>,
     #[serde(flatten)]
@@ -107,9 +109,9 @@ pub(crate) struct NodeState {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Ended {
-    /// A fault or a user has asked for its end. A paused node ends only when it is resumed.
+    /// A fault or a user has asked the process to exit. A paused node exits only when it is resumed.
     Asked,
-    /// And it was seen to end.
+    /// The process was asked to exit, and was seen to do so.
     AsAsked,
     ByItself,
 }
@@ -118,9 +120,9 @@ enum Ended {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exit {
     pub at_ms: u64,
-    /// As the backend says it: `killed (9)`.
+    /// The exit status as the backend reports it, such as `killed (9)`.
     pub how: String,
-    /// A fault had asked it to end, and it has crashed in doing so.
+    /// Whether the node crashed during a shutdown that a fault had requested.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_in_shutdown: bool,
     /// The process that has caused it, if the backend has recorded that.
@@ -133,7 +135,7 @@ impl Exit {
         Self { at_ms, how, is_in_shutdown: false, process: None }
     }
 
-    /// The record of a process and the status of its node may arrive in either order.
+    /// Fills in `process` from the recorded exits, which may arrive before or after the node's status.
     fn find_process(&mut self, recorded: &[ExitObserved]) {
         let explains = |exit: &&ProcessExit| {
             let fits = if self.is_in_shutdown { exit.crashed } else { exit.cause == ExitCause::ByItself };
@@ -150,17 +152,17 @@ impl Exit {
 #[expect(clippy::struct_excessive_bools, reason = "several faults may hold a node in different ways")]
 pub(crate) struct Suspension {
     pub is_suspended: bool,
-    /// It has no process then.
+    /// Whether a fault keeps the node down, so that it has no process.
     pub is_ended: bool,
-    /// The same after this step, whose observations may have shown that the fault is over.
+    /// The value of `is_ended` after this step, whose observations may have shown that the fault is over.
     pub stays_ended: bool,
-    /// It can make no block, although the fault does not end the whole node.
+    /// Whether the node cannot make blocks, although the fault does not keep the whole node down.
     pub is_frozen: bool,
-    /// Only sidecars are killed or paused, so the node may go on.
+    /// Whether only sidecars are killed or paused, so that the node may still make progress.
     pub is_partial: bool,
 }
 
-/// What the nodes' reports are added to.
+/// The trackers to which the nodes' reports are added.
 pub(crate) struct Books<'a> {
     pub agreement: &'a mut Agreement,
     pub validity: Option<&'a mut Validity>,
@@ -174,12 +176,12 @@ impl Nodes {
         Self { list, ..Self::default() }
     }
 
-    /// The earliest time at which the highest block can have become final.
+    /// Returns the earliest time at which the highest block can have become final.
     pub fn advanced_earliest_ms(&self) -> Option<u64> {
         self.advanced_earliest_ms.or(self.advanced_at_ms)
     }
 
-    /// No node was watched from this time on.
+    /// Records that no node was watched from `from_ms` until now.
     pub fn unwatched_since(&mut self, from_ms: u64, now_ms: u64) {
         for node in &mut self.list {
             let unread_ms = node.backlog.map(|backlog| backlog.from_ms);
@@ -188,7 +190,7 @@ impl Nodes {
         }
     }
 
-    /// `suspensions` is by node.
+    /// Records one step's observations, and returns the new blocks. `suspensions` is indexed by node.
     pub fn see(
         &mut self,
         log: &mut Log,
@@ -270,7 +272,7 @@ impl Nodes {
         fresh
     }
 
-    /// For each honest node, how late polls have lately shown its blocks; 0 if they were in time.
+    /// Returns for each honest node how late polls have recently shown its blocks, or 0 if they were on time.
     pub fn poll_lags_ms(&self) -> impl Iterator<Item = u64> {
         self.list.iter().filter(|node| node.is_honest()).map(|node| node.polls.lag_ms)
     }
@@ -279,7 +281,7 @@ impl Nodes {
         &self.list[index].name
     }
 
-    /// What nodes did before the baseline does not count: their pods may still have been replaced.
+    /// Discards the exits so far. Before the baseline, the nodes' pods may still be replaced.
     pub fn forget_exits(&mut self, now_ms: u64) {
         self.exits_forgotten_at_ms = now_ms;
         self.list.iter_mut().for_each(|node| node.exit = None);
@@ -291,7 +293,7 @@ impl NodeState {
         self.attack_acts.is_none()
     }
 
-    /// Whether it can be counted on to vote, and to pass votes and blocks on.
+    /// Returns whether the node can be relied on to vote, and to relay votes and blocks.
     pub fn relays(&self) -> bool {
         self.is_honest() && !self.is_light
     }
@@ -300,27 +302,28 @@ impl NodeState {
         self.since_height.is_some_and(|since| (since..=self.height).contains(&height))
     }
 
-    /// It runs, and reports its blocks.
+    /// Returns whether the node is running and reports its blocks.
     pub fn is_watched(&self) -> bool {
         self.up && self.following
     }
 
-    /// Its process has ended. A node that is only not reported may still run.
+    /// Returns whether its process is known to have exited. A node that is merely not reported may still run.
     pub fn is_known_down(&self) -> bool {
         !self.up && matches!(self.ended, Some(Ended::AsAsked | Ended::ByItself))
     }
 
-    /// It has no process because a fault or a user has ended it.
+    /// Returns whether the node has no process because a fault or a user has stopped it.
     pub fn is_down_as_asked(&self) -> bool {
         !self.up && self.ended == Some(Ended::AsAsked)
     }
 
-    /// A fault has released it, and its new process has ended by itself.
+    /// Returns whether a fault has released the node, and its new process has exited by itself.
     pub fn has_failed_to_return(&self) -> bool {
         self.restarts_when_kept_down.is_some() && self.ended == Some(Ended::ByItself)
     }
 
-    /// A process that ends at its start may never be seen running, or only before its fault is seen to be over.
+    /// Detects a process that exits right after its start. Such a process may never be seen running, or only
+    /// before its fault is seen to be over.
     fn see_return(&mut self, log: &mut Log, seen: &NodeObserved) {
         if seen.is_kept_down {
             self.restarts_when_kept_down = self.restarts_when_kept_down.max(Some(seen.restarts));
@@ -340,18 +343,19 @@ impl NodeState {
         seen.up && self.restarts.is_some_and(|before| seen.restarts > before)
     }
 
-    /// Whether a user has asked for its restart since the last step.
+    /// Returns whether a user has asked for the node's restart since the last step.
     pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
-    /// Its own process and its sidecars, as far as they have exited since the last step.
+    /// Returns which of the node's own process and its sidecars have exited since the last step.
     pub fn newly_exited<'a>(&self, seen: &'a NodeObserved) -> impl Iterator<Item = &'a str> + use<'a> {
         let new = exits::after(self.last_exit_id, &seen.exits).iter();
         new.filter(|new| new.exit.child_of.is_none()).map(|new| new.exit.process.as_str())
     }
 
-    /// What is recorded before the node was first seen running, or before its exits were first known, is not from this run.
+    /// Returns the exits since the last step. Exits from before the node was first seen running, or before
+    /// its exits were first known, do not belong to this run.
     fn new_exits<'a>(&mut self, seen: &'a NodeObserved) -> &'a [ExitObserved] {
         let new = exits::after(self.last_exit_id, &seen.exits);
         self.last_exit_id = new.last().map(|newest| newest.id).or(self.last_exit_id);
@@ -360,8 +364,8 @@ impl NodeState {
         if are_earlier { &[] } else { new }
     }
 
-    /// A process that exits by itself counts at once: the node may still run for long while its other processes are
-    /// shut down.
+    /// Records the first crash or unexpected exit. It counts at once, because the node may keep running for a
+    /// long time while its other processes are shut down.
     fn see_exits(&mut self, now_ms: u64, new_exits: &[ExitObserved], is_expected: bool) {
         for ExitObserved { exit, .. } in new_exits {
             let is_in_shutdown = exit.is_crash_in_shutdown();
@@ -447,7 +451,7 @@ impl NodeState {
         }
     }
 
-    /// Returns a gap in its blocks that has just ended.
+    /// Tracks the node's block stream, and returns a gap in it that has just ended.
     fn see_stream(&mut self, now_ms: u64, is_suspended: bool) -> Option<Span> {
         if self.up && !self.following && !is_suspended {
             self.unwatched_since_ms.get_or_insert(now_ms);

@@ -12,29 +12,31 @@ use super::reason::Problem;
 /// Everything observed since the last step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Observed {
-    /// One for each node of the testnet, in any order; a node that is left out counts as not running.
+    /// The nodes of the testnet, in any order. A node that is left out counts as not running.
     pub nodes: Vec<NodeObserved>,
-    /// One for each requested fault, from `ApplyFault` until the run's end.
+    /// The requested faults. Each one is listed from its `ApplyFault` until the end of the run.
     pub faults: Vec<FaultObserved>,
-    /// The faults of users and of other runs, also those that were healed lately.
+    /// The manual faults and the faults of other runs, including those that were healed recently.
     #[serde(default)]
     pub other_faults: Vec<OtherFault>,
-    /// A link without a fault that differs from the testnet's `links`, as one sentence.
+    /// A sentence that describes a link which has no fault, but differs from the testnet's `links`.
     #[serde(default)]
     pub link_problem: Option<String>,
-    /// Present if all such links have the right settings, and are only slightly late.
+    /// The cause of the lateness, if all such links have the right settings and are only slightly late.
     #[serde(default)]
     pub link_lateness: Option<Lateness>,
     /// Every error of the link emulation so far, one sentence each; `None` before the first measurement.
     #[serde(default)]
     pub emulation_faults: Option<Vec<String>>,
-    /// The testnet's own load since it started, if there is one.
+    /// The counts of the testnet's own load since it started, if there is such a load.
     #[serde(default)]
     pub load: Option<LoadObserved>,
-    /// One for each of the latest blocks that this load has read, ascending. Unlike `load`, the run's state keeps no copy of it.
+    /// The count of final transfers at each of the latest blocks that the load has read, in ascending order.
+    /// The run's state keeps a copy of `load`, but not of this list.
     #[serde(default)]
     pub committed_by_height: Vec<CommittedAt>,
-    /// Present whenever the testnet's own load runs, also if no expectation needs `load`.
+    /// The accepted transactions. This is set whenever the testnet's own load runs, even if no expectation
+    /// needs `load`.
     #[serde(default)]
     pub accepted: Option<Accepted>,
     #[serde(default)]
@@ -43,23 +45,24 @@ pub struct Observed {
     pub branches: Branches,
     #[serde(default)]
     pub downloaded: Option<Downloaded>,
-    /// Who validates now; empty if that is not known.
+    /// The names of the current validators. The list is empty if they are not known.
     #[serde(default)]
     pub validators: Vec<String>,
-    /// The answers of an audit that has ended since the last step. To be made, again and again, while
-    /// [`State::wants_audit`](super::State::wants_audit).
+    /// The answers of an audit that has ended since the last step. The caller must repeat the audit for as
+    /// long as [`State::wants_audit`](super::State::wants_audit) is true.
     #[serde(default)]
     pub audit: Option<Vec<Audited>>,
-    /// By their places among the expectations, the checks for which the caller works, with their news.
+    /// The updates of each check that the caller is working on, keyed by the check's index among the
+    /// expectations.
     #[serde(default)]
     pub checks: BTreeMap<usize, Vec<super::Checked>>,
-    /// The baseline has to wait, such as for logs to be opened. The caller limits that time.
+    /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.
     #[serde(default)]
     pub is_preparing: bool,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
-    /// Why nothing counts that the chain does from now on, such as a full disk.
+    /// A problem, such as a full disk, after which nothing that the chain does counts any more.
     #[serde(default)]
     pub spoiled: Option<Problem>,
 }
@@ -68,80 +71,83 @@ pub struct Observed {
 #[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub struct NodeObserved {
     pub name: String,
-    /// Its process runs, as the backend reports.
+    /// Whether its process is running, according to the backend.
     pub up: bool,
     /// How often the backend or a user has restarted it.
     pub restarts: u32,
-    /// How its process has ended, if the backend knows that it has: `exited (1)`.
+    /// How its process has exited, such as `exited (1)`, if the backend knows that it has.
     #[serde(default)]
     pub ending: Option<String>,
-    /// How it has crashed when a fault of this run asked it to end: `killed (6)`. This follows from the node's own
-    /// status, so it is also known without `exits`, as in a pod of an earlier release.
+    /// How it crashed when a fault of this run asked it to shut down, such as `killed (6)`. This follows from
+    /// the node's own status, so it is known even without `exits`, as in a pod of an earlier release.
     #[serde(default)]
     pub crash_in_shutdown: Option<String>,
-    /// The latest exits of its processes, oldest first. They are reported again at each step, and may be from before
-    /// the run.
+    /// The latest exits of its processes, oldest first. They are reported again at each step, and may be from
+    /// before the run.
     #[serde(default)]
     pub exits: Vec<ExitObserved>,
-    /// The backend has yet to learn of them.
+    /// Whether the backend does not know the node's `exits` yet.
     #[serde(default)]
     pub are_exits_unknown: bool,
-    /// The backend keeps it down for a fault, which may be one by hand or of another experiment.
+    /// Whether the backend keeps the node down for a fault. That may be a manual fault, or a fault of another
+    /// experiment.
     #[serde(rename = "is_held_down", default)]
     pub is_kept_down: bool,
-    /// It has exited, and only a user would start it again.
+    /// Whether the node has exited, and only a user would start it again.
     #[serde(default)]
     pub stays_down: bool,
     /// How often a user has asked for its restart.
     #[serde(default)]
     pub restarts_by_hand: u32,
-    /// Its block stream is connected: without new blocks, the node has finalized none.
+    /// Whether its block stream is connected. If so, the absence of new blocks means that it has finalized
+    /// none.
     pub following: bool,
-    /// It is not `following` only because it makes blocks faster than its stream delivers them.
+    /// Whether `following` is false only because the node makes blocks faster than its stream delivers them.
     #[serde(default)]
     pub outruns_stream: bool,
-    /// It is called, and has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
+    /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     #[serde(default)]
     pub is_mute: bool,
-    /// What was measured since the last step. Only needed while [`State::is_watching`](super::State::is_watching).
+    /// The CPU wait that was measured since the last step. It is needed only while
+    /// [`State::is_watching`](super::State::is_watching) is true.
     #[serde(default)]
     pub cpu_wait: CpuWait,
-    /// Highest final height it reported, ever.
+    /// The highest final height that the node has ever reported.
     pub final_height: u64,
-    /// Only for a node whose blocks are found by polls: every block that was final at this time has been reported. It is 0
-    /// while a block is known that has not been read.
+    /// A time such that every block that was final by then has been reported. It is set only if the node's
+    /// blocks are found by polling, and is 0 while a known block has not been read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_until_ms: Option<u64>,
-    /// How far its head is above its final height, by its last status.
+    /// The distance between its head and its final height, according to its last status.
     #[serde(default)]
     pub unfinal_blocks: u64,
-    /// Newly final blocks since the last step, ascending. A block may be reported again.
+    /// The blocks that became final since the last step, in ascending order. A block may be reported again.
     pub new_blocks: Vec<FinalBlock>,
-    /// Its best branch above its final block. Only `converge` needs it.
+    /// The node's best branch above its final block. Only `converge` needs it.
     #[serde(default)]
     pub branch: Vec<BranchBlock>,
-    /// When the request was sent that `branch` answers.
+    /// The time at which the request for `branch` was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_asked_at_ms: Option<u64>,
-    /// Blocks that were final but could not be reported here (a bounded buffer overflowed), since the last
-    /// step.
+    /// The number of final blocks since the last step that could not be reported here, because a bounded
+    /// buffer overflowed.
     pub lost_blocks: u64,
-    /// The last time that it has told a final height below a block of its open stream.
+    /// The latest occasion on which the node reported a final height below a block from its open stream.
     #[serde(default)]
     pub fall: Option<Fall>,
-    /// Connected neighbours.
+    /// The number of connected neighbours.
     pub peers: u32,
-    /// One of them is honest, and was chosen by this node or by its topology.
+    /// Whether one of its peers is honest, and was chosen by this node or by its topology.
     pub has_honest_peer: bool,
-    /// It has skipped the blocks before this height, so their absence is no loss.
+    /// The height at which the node joined. It skipped the earlier blocks, so they do not count as lost.
     pub joined_height: u64,
     pub conduct: ConductObserved,
-    /// Its votes, if it is among [`Observed::validators`].
+    /// The node's voting power, if it is among [`Observed::validators`].
     #[serde(default)]
     pub power: u64,
 }
 
-/// What is known about the cause of a late link, from the most to the least.
+/// What is known about the cause of a late link. The best-explained variant comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Lateness {
     /// The link agent has measured that it releases the packets late.
@@ -150,7 +156,7 @@ pub enum Lateness {
     Unexplained,
 }
 
-/// How long a node's processes have waited for a processor. Both are 0 where that cannot be measured.
+/// How long a node's processes have waited for a processor. Both fields are 0 if that cannot be measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuWait {
     pub measured_ms: u64,
@@ -159,7 +165,7 @@ pub struct CpuWait {
 }
 
 impl CpuWait {
-    /// Whether the processes spent most of the measured time waiting.
+    /// Returns whether the processes spent most of the measured time waiting.
     pub(crate) fn is_starved(self) -> bool {
         2 * self.waited_ms > self.measured_ms
     }
@@ -172,13 +178,14 @@ pub struct BranchBlock {
     pub id: [u8; 32],
 }
 
-/// A node's final height has fallen.
+/// A decrease of a node's final height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fall {
     pub from: u64,
     pub to: u64,
-    /// When it showed the block at `from`, and when it first told less.
+    /// The time at which the node reported the block at height `from`.
     pub shown_at_ms: u64,
+    /// The time at which the node first reported a lower height.
     pub at_ms: u64,
 }
 
@@ -186,45 +193,53 @@ pub struct Fall {
 pub enum ConductObserved {
     #[default]
     Honest,
-    /// Honest, and computes no state.
+    /// An honest node that does not compute state.
     Light,
-    /// With the acts of its attack during this run. An operator that takes the run over counts from zero again.
+    /// A Byzantine node, with the number of times that it has attacked during this run. An operator that
+    /// takes over the run counts from zero again.
     Byzantine(u64),
 }
 
-/// The best branches of the honest nodes that answer. With validators each ends at its final block.
+/// A summary of the best branches of the honest nodes that answer. On a chain with validators, each branch
+/// ends at its node's final block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Branches {
-    /// The height of the highest block, and of the highest that all have.
+    /// The height of the highest block on any node.
     pub top: u64,
+    /// The height of the highest block that all nodes have.
     pub agreed: u64,
-    /// Blocks that were mined during the run, those of them that have lost, and the longest branch of those.
+    /// The number of blocks that were mined during the run.
     pub mined: u64,
+    /// The number of mined blocks that lost to another branch.
     pub stale: u64,
+    /// The length of the longest branch that lost.
     pub deepest: u64,
-    /// Blocks that were first seen when they were final: their rivals, if any, are not counted.
+    /// The number of blocks that were already final when they were first seen. Any competing blocks at their
+    /// heights are not counted.
     #[serde(default)]
     pub unseen: u64,
 }
 
-/// How the run's download has ended, or that it is overdue.
+/// The state of the run's download, once it has ended or is overdue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Downloaded {
-    /// With leechers it is repeated: `alone` is the speed of the honest nodes without them.
+    /// The download is complete. If there are leechers, it is done twice, and `alone` is the speed of the
+    /// honest nodes without them.
     Whole {
         speeds: Speeds,
         alone: Option<u64>,
     },
-    /// It goes on after its limit.
+    /// The download is still running after its limit.
     Overdue {
         detail: String,
     },
-    /// It has ended after its limit. The sentence says what a node had at the limit.
+    /// The download ended after its limit. The text says how much a node had at the limit.
     Late(String),
     NotBegun(String),
 }
 
-/// Bytes a second, the mean of the nodes, until the last honest one has the file.
+/// The mean download speeds of the nodes in bytes per second, measured until the last honest node has the
+/// file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Speeds {
     pub honest: u64,
@@ -232,23 +247,23 @@ pub struct Speeds {
     pub took_ms: u64,
 }
 
-/// Transfers whose origin the spies have guessed, since the testnet's start.
+/// The counts of transfers whose origin the spies have guessed since the testnet started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guesses {
     pub all: u64,
     pub right: u64,
 }
 
-/// What a node has answered when it was asked anew, by another path than its block stream.
+/// A node's answer to an audit, which asks the node directly and does not rely on its block stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audited {
     pub name: String,
     pub final_height: u64,
-    /// `None` before its first block.
+    /// The id of its newest final block, or `None` before its first block.
     pub final_id: Option<String>,
-    /// Another block that streams have shown at that height, also before the run.
+    /// The id of a different block that the streams have shown at that height, during or before the run.
     pub streamed_id: Option<String>,
-    /// The lowest of its older final blocks that has changed.
+    /// The lowest of the node's older final blocks that has changed.
     #[serde(default)]
     pub replaced: Option<Replaced>,
 }
@@ -277,31 +292,34 @@ pub struct FinalBlock {
     pub height: u64,
     /// The chain's own text for the block's id.
     pub id: String,
-    /// When this node finalized it, by the observer's clock.
+    /// When this node finalized the block, according to the observer's clock.
     pub at_ms: u64,
-    /// `at_ms` is when its report arrived, which after a break of the stream may be much later.
+    /// Whether `at_ms` is the time at which the report arrived. That may be much too late if the stream was
+    /// interrupted.
     #[serde(default)]
     pub is_timed_on_arrival: bool,
-    /// The node reports no times, so `at_ms` is at best when a poll showed the block.
+    /// Whether the node reports no times, so that `at_ms` is at best the time at which a poll showed the
+    /// block.
     #[serde(default)]
     pub is_polled: bool,
-    /// It may have been final for so long before a poll showed it.
+    /// How long the block may already have been final when a poll showed it.
     #[serde(default)]
     pub poll_lag_ms: u64,
-    /// The chain's own text for the state after it, as this node computed it; `None` if the node does not
-    /// report it.
+    /// The chain's own text for the state after the block, as this node computed it, or `None` if the node
+    /// does not report it.
     #[serde(default)]
     pub state_root: Option<String>,
 }
 
 impl Observed {
-    /// The node of this name. As a rule it has the same index as in the testnet.
+    /// Returns the node with this name. It tries `index` first, because a node usually has the same index
+    /// here as in the testnet.
     pub(crate) fn node(&self, index: usize, name: &str) -> Option<&NodeObserved> {
         self.nodes.get(index).into_iter().chain(&self.nodes).find(|seen| seen.name == name)
     }
 }
 
-/// How many transfers of a load were final with the block of this height.
+/// The number of a load's transfers that were final up to and including the block at this height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedAt {
     pub height: u64,
@@ -318,45 +336,50 @@ pub struct Accepted {
 /// Counts of a load since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadObserved {
-    /// Finalized transfers.
+    /// The number of finalized transfers.
     pub committed: u64,
-    /// Those that have failed in their blocks.
+    /// The number of transfers that failed in their blocks.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
-    /// From submit to finality.
+    /// The times from submission to finality.
     pub latencies: LatencyHistogram,
-    /// The transfers that its rate has required.
+    /// The number of transfers that were due at the load's rate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub offered: u64,
-    /// Of these, those that were never sent though the chain may have taken them: their node did not answer,
-    /// or the sender was too slow.
+    /// The number of due transfers that were never sent although the chain might have accepted them, because
+    /// their node did not answer or the sender was too slow.
     #[serde(default, skip_serializing_if = "is_default")]
     pub not_sent: u64,
-    /// Those that were never sent because too many earlier ones were not final.
+    /// The number of due transfers that were never sent because too many earlier ones were not final.
     #[serde(rename = "held_back", default, skip_serializing_if = "is_default")]
     pub throttled: u64,
     /// The ages of the transfers that were sent and are not final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: LatencyHistogram,
-    /// The ages of the calls that ask a node to make a transfer, and have no answer yet. The transfer may be final already.
+    /// The ages of the unanswered calls that ask a node to make a transfer. The transfer of such a call may
+    /// already be final.
     #[serde(default, skip_serializing_if = "is_default")]
     pub open_calls: LatencyHistogram,
-    /// For how long a final block has been known whose transactions are not read yet. Transfers that seem to wait may be in it.
+    /// How long a final block has been known without its transactions being read. It may contain transfers
+    /// that seem to be waiting.
     #[serde(default, skip_serializing_if = "is_default")]
     pub unread_ms: u64,
-    /// Such calls that have failed, but not at once, by how long they took.
+    /// The durations of the calls to make a transfer that failed, except those that failed at once.
     #[serde(default, skip_serializing_if = "is_default")]
     pub slow_failures: LatencyHistogram,
-    /// The part of `latencies` that was final before such a call was answered, and is known only since then.
+    /// The part of `latencies` for transfers that were final before their call was answered. These latencies
+    /// became known only with the answer.
     #[serde(default, skip_serializing_if = "is_default")]
     pub final_before_answer: LatencyHistogram,
-    /// The transfers that fell due while their node hung, by how long it had hung. They were sent late or never.
+    /// The transfers that became due while their node was hanging, by how long it had been hanging. They were
+    /// sent late or never.
     #[serde(default, skip_serializing_if = "is_default")]
     pub due_in_hangs: LatencyHistogram,
-    /// The transfers that a node accepted and the chain has lost, by their age when they were given up.
+    /// The transfers that a node accepted and the chain then lost, by their age when the load gave up on
+    /// them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lost: LatencyHistogram,
-    /// By the name of the node.
+    /// The transfers that were not accepted, keyed by the name of the node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub send_errors: BTreeMap<String, SendErrors>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -366,11 +389,12 @@ pub struct LoadObserved {
 /// The transfers that one node did not accept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendErrors {
-    /// Without the refusals that the load has caused, such as duplicates.
+    /// The number of refusals, excluding those that the load itself caused, such as duplicates.
     pub refused: u64,
-    /// The call gave neither an id nor an error. The node or the expression `send` may be at fault.
+    /// The number of calls that returned neither an id nor an error. The cause may be the node, or the
+    /// expression `send`.
     pub unusable: u64,
-    /// The refusals whose error says that the load has caused them.
+    /// The number of refusals whose error says that the load caused them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub blamed_on_load: u64,
 }
@@ -381,24 +405,26 @@ pub struct FaultObserved {
     pub id: String,
     /// When its last rule was in place, or when the last node that it shuts down was down.
     pub applied_at_ms: Option<u64>,
-    /// Drop counters, silence and control probes show that it does what is configured.
+    /// Whether drop counters, silence and control probes show that the fault does what is configured.
     pub proven: bool,
-    /// What its evidence lacks, as a sentence, while it is not proven.
+    /// A sentence that says which evidence is missing, while the fault is not proven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
-    /// Each time it did not, while it was in force: a probe crossed, a rule vanished. One sentence each.
+    /// One sentence for each time that the fault did not work while it was in force, for example because a
+    /// probe crossed a cut link or a rule vanished.
     pub violations: Vec<String>,
-    /// When its rules were gone.
+    /// When its rules were removed.
     pub healed_at_ms: Option<u64>,
-    /// Probes show that its links are open again, except those that another fault cuts.
+    /// Whether probes show that its links are open again, except those that another fault cuts.
     pub confirmed_open: bool,
-    /// An upgrade whose nodes run again, and that the versions which they report can still prove. Or an active clock or
-    /// disk fault whose proof waits for a node that another fault holds.
+    /// Whether the proof may still come. This applies to an upgrade whose nodes are running again, and which
+    /// the versions that they report can still prove. It also applies to an active clock or disk fault whose
+    /// proof waits for a node that another fault suspends.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_proof_pending: bool,
 }
 
-/// A fault that is not the run's own.
+/// A fault that does not belong to this run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherFault {
     pub description: String,
@@ -409,12 +435,13 @@ pub struct OtherFault {
 /// How busy the observer's host was since the last step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct HostPressure {
-    /// How late a thread woke that slept for 10 ms: 99th percentile and worst.
+    /// The 99th percentile of how late a thread woke up from a sleep of 10 ms.
     pub lag_p99_ms: f64,
+    /// The maximum of the same delay.
     pub lag_max_ms: f64,
-    /// Share of the time, 0 to 1, in which some task waited for a CPU; `None` if the kernel does not report
-    /// it.
+    /// The share of the time, from 0 to 1, in which some task waited for a CPU, or `None` if the kernel does
+    /// not report it.
     pub cpu_pressure: Option<f64>,
-    /// Share of the CPUs' time, 0 to 1, that the hypervisor gave to others.
+    /// The share of the CPU time, from 0 to 1, that the hypervisor gave to other machines.
     pub steal: Option<f64>,
 }

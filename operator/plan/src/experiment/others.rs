@@ -1,5 +1,5 @@
-//! Faults that are not the run's own and began during it, such as those by hand. One that was in force before is
-//! part of what the baseline has shown to work.
+//! Tracks the faults that began during the run but do not belong to it, such as manual faults. A fault that
+//! was already in force is one of the conditions under which the baseline has shown the chain to work.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +11,10 @@ use super::{
     verdict::TimelineKind,
 };
 
-/// A further one extends the time of the last: the error is towards Invalid.
+/// The maximum number of faults that are kept. Any further fault extends the time of the last one, which errs
+/// towards Invalid.
 const MAX_OTHERS: usize = 64;
-/// How long a restart by hand counts as being in force: the node has to start and to find its peers.
+/// How long a manual restart counts as being in force. The node has to start and to find its peers.
 const RESTART_MS: u64 = 2_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,8 +47,8 @@ impl Others {
         }
     }
 
-    /// A restart by hand is such a fault, though it may be over between two steps. To be called before the nodes
-    /// take in the same observation.
+    /// Records manual restarts as faults, even if they were over between two steps. Call it before the nodes
+    /// record the same observation.
     pub fn see_restarts(&mut self, log: &mut Log, nodes: &Nodes, observed: &[NodeObserved]) {
         for seen in observed.iter().filter(|seen| seen.restarts_by_hand > 0) {
             if nodes.list.iter().any(|node| node.name == seen.name && node.is_restarted_by_hand(seen)) {
@@ -61,7 +62,8 @@ impl Others {
         }
     }
 
-    /// Names those that are conditions of the run: its files do not, and a repeat would lack them.
+    /// Describes the faults from before the run that are still in force. They are conditions of the run that
+    /// its files do not mention, so a repeat of the run would not have them.
     pub fn earlier(started_ms: u64, faults: &[OtherFault]) -> impl Iterator<Item = String> {
         faults
             .iter()
@@ -69,12 +71,12 @@ impl Others {
             .map(|fault| format!("a fault from before this run is in force: {}", fault.description))
     }
 
-    /// The latest time at which one of them was in force.
+    /// Returns the latest time at which one of these faults was in force.
     pub fn last_end_ms(&self) -> Option<u64> {
         self.0.iter().map(|other| other.span.to_ms).max()
     }
 
-    /// The first that was in force for a part of this time.
+    /// Returns the description of the first fault that was in force during some part of `span`.
     pub fn during(&self, span: Span) -> Option<&str> {
         self.0.iter().find(|other| other.span.overlaps(span)).map(|other| other.description.as_str())
     }

@@ -1,7 +1,8 @@
 //! The chain's own pace: the usual pause between two steps of finality.
 //!
-//! A step is a rise of the highest final height, by one block or by a whole epoch. The usual pause is the median of the
-//! latest pauses that no fault touched, so a single long pause does not change it. It is never below the block time.
+//! A step is an increase of the highest final height, by one block or by a whole epoch. The usual pause is
+//! the median of the latest pauses during which no fault was in force, so a single long pause does not change
+//! it. It is never shorter than the block time.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,24 +12,27 @@ use super::{
 };
 
 const PAUSES_KEPT: usize = 15;
-/// With fewer, a single batch of blocks could decide the median.
+/// The minimum number of measured intervals. If there were fewer, a single batch of blocks could decide the
+/// median.
 const LEAST_INTERVALS: usize = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pace {
     steps: u64,
     latest: Step,
-    /// The latest pauses that no fault touched, oldest first.
+    /// The latest pauses during which no fault was in force, oldest first.
     pauses_ms: Vec<u64>,
-    /// Each of those pauses, divided by the blocks of the step before it.
+    /// Each entry of `pauses_ms`, divided by the number of blocks in the step before it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     intervals_ms: Vec<u64>,
-    /// The size of the first step, and the silence that was observed before it.
+    /// The number of blocks in the first step.
     first_blocks: u64,
+    /// The silence that was observed before the first step.
     first_silence_ms: u64,
-    /// The distance between head and final height, without the depth of finality: the widest since the latest final
-    /// block, and the widest of the run.
+    /// The widest distance between head and final height since the latest final block, excluding the finality
+    /// depth.
     unfinal: u64,
+    /// The highest value of `unfinal` in the whole run.
     most_unfinal: u64,
     head_advanced_at_ms: Option<u64>,
 }
@@ -41,7 +45,7 @@ struct Step {
 }
 
 impl Pace {
-    /// `unfinal` is the distance between head and final height, without the depth of finality.
+    /// Records `unfinal`, the distance between head and final height, excluding the finality depth.
     pub fn see_head(&mut self, now_ms: u64, unfinal: u64) {
         if unfinal > self.unfinal {
             self.unfinal = unfinal;
@@ -50,9 +54,10 @@ impl Pace {
         self.most_unfinal = self.most_unfinal.max(unfinal);
     }
 
-    /// Takes in a block that raises the highest final height.
+    /// Records a block that raises the highest final height.
     ///
-    /// The chain was silent before it since `silent_since_ms`, and no fault has been in force since `calm_since_ms`.
+    /// Before this block, the chain had been silent since `silent_since_ms`. No fault has been in force since
+    /// `calm_since_ms`.
     pub fn see_block(&mut self, block: &Fresh, block_time_ms: u64, silent_since_ms: u64, calm_since_ms: u64) {
         let pause_ms = block.at_ms.saturating_sub(self.latest.at_ms);
         if self.steps == 0 || pause_ms >= self.step_lasts_ms(block_time_ms) {
@@ -74,10 +79,10 @@ impl Pace {
         }
     }
 
-    /// For how long after its start further blocks belong to the latest step.
+    /// Returns for how long after the start of the latest step further blocks still belong to it.
     ///
-    /// The blocks of an epoch are read in several pieces. A chain that is merely faster than its block time looks
-    /// similar, but has no blocks that wait for finality.
+    /// The blocks of an epoch are read in several pieces. A chain that is merely faster than its block time
+    /// looks similar, but has no blocks that wait for finality.
     fn step_lasts_ms(&self, block_time_ms: u64) -> u64 {
         let Step { blocks, .. } = self.latest;
         let is_epoch = blocks > 1 && blocks <= self.most_unfinal.saturating_mul(2);
@@ -85,23 +90,25 @@ impl Pace {
         (block_time_ms / 2).min(STEP_SPREAD_MS).max(reading_ms)
     }
 
-    /// The widest distance between head and final height in the run, without the depth of finality.
+    /// Returns the widest distance between head and final height in the run, excluding the finality depth.
     pub fn most_unfinal(&self) -> u64 {
         self.most_unfinal
     }
 
-    /// The usual pause. It is an estimate until two steps have been seen without a fault between them.
+    /// Returns the usual pause. It is an estimate until two steps have been seen without a fault between
+    /// them.
     pub fn usual_pause_ms(&self, block_time_ms: u64) -> u64 {
         median(&self.pauses_ms).unwrap_or_else(|| self.estimate_ms(block_time_ms)).max(block_time_ms)
     }
 
-    /// The block time, or less if the chain usually makes its blocks faster. A slower chain may speed up at any time.
+    /// Returns the block time, or less if the chain usually makes its blocks faster. It never returns more,
+    /// because a slower chain may speed up at any time.
     pub fn block_interval_ms(&self, block_time_ms: u64) -> u64 {
         let measured_ms = median(&self.intervals_ms).filter(|_| self.intervals_ms.len() >= LEAST_INTERVALS);
         measured_ms.unwrap_or(block_time_ms).min(block_time_ms)
     }
 
-    /// The usual pause of a chain that finalizes several blocks at a time, and 0 for any other.
+    /// Returns the usual pause if the chain finalizes several blocks at a time, and otherwise 0.
     pub fn epoch_ms(&self, block_time_ms: u64) -> u64 {
         let pause_ms = self.usual_pause_ms(block_time_ms);
         let has_epochs = self.first_blocks.max(self.latest.blocks) > 1 && pause_ms > 2 * block_time_ms;
@@ -114,17 +121,18 @@ impl Pace {
         (self.first_blocks.max(distance) * block_time_ms).max(self.first_silence_ms)
     }
 
-    /// A run that starts in the middle of a step sees only the rest of it.
+    /// Returns whether the first step was seen from its start. A run that starts in the middle of a step sees
+    /// only the rest of it.
     fn has_whole_step(&self) -> bool {
         self.first_silence_ms >= WHOLE_STEP_MS
     }
 
-    /// The head is too far ahead for an epoch to explain it.
+    /// Returns whether the head is too far ahead for an epoch to explain it.
     fn is_stuck(&self) -> bool {
         self.most_unfinal > MAX_UNFINAL_BLOCKS
     }
 
-    /// Whether only a second step can show how often the chain finalizes blocks.
+    /// Returns whether only a second step can show how often the chain finalizes blocks.
     pub fn is_unknown(&self, block_time_ms: u64) -> bool {
         let is_doubtful = if self.has_whole_step() {
             // A silence that the step's size does not explain may have been a slow start.
@@ -135,7 +143,8 @@ impl Pace {
         self.steps < 2 && is_doubtful
     }
 
-    /// Whether a step may still come: the pace is not measured yet, and the head has advanced since this time.
+    /// Returns whether a step may still come, because the pace has not been measured yet and the head has
+    /// advanced since `since_ms`.
     pub fn may_step(&self, since_ms: u64) -> bool {
         self.steps < 2 && !self.is_stuck() && self.head_advanced_at_ms >= Some(since_ms)
     }
@@ -160,7 +169,8 @@ mod tests {
 
     const BLOCK_MS: u64 = 200;
 
-    /// Each batch is a time and a number of blocks. The run began at 0, and the last fault ended at `calm_since_ms`.
+    /// Returns the pace after these batches, each of which is a time and a number of blocks. The run began at
+    /// 0, and the last fault ended at `calm_since_ms`.
     fn pace(unfinal: u64, calm_since_ms: u64, batches: &[(u64, u64)]) -> Pace {
         let mut pace = Pace::default();
         pace.see_head(0, unfinal);

@@ -20,7 +20,8 @@ impl State {
         log.note(TimelineKind::Phase, format!("{phase}: {text}"));
     }
 
-    /// Several phases may pass in one step. `height_before` is the chain's height at the last one.
+    /// Advances the current phase. The run may pass through several phases in one step. `height_before` is
+    /// the chain's height at the previous step.
     pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, observed: &Observed) {
         let could_begin_faults = self.phase == Phase::Running && height_before > 0;
         if self.phase == Phase::Pending {
@@ -65,7 +66,8 @@ impl State {
         }
     }
 
-    /// Polls deliver a node's earlier blocks in batches. In the baseline, these would count as progress and as the chain's pace.
+    /// Returns whether Pending has to wait for the nodes' earlier blocks. Polls deliver these in batches,
+    /// which in the baseline would count as progress and as the chain's pace.
     fn awaits_earlier_blocks(&mut self, now_ms: u64) -> bool {
         let is_reading = self.nodes.list.iter().any(|node| node.polls.has_never_caught_up());
         is_reading && now_ms < *self.reading_since_ms.get_or_insert(now_ms) + EARLIER_BLOCKS_MS
@@ -125,8 +127,9 @@ impl State {
         }
     }
 
-    /// A transfer that an earlier run has lost holds up the later ones of its account until it is sent again,
-    /// which says nothing about the latency in this run.
+    /// Returns whether the baseline has to wait for transfers from before the run. A transfer that an earlier
+    /// run has lost blocks the later transfers of its account until it is sent again, and that delay says
+    /// nothing about the latency in this run.
     fn awaits_earlier_transfers(&self, now_ms: u64, observed: &Observed) -> bool {
         let lasts_ms = now_ms.saturating_sub(self.started_ms);
         let has_earlier =
@@ -134,7 +137,8 @@ impl State {
         has_earlier && self.expect.iter().any(Judge::is_of_latency)
     }
 
-    /// A fault from before the run is a likelier cause than the host, and the user can heal it.
+    /// Returns the problem for a baseline without progress. It names a fault from before the run in
+    /// preference to the host, because that is the likelier cause and the user can heal it.
     fn lack_of_progress(&self, baseline: Span, seen: &str, others: &[OtherFault]) -> Problem {
         let why =
             format!("a node was not making progress in the baseline, so the run proves nothing: {seen}");
@@ -183,7 +187,7 @@ impl State {
         }
     }
 
-    /// Whether the record has all that it will get.
+    /// Returns whether the record is as complete as it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
         if self.faults.iter().any(|fault| fault.awaits_proof) {
             return false;
@@ -197,7 +201,7 @@ impl State {
                 && self.exits().next().is_none()
                 && !self.faults.iter().any(may_answer);
         }
-        // These end the run at a later step.
+        // Each of these problems ends the run at a later step.
         if self.exits().next().is_some() || !self.falls.is_empty() || self.without_effect().is_some() {
             return false;
         }
@@ -220,7 +224,8 @@ impl State {
         });
     }
 
-    /// Takes back a `recover` that was met, or Invalid, before the node stopped.
+    /// Replaces a Passed or Invalid result of `recover` that was decided before a node stopped following the
+    /// chain.
     fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
         self.with_all_judges(log.now_ms, true, |judge, record| {
             if judge.miss_for_stopped_nodes(record) {
@@ -229,7 +234,7 @@ impl State {
         });
     }
 
-    /// Whether the end has to wait, because an overload explains a miss that still goes on.
+    /// Returns whether the end has to wait, because an overload explains a miss that is still going on.
     fn keeps_watching(&mut self, now_ms: u64) -> bool {
         let mut keeps_watching = false;
         self.with_all_judges(now_ms, true, |judge, record| keeps_watching |= judge.keeps_watching(record));
@@ -244,7 +249,7 @@ impl State {
         }
     }
 
-    /// Hands the record to each expectation that is not decided.
+    /// Calls `each` with the record for every expectation that is not decided yet.
     pub(super) fn with_judges(
         &mut self,
         now_ms: u64,

@@ -1,6 +1,7 @@
 //! What the polls of one node may have missed.
 //!
-//! A polled node does not tell when a block became final. netsplit only knows when it last asked and did not get the block.
+//! A polled node does not report when a block became final. netsplit only knows when it last asked and did
+//! not get the block.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,10 +15,11 @@ use super::{
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Polls {
-    /// When a fault last held the node. It finalized nothing then, so that time is no lag.
+    /// When a fault last suspended the node. The node finalized nothing then, so that time does not count as
+    /// lag.
     #[serde(rename = "held_at_ms", default, skip_serializing_if = "is_default")]
     suspended_at_ms: u64,
-    /// Whether the polls had a lag when that hold began.
+    /// Whether the polls had a lag when that suspension began.
     #[serde(rename = "was_slow_before_hold", default, skip_serializing_if = "is_default")]
     was_slow_before_suspension: bool,
     /// The latest [`NodeObserved::read_until_ms`].
@@ -26,13 +28,14 @@ pub(crate) struct Polls {
     /// The longest [`BlockLag::poll_ms`] among the node's latest blocks.
     #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_ms")]
     pub lag_ms: u64,
-    /// A shorter lag replaces it only from this time on, because a ruling may wait for the node's next status.
+    /// The time from which a shorter lag may replace `lag_ms`. The delay is needed because a ruling may wait
+    /// for the node's next status.
     #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_until_ms")]
     lag_until_ms: u64,
 }
 
 impl Polls {
-    /// To be called before [`Self::lag_of`] for the blocks of the same step.
+    /// Records one step. Call it before [`Self::lag_of`] for the blocks of the same step.
     pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, suspension: Suspension) {
         self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
         if suspension.is_suspended {
@@ -50,24 +53,24 @@ impl Polls {
     pub fn lag_of(&self, block: &FinalBlock, host_lag_ms: u64) -> BlockLag {
         let poll_ms = lag_since(block, self.suspended_at_ms);
         let across_suspension_ms = host_lag_ms.max(lag_since(block, 0));
-        // A slow node may have had a block unread for long when its hold began.
+        // A slow node may have had a block unread for a long time when its suspension began.
         let read_ms =
             if self.was_slow_before_suspension { across_suspension_ms } else { host_lag_ms.max(poll_ms) };
         BlockLag { read_ms, poll_ms, across_suspension_ms }
     }
 
-    /// Whether the node has had unread blocks in every step so far.
+    /// Returns whether the node has had unread blocks in every step so far.
     pub fn has_never_caught_up(&self) -> bool {
         self.read_until_ms == Some(0)
     }
 
-    /// Whether a poll may still show a block that was final at this time.
+    /// Returns whether a poll may still show a block that was final at `at_ms`.
     pub fn may_show_block_of(&self, at_ms: u64) -> bool {
         self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
     }
 }
 
-/// The lag that slow or failed polls have caused after `since_ms`, or 0 if it is too short to count.
+/// Returns the lag that slow or failed polls have caused after `since_ms`, or 0 if it is too short to count.
 fn lag_since(block: &FinalBlock, since_ms: u64) -> u64 {
     let lag_ms = block.poll_lag_ms.min(block.at_ms.saturating_sub(since_ms));
     if lag_ms as f64 > LAG_MS { lag_ms } else { 0 }

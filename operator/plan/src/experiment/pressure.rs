@@ -1,4 +1,4 @@
-//! When the host was too busy to judge a missed expectation.
+//! Tracks the periods in which the host was too busy for a missed expectation to count.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,8 @@ use super::limits::{BUSY_MS, CPU_PRESSURE, LAG_MS, STEAL, STEP_GAP_MS};
 use super::observed::HostPressure;
 use super::span::Span;
 
-/// Further intervals are merged into the last one, which then covers too much: the error is towards Invalid.
+/// The maximum number of periods. Any further period is merged into the last one, which then covers too much.
+/// This errs towards Invalid.
 const MAX_INTERVALS: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -18,7 +19,7 @@ pub(crate) struct Pressure {
 struct Busy {
     from_ms: u64,
     to_ms: u64,
-    /// The idle time in between: short breaks do not end a period.
+    /// The idle time within the period. Short breaks do not end a period.
     #[serde(default)]
     idle_ms: u64,
     kind: Kind,
@@ -34,7 +35,7 @@ impl Busy {
         Span::new(self.from_ms, self.to_ms)
     }
 
-    /// How much of it can lie in this time.
+    /// Returns how much of the busy time can lie within `span`.
     fn within_ms(&self, span: Span) -> u64 {
         self.to_ms.min(span.to_ms).saturating_sub(self.from_ms.max(span.from_ms)).min(self.lasted_ms())
     }
@@ -50,16 +51,16 @@ impl Busy {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Kind {
-    /// Threads or the observer itself were delayed: an overload, however short it was.
+    /// Threads or the observer itself were delayed. This is an overload, however short it was.
     Late,
-    /// CPUs were short: an overload once it lasts.
+    /// The host was short of CPU time. This is an overload once it has lasted for [`BUSY_MS`].
     Short,
 }
 
 impl Pressure {
-    /// Takes in one step's measurements. Returns the text of a period at the step that makes it an overload.
-    /// One busy step is none: after a heal all nodes wake at once, and even an idle machine is then short of
-    /// CPUs.
+    /// Records one step's measurements. Returns the description of a busy period at the step in which it
+    /// becomes an overload. A single busy step is not an overload, because all nodes wake at once after a
+    /// heal, and even an idle machine is then short of CPUs.
     pub fn record(&mut self, from_ms: u64, to_ms: u64, host: &HostPressure) -> Option<String> {
         let (kind, text) = classify(to_ms.saturating_sub(from_ms), host)?;
         self.add(Span::new(from_ms, to_ms), kind, text)
@@ -100,20 +101,20 @@ impl Pressure {
         self.overloads(span).next().map(Busy::describe)
     }
 
-    /// For how long the host was overloaded in this time.
+    /// Returns how long the host was overloaded during `span`.
     pub fn overloaded_ms(&self, span: Span) -> u64 {
         // A lag is reported by one step, which may be much shorter than the lag itself.
         let least_ms = |busy: &Busy| if busy.kind == Kind::Late { LAG_MS as u64 } else { 0 };
         self.overloads(span).map(|busy| busy.within_ms(span).max(least_ms(busy))).sum()
     }
 
-    /// The overload that may have disturbed something between these two times. This is for what has no delay to
-    /// explain, such as a block during a stall or a fork of miners.
+    /// Describes the overload that may have disturbed something between these two times. Use it for misses
+    /// that have no delay to explain, such as a block during a stall or a fork between miners.
     pub fn excuse(&self, from_ms: u64, to_ms: u64) -> Option<String> {
         self.excuse_lasting(from_ms, to_ms, BUSY_MS)
     }
 
-    /// The same, where CPUs must have been short for `least_ms` in all.
+    /// Returns [`Self::excuse`], but counts a shortage of CPU only if it has lasted for `least_ms` in total.
     pub fn excuse_lasting(&self, from_ms: u64, to_ms: u64, least_ms: u64) -> Option<String> {
         let overlap = |busy: &Busy| busy.within_ms(Span::new(from_ms, to_ms));
         let overlaps = |busy: &&Busy| busy.from_ms <= to_ms && busy.to_ms >= from_ms;
@@ -121,7 +122,8 @@ impl Pressure {
         let short = || {
             let periods = || self.busy.iter().filter(overlaps).filter(|busy| busy.kind == Kind::Short);
             let total: u64 = periods().map(overlap).sum();
-            // No overload can fill so much of a short window, so one that has lasted may reach beyond it.
+            // A short window cannot contain `least_ms` of overload, so an overload that extends beyond the
+            // window also counts if it covers half of it.
             let covers_half = 2 * total >= to_ms.saturating_sub(from_ms);
             periods().find(|busy| total >= least_ms || (covers_half && busy.is_overload()))
         };
@@ -192,7 +194,7 @@ mod tests {
         assert!(seen.excuse(1_950, 2_150).is_none(), "it ended early in the window");
     }
 
-    /// Steps of 50 ms, as in a run.
+    /// The steps are 50 ms long, as in a real run.
     #[test]
     fn short_busy_periods_are_no_overload_and_are_not_reported() {
         let mut seen = Pressure::default();

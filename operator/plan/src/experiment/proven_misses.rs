@@ -1,4 +1,4 @@
-//! Which misses still count when a run has to end early.
+//! Decides which misses still count when a run has to end early.
 //!
 //! A miss fails the run unless the faults, the links or the machine may have been unsound when it happened.
 
@@ -17,7 +17,8 @@ struct Unsound {
     problem: Problem,
 }
 
-/// How long such a problem of the machine or the link emulation may have gone unnoticed. `None` for any other.
+/// Returns how long a problem of the machine or the link emulation may have gone unnoticed, or `None` for any
+/// other reason.
 pub(super) fn unnoticed_ms(reason: &Reason) -> Option<u64> {
     match reason {
         // A machine counts as lost only after it has been silent for a while.
@@ -37,7 +38,8 @@ impl State {
         self.end(end.unwrap_or(End::Invalid(problems)));
     }
 
-    /// The end of a run that has failed before these problems. A miss that they may have caused becomes Invalid.
+    /// Returns a Failed end if an expectation was missed before these problems began. A miss that they may
+    /// have caused becomes Invalid.
     pub(super) fn earlier_failure(&mut self, now_ms: u64, problems: &[Problem]) -> Option<End> {
         let unsound = self.first_unsound(now_ms, problems);
         let has_begun = self.phase.is_after_baseline();

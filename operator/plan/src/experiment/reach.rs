@@ -1,13 +1,13 @@
-//! Which nodes can make progress under some faults. Every pair counts as linked, whatever the topology. Takes
-//! N * N steps while a cut is among the faults.
+//! Determines which nodes can make progress under a set of faults. Every pair of nodes counts as linked,
+//! whatever the topology is. If the faults include a cut, this takes N * N steps for N nodes.
 
 use netsplit_spec::{Finality, NodeIndex};
 
 use super::nodes::NodeState;
 use crate::faults::Effect;
 
-/// By node, whether it runs and reaches the validators or miners that can make blocks. A chain may not count on
-/// a Byzantine node for a vote, nor on it or on a light one to pass a message on.
+/// Returns for each node whether it runs, and can reach the validators or miners that can make blocks. A
+/// chain must not rely on a Byzantine node for a vote, nor on a Byzantine or light node to relay a message.
 pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
     let cuts = Cuts::of(nodes.len(), faults);
     let is_suspended = |node: &NodeIndex| {
@@ -27,7 +27,7 @@ pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]
     go_on
 }
 
-/// The nodes of the side that makes blocks.
+/// Returns the nodes of the side that can make blocks.
 fn going(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> Vec<NodeIndex> {
     let makers =
         |side: &[NodeIndex]| side.iter().filter(|node| finality.makers.binary_search(node).is_ok()).count();
@@ -36,7 +36,7 @@ fn going(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> 
     let goes_on = |side: &&Vec<NodeIndex>| match finality.quorum {
         Some(quorum) => makers(side) >= quorum,
         None if all_power > 0 => 3 * power(side) > 2 * all_power,
-        // A state of an earlier release names no makers.
+        // A state from an earlier release does not list the nodes that make blocks.
         None if finality.makers.is_empty() => true,
         None => makers(side) > 0 && sides.iter().all(|other| other == *side || makers(other) < makers(side)),
     };
@@ -46,7 +46,7 @@ fn going(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> 
 /// The links that are cut in either direction.
 struct Cuts {
     count: usize,
-    /// Empty without a cut.
+    /// A matrix of `count` by `count` links. It is empty if there is no cut.
     is_cut: Vec<bool>,
 }
 
@@ -69,7 +69,7 @@ impl Cuts {
         self.is_cut.get(one * self.count + other) != Some(&true)
     }
 
-    /// Groups these nodes by whom they reach over each other.
+    /// Groups these nodes into sides, within which they reach each other directly or through other nodes.
     fn sides(&self, mut left: Vec<NodeIndex>) -> Vec<Vec<NodeIndex>> {
         let mut sides = Vec::new();
         while let Some(first) = left.pop() {
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
     use crate::faults::{CutFault, LinkSet, SuspensionFault};
 
-    /// Nodes 0 to 3 make blocks, and node 4 does not.
+    /// Returns the nodes that make progress under the fault. Nodes 0 to 3 make blocks, and node 4 does not.
     fn going_on(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
         let mut nodes = vec![NodeState::default(); 5];
         change(&mut nodes);

@@ -1,7 +1,9 @@
-//! How late netsplit may have read a block because the host held it up, or because a node answered its polls slowly.
+//! Estimates how late netsplit may have read a block, because the host delayed netsplit or because a node
+//! answered its polls slowly.
 //!
-//! A block that netsplit times itself is then dated too late. That can turn a miss into a pass: a pause looks shorter, and a
-//! block from within a fault seems to come after its heal. So an expectation does not pass by less than this lag.
+//! If netsplit times such a block itself, it dates the block too late. That can turn a miss into a pass,
+//! because a pause looks shorter, or a block from within a fault seems to come after the heal. An expectation
+//! therefore passes only if its margin is at least this lag.
 
 use std::cmp::Reverse;
 
@@ -17,12 +19,12 @@ use super::{
 #[derive(Clone, Copy, Debug, Default)]
 #[expect(clippy::struct_field_names, reason = "the name of each time ends with its unit")]
 pub(crate) struct BlockLag {
-    /// Because of a busy host or slow polls.
+    /// The lag due to a busy host or to slow polls.
     pub read_ms: u64,
-    /// Because of slow polls alone. Unlike the host's lag, no overload accounts for it.
+    /// The lag due to slow polls alone. Unlike the host's lag, it is not explained by an overload.
     pub poll_ms: u64,
-    /// As `read_ms`, but it includes the time in which a fault held the node. The block may be from just before that hold,
-    /// or from a shutdown in which the node no longer answered.
+    /// The same as `read_ms`, but including the time in which the node was suspended. The block may be from
+    /// just before that suspension, or from a shutdown during which the node did not answer.
     pub across_suspension_ms: u64,
 }
 
@@ -49,19 +51,20 @@ impl ReadLags {
         }
     }
 
-    /// The lag that the host has caused. A block whose node tells its time has none.
+    /// Returns the lag that the host has caused for this block. It is 0 if the node reports the block's time.
     pub fn of(&self, block: &FinalBlock) -> u64 {
         let is_timed_here = block.is_timed_on_arrival || block.is_polled;
         let lags = self.0.iter().filter(|lag| is_timed_here && lag.affects(block.at_ms));
         lags.map(|lag| lag.lasted_ms).max().unwrap_or(0)
     }
 
-    /// The lag of what was sampled in this step, such as a node's peers.
+    /// Returns the lag of values that were sampled in this step, such as a node's peers.
     pub fn longest_ms(&self) -> u64 {
         self.0.iter().map(|lag| lag.lasted_ms).max().unwrap_or(0)
     }
 
-    /// To be called after the blocks of a step, which may have been read long before that step.
+    /// Drops the lags that are too old to matter. Call it after handling the blocks of a step, which may have
+    /// been read long before that step.
     pub fn prune(&mut self, now_ms: u64) {
         self.0.retain(|lag| lag.affects(now_ms));
     }
@@ -78,7 +81,8 @@ pub(crate) struct LaggedBlock {
 }
 
 impl LaggedBlock {
-    /// The highest among the one that is known and the new blocks. Of several reports of one height, the first counts.
+    /// Returns the highest lagged block among `known` and the new blocks. If several nodes report that
+    /// height, the first report counts.
     pub fn highest(
         known: Option<Self>,
         fresh: &[Fresh],

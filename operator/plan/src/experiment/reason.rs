@@ -7,7 +7,7 @@ use serde::{
     de::value::{Error, StrDeserializer},
 };
 
-/// Serialized by name. Names are stable: add, never rename.
+/// A reason code. It is serialized by name, and the names are stable, so add variants but never rename them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reason {
     // What the chain did.
@@ -85,15 +85,16 @@ pub enum Reason {
     ScriptNotRun,
     BlocksNotRead,
     TooManyTransactions,
-    /// Decided by a release without codes.
+    /// The result was decided by a release that had no reason codes.
     Unspecified,
-    /// Written by another release.
+    /// A code that another release has written, and that this one does not know.
     #[serde(untagged)]
     Other(String),
 }
 
 impl Reason {
-    /// Whether the user has defined this failure without a time limit, so that a busy host does not excuse it.
+    /// Returns whether this is a user-defined failure without a time limit, which a busy host does not
+    /// excuse.
     pub fn is_user_criterion(&self) -> bool {
         matches!(self, Self::LineLogged | Self::ScriptFailed | Self::MetricOutOfBounds)
     }
@@ -124,7 +125,8 @@ impl Problem {
         Self { reason, text: text.into() }
     }
 
-    /// This problem, or with an excuse that one's reason, and its text first.
+    /// Returns this problem unchanged if there is no excuse. Otherwise, the result has the excuse's reason,
+    /// and the excuse's text comes first.
     pub(crate) fn unless(self, excuse: Option<Self>) -> Self {
         match excuse {
             Some(excuse) => Self::new(excuse.reason, format!("{}; {}", excuse.text, self.text)),

@@ -1,5 +1,5 @@
-//! The record of a run, as every expectation reads it. Which node is held, cut off or watched is decided here
-//! and nowhere else.
+//! The record of a run, as every expectation reads it. This module alone decides whether a node counts as
+//! suspended, cut off or watched.
 
 use netsplit_spec::{Finality, NodeIndex};
 
@@ -33,7 +33,7 @@ pub(crate) struct Record<'a> {
     pub zero_ms: u64,
     /// The end of the baseline.
     pub running_ms: u64,
-    /// The run is over: judge now.
+    /// Whether the run is over, so that every expectation must be judged now.
     pub at_end: bool,
     pub block_time_ms: u64,
     pub pace: &'a Pace,
@@ -52,55 +52,56 @@ pub(crate) struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// From the beginning of the baseline until now.
+    /// Returns the time from the beginning of the baseline until now.
     pub fn so_far(&self) -> Span {
         Span::new(self.zero_ms, self.now_ms)
     }
 
-    /// The usual pause between two steps of finality.
+    /// Returns the usual pause between two steps of finality.
     pub fn usual_pause_ms(&self) -> u64 {
         self.pace.usual_pause_ms(self.block_time_ms)
     }
 
-    /// How long a block usually takes to become final.
+    /// Returns how long a block usually takes to become final.
     pub fn finality_ms(&self) -> u64 {
         self.usual_pause_ms() + self.block_time_ms * u64::from(self.finality.depth)
     }
 
-    /// A silence of so many block times, or longer if the chain usually pauses for longer.
+    /// Returns the length of `blocks` block times, or of [`SILENT_PAUSES`] usual pauses if that is longer.
     pub fn silence_ms(&self, blocks: u64) -> u64 {
         (blocks * self.block_time_ms).max(SILENT_PAUSES * self.usual_pause_ms())
     }
 
-    /// The greatest age of the last final block of a chain that makes progress.
+    /// Returns the maximum age that the last final block can have on a chain that makes progress.
     pub fn fresh_ms(&self) -> u64 {
         FRESH_MS.max(self.silence_ms(4))
     }
 
-    /// Whether it is time to give up waiting for finality after `waited_ms`. The wait lasts at least so many block times.
+    /// Returns whether it is time to give up waiting for finality after `waited_ms`. The wait lasts at least
+    /// `blocks` block times.
     pub fn has_waited_enough(&self, waited_ms: u64, blocks: u64) -> bool {
         let least_ms = BASELINE_WAIT_MS.max(blocks * self.block_time_ms);
         waited_ms > least_ms.max(AWAITED_PAUSES * self.usual_pause_ms())
             && !self.pace.may_step(self.now_ms.saturating_sub(least_ms))
     }
 
-    /// From the last step until now.
+    /// Returns the time from the last step until now.
     pub fn step(&self) -> Span {
         Span::new(self.last_step_ms, self.now_ms)
     }
 
-    /// As long back as a node is waited for that is not watched.
+    /// Returns the last [`UNWATCHED_MS`], which is how long the run waits for a node that is not watched.
     pub fn lately(&self) -> Span {
         Span::new(self.now_ms.saturating_sub(UNWATCHED_MS), self.now_ms)
     }
 
-    /// The nodes that a verdict is about.
+    /// Returns the honest nodes, which are the ones that a verdict is about.
     pub fn honest(&self) -> impl Iterator<Item = (NodeIndex, &NodeState)> {
         self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest())
     }
 
-    /// Whether a limit that expired at this time cannot be called missed yet, because this node's polls are still open or
-    /// failing. The wait ends after [`UNWATCHED_MS`].
+    /// Returns whether a limit that expired at `limit_ms` cannot count as missed yet, because this node's
+    /// polls are still open or failing. The wait ends after [`UNWATCHED_MS`].
     pub fn awaits_poll(&self, node: NodeIndex, limit_ms: u64) -> bool {
         let state = &self.nodes.list[node];
         state.up
@@ -110,7 +111,7 @@ impl Record<'_> {
             && self.now_ms < limit_ms + UNWATCHED_MS
     }
 
-    /// The same for any honest node.
+    /// Returns whether [`Self::awaits_poll`] is true for any honest node.
     pub fn awaits_polls(&self, limit_ms: u64) -> bool {
         self.honest().any(|(node, _)| self.awaits_poll(node, limit_ms))
     }
@@ -119,7 +120,7 @@ impl Record<'_> {
         self.faults.iter().any(|fault| fault.suspends(node))
     }
 
-    /// When a later upgrade began to replace what this one has given the node.
+    /// Returns when a later upgrade began to replace the version that `upgrade` installed on the node.
     pub fn replaced_at_ms(&self, upgrade: usize, node: NodeIndex) -> Option<u64> {
         let own = Some(&self.faults[upgrade]).filter(|own| own.upgraded().contains(&node))?;
         let own_ms = own.requested_at_ms?;
@@ -127,7 +128,7 @@ impl Record<'_> {
         upgrades.filter_map(|fault| fault.requested_at_ms).filter(|at_ms| *at_ms > own_ms).min()
     }
 
-    /// The first honest node that may run, and finalize blocks, without being observed.
+    /// Returns the first honest node that may be running, and finalizing blocks, without being observed.
     pub fn unwatched(&self) -> Option<&NodeState> {
         let is_unwatched = |(index, node): &(NodeIndex, &NodeState)| {
             !(self.is_suspended(*index) || node.is_watched() || node.is_known_down())
@@ -135,13 +136,13 @@ impl Record<'_> {
         self.honest().find(is_unwatched).map(|(_, node)| node)
     }
 
-    /// Whether a stream that was connected again may not have delivered its blocks from before this time yet.
+    /// Returns whether a reconnected stream may still have to deliver blocks from before `to_ms`.
     pub fn has_backlog_before(&self, to_ms: u64) -> bool {
         self.honest().any(|(_, node)| node.backlog.is_some_and(|backlog| backlog.from_ms < to_ms))
     }
 
-    /// Whether a new operator still reads the blocks of the time without one. Limits may have run out in that
-    /// time, so nothing is judged before.
+    /// Returns whether a new operator is still reading the blocks from the time without an operator. Limits
+    /// may have expired in that time, so nothing is judged until it has finished.
     pub fn catches_up(&self) -> bool {
         self.gaps.of_run(self.lately()).is_some_and(|gap| gap.lasts_ms() > STEP_GAP_MS)
             && self.has_backlog_before(self.now_ms)
@@ -160,7 +161,8 @@ impl Record<'_> {
         self.blocked_by(&others)
     }
 
-    /// By node, whether a fault keeps it from making progress now, or changes its links, its clock or its disk.
+    /// Returns for each node whether a fault keeps it from making progress now, or changes its links, its
+    /// clock or its disk.
     pub fn affected(&self) -> Vec<bool> {
         let effects = self.faults.iter().filter(|fault| fault.has_effect()).map(|fault| &fault.plan.effect);
         let effects: Vec<&Effect> = effects.collect();
@@ -195,14 +197,15 @@ impl Record<'_> {
         })
     }
 
-    /// Why the faults in this time were not the planned ones: no operator drove the run, or someone added a fault.
+    /// Returns why the faults in this window were not the planned ones: either no operator drove the run, or
+    /// someone added a fault.
     pub fn interference(&self, window: Span) -> Option<Problem> {
-        // Also when the blocks have their times: no fault began or ended at its time.
+        // A gap matters even if the blocks have known times, because no fault began or ended on schedule.
         let gap = self.gaps.of_run(window).filter(|gap| gap.lasts_ms() > STEP_GAP_MS);
         gap.map(|gap| self.not_driven(gap)).or_else(|| self.other_fault(window))
     }
 
-    /// A fault from outside the run that may have caused what was seen in this time.
+    /// Returns a problem that names a fault from outside the run, if one was in force during this window.
     pub fn other_fault(&self, window: Span) -> Option<Problem> {
         let text = format!("a fault from outside this run was in force ({})", self.others.during(window)?);
         Some(Problem::new(Reason::OtherFault, text))
@@ -212,7 +215,8 @@ impl Record<'_> {
         Problem::new(Reason::RunNotWatched, format!("no operator watched the run {}", self.during(gap)))
     }
 
-    /// A result depends on the time of a block that this node has reported late, and without a time.
+    /// Returns the problem for a result that depends on the time of a block which this node reported late and
+    /// without a timestamp.
     pub fn untimed(&self, node: NodeIndex) -> Problem {
         let name = self.nodes.name(node);
         let text = format!(
@@ -221,7 +225,8 @@ impl Record<'_> {
         Problem::new(Reason::NodeNotWatched, text)
     }
 
-    /// A result depends on the time of a block that may have been read late. `doubt` says what may be true instead.
+    /// Returns the problem for a result that depends on the time of a block which may have been read late.
+    /// `doubt` says what may be true instead.
     pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
         let at = seconds(at_ms.saturating_sub(self.started_ms));
         let text = format!(
@@ -230,7 +235,8 @@ impl Record<'_> {
         Problem::new(Reason::HostOverloaded, text)
     }
 
-    /// A result depends on blocks that a node may have made before a fault paused or ended it.
+    /// Returns the problem for a result that depends on blocks which a node may have made before a fault
+    /// suspended it.
     pub fn unseen_before_suspension(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
         let name = self.nodes.name(node);
         let text = format!(
@@ -240,13 +246,13 @@ impl Record<'_> {
         Problem::new(Reason::NodeNotWatched, text)
     }
 
-    /// `for 7.10s from 6.00s on`, in the times of the timeline.
+    /// Formats a span in the times of the timeline, such as `for 7.10s from 6.00s on`.
     pub fn during(&self, span: Span) -> String {
         let from = seconds(span.from_ms.saturating_sub(self.started_ms));
         format!("for {} from {from} on", seconds(span.lasts_ms()))
     }
 
-    /// What the faults did in the middle of this time.
+    /// Describes what the faults were doing in the middle of this window.
     pub fn causes(&self, window: Span) -> String {
         let middle_ms = window.from_ms + window.lasts_ms() / 2;
         let during = |span: Span| {
@@ -277,7 +283,7 @@ impl Record<'_> {
         }
     }
 
-    /// The faults in force, or else those that have been.
+    /// Names the faults that are in force or, if there are none, the faults that have been healed.
     pub fn faults_so_far(&self) -> String {
         let applied = self.faults.iter().filter(|fault| fault.applied_at_ms.is_some());
         let (in_force, healed): (Vec<&FaultState>, Vec<&FaultState>) =
@@ -289,7 +295,7 @@ impl Record<'_> {
         }
     }
 
-    /// `2 of 4 validators, and a block needs 3`.
+    /// Describes the nodes that these faults suspend, such as `2 of 4 validators, and a block needs 3`.
     fn describe_suspended(&self, faults: &[&FaultState]) -> String {
         let is_suspended =
             |node: &NodeIndex| faults.iter().any(|fault| fault.plan.effect.kind().nodes().contains(node));

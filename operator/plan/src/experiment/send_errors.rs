@@ -15,12 +15,14 @@ use super::{
 pub(super) struct SendErrorsSeen {
     /// The errors of nodes that no fault affected.
     pub unexplained: SendErrors,
-    /// The refusals of the other nodes.
+    /// The number of refusals that a fault explains, or that came from a Byzantine node.
     pub explained_refusals: u64,
-    /// Until when the load has to be measured, because a node has just started again or has not accepted transfers after its fault.
+    /// The time until which the load has to be measured, because a node has just started again or has not
+    /// accepted transfers after its fault.
     #[serde(default, skip_serializing_if = "super::is_default")]
     measure_until_ms: u64,
-    /// The last step at which a fault affected each node, or at which the node had not answered since that fault.
+    /// The last step at which a fault affected each node, or at which the node had not answered since that
+    /// fault.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
     /// The nodes that have not answered since a fault, each with the last step of that fault.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -29,7 +31,8 @@ pub(super) struct SendErrorsSeen {
     after_faults: BTreeMap<NodeIndex, RefusalsAfterFault>,
 }
 
-/// The refusals of one node since the end of its last fault. The fault explains them only if they end in time.
+/// The refusals of one node since the end of its last fault. The fault explains them only if they end in
+/// time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct RefusalsAfterFault {
     count: u64,
@@ -37,7 +40,8 @@ struct RefusalsAfterFault {
 }
 
 impl SendErrorsSeen {
-    /// `affected` is by node. A real node needs seconds to start, so a fault affects it until it answers again.
+    /// Records which nodes a fault affects. `affected` is indexed by node. A real node needs seconds to
+    /// start, so a fault affects it until it answers again.
     pub fn see_faults(&mut self, now_ms: u64, nodes: &Nodes, affected: &[bool]) {
         for (index, (node, is_affected)) in nodes.list.iter().zip(affected).enumerate() {
             if node.is_watched() {
@@ -54,7 +58,7 @@ impl SendErrorsSeen {
         }
     }
 
-    /// Whether it is too early to tell if every node accepts transfers again after its fault.
+    /// Returns whether it is too early to know if every node accepts transfers again after its fault.
     pub fn awaits_recovery(&self, now_ms: u64, nodes: &Nodes) -> bool {
         let is_starting = |(index, since_ms): (&NodeIndex, &u64)| {
             let node = &nodes.list[*index];
@@ -78,7 +82,7 @@ impl SendErrorsSeen {
                 explained += refused;
             } else if let Some(at_ms) = self.affected_at_ms.get(&index).copied().filter(is_recovering) {
                 explained += refused;
-                // The port that takes transfers may open later than the one that reports blocks.
+                // The port that accepts transfers may open later than the one that reports blocks.
                 if refused + unusable > 0 && at_ms < now_ms {
                     // The exemption lasts longer for a node that has no new block yet.
                     let exempt_until_ms = now_ms.clamp(at_ms + REFUSAL_GRACE_MS, at_ms + RESTART_AWAITED_MS);
@@ -104,8 +108,9 @@ impl SendErrorsSeen {
         explained
     }
 
-    /// To be called when a node refuses a transfer although it should have recovered. If it has been refusing since its
-    /// fault, those earlier refusals were no temporary effect of the fault either.
+    /// Handles a node that refuses a transfer although it should have recovered. If it has been refusing ever
+    /// since its fault, the earlier refusals were not a temporary effect of the fault either, and become
+    /// unexplained.
     fn count_refusals_after_fault(&mut self, now_ms: u64, node: NodeIndex) {
         let is_continued = |earlier: &RefusalsAfterFault| now_ms <= earlier.last_at_ms + REFUSAL_GRACE_MS;
         if let Some(earlier) = self.after_faults.remove(&node).filter(is_continued) {

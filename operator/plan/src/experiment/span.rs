@@ -1,21 +1,22 @@
-//! A stretch of a run's time.
+//! Periods of time within a run.
 
 use serde::{Deserialize, Serialize};
 
-/// Both ends belong to it.
+/// A period of time that includes both of its ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Span {
     pub from_ms: u64,
     pub to_ms: u64,
 }
 
-/// From one final block to the next, whose times may be known only within bounds.
+/// The pause from one final block to the next. The times of these blocks may be known only within bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Pause {
-    /// The longest that it can have been.
+    /// The longest span that the pause can have covered.
     pub most: Span,
     pub least_ms: u64,
-    /// It may have begun so much earlier still, because the block before it may have been read late.
+    /// How much earlier than `most` the pause may have begun, because the block before it may have been read
+    /// late.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub lag_ms: u64,
 }

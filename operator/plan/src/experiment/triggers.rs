@@ -1,4 +1,4 @@
-//! When a fault begins: at its time, at a height, or after the one before it.
+//! Decides when a fault begins: at a fixed time, at a height, or after the previous fault.
 
 use netsplit_spec::Trigger;
 
@@ -29,8 +29,8 @@ impl State {
         }
     }
 
-    /// How much later than planned a fault begins, because its previous repeat had to wait for a slow shutdown.
-    /// `None` while that repeat is not over.
+    /// Returns how much later than planned a fault begins, because its previous repeat had to wait for a slow
+    /// shutdown. Returns `None` while that repeat is not over.
     fn delay_ms(&self, fault: usize, zero_ms: u64) -> Option<u64> {
         let previous = fault.checked_sub(1).map(|previous| &self.faults[previous]).filter(|previous| {
             previous.plan.effect.is_shutdown() && self.faults[fault].plan.is_repeat_of(&previous.plan)
@@ -41,8 +41,9 @@ impl State {
         Some(if delay_ms > SLOW_SHUTDOWN_MS { delay_ms } else { 0 })
     }
 
-    /// Ends a run in which a fault cannot begin at its height. To be called before faults are requested;
-    /// `height_before` is the chain's height at the last step at which they could have been, if there was one.
+    /// Ends the run if a fault cannot begin at its height. Call it before faults are requested.
+    /// `height_before` is the chain's height at the last step at which faults could have been requested, if
+    /// there was such a step.
     pub(super) fn see_heights_of_faults(&mut self, log: &mut Log, zero_ms: u64, height_before: Option<u64>) {
         let now_ms = log.now_ms;
         let reached = self.nodes.height;
@@ -71,7 +72,8 @@ impl State {
         }
     }
 
-    /// For how long, if no fault explains it and none is to come that could change it.
+    /// Returns how long the chain has been stalled, if it is time to give up on it. That requires that no
+    /// fault explains the stall, and that no fault which could change it is still to come.
     fn stands_still_for_good(&self, now_ms: u64, zero_ms: u64) -> Option<u64> {
         let is_to_come = |fault: &FaultState| fault.requested_at_ms.is_none() && fault.plan.trigger.is_none();
         if self.faults.iter().any(|fault| fault.has_effect() || is_to_come(fault)) {
@@ -84,7 +86,8 @@ impl State {
         self.record(now_ms, false).has_waited_enough(silent_ms, blocks).then_some(silent_ms)
     }
 
-    /// An expectation that the chain has missed until then outweighs the problem.
+    /// Ends the run as Invalid with this problem, or as Failed if the chain has already missed an
+    /// expectation.
     fn give_up(&mut self, log: &mut Log, problem: Problem) {
         self.judge(log, true);
         let mut failed = self.problems_of(Outcome::Failed);

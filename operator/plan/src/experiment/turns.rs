@@ -1,29 +1,31 @@
-//! When each check becomes due.
+//! Decides when each check becomes due.
 
 use super::{State, evidence::Need, span::Span};
 use crate::expectations::{Judge, Turn};
 
 impl State {
-    /// The checks for which the caller has to work now, by their places among the expectations. It reports on each
-    /// in [`Observed::checks`](super::Observed::checks) from the next step on. Logs are followed, and the series of
-    /// `when: always` sampled, before that.
+    /// Returns the checks that the caller has to work on now, as indices into the expectations. From the next
+    /// step on, the caller reports on each of them in [`Observed::checks`](super::Observed::checks). It
+    /// follows logs, and samples the series of `when: always`, even before they are due.
     pub fn due_checks(&self) -> Vec<usize> {
         let undecided = self.expect.iter().filter(|judge| judge.result.is_none() && self.ending.is_none());
         undecided.filter_map(|judge| judge.check()?.due()).collect()
     }
 
-    /// Whether the script of this expectation may go on after its deadline, because an overload may excuse that.
+    /// Returns whether the script of this expectation may keep running after its deadline, because an
+    /// overload may excuse the delay.
     pub fn may_overrun(&self, index: usize) -> bool {
         let due_ms = self.expect.get(index).and_then(|judge| judge.check()?.due_ms());
         due_ms.is_some_and(|due_ms| self.pressure.overload_in(Span::new(due_ms, self.last_step_ms)).is_some())
     }
 
-    /// Whether the caller has to keep the run's download going.
+    /// Returns whether the caller has to keep the run's download going.
     pub fn awaits_download(&self) -> bool {
         self.expect.iter().any(Judge::awaits_download)
     }
 
-    /// The checks of the final audit wait until the nodes have caught up, or will not.
+    /// Makes checks due when their time has come. The checks of the final audit wait until the nodes have
+    /// caught up, or until the run gives up on them.
     pub(super) fn begin_checks(&mut self, now_ms: u64) {
         let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
         let mut is_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));

@@ -1,8 +1,8 @@
 //! Blocks that a polled node may have made unseen during a fault.
 //!
-//! A node goes on while its API is closed for a shutdown, or while a fault holds the sidecar that serves the API. Afterwards it
-//! may answer with lower heights while it replays its blocks. These then look exactly like new ones, so only their heights and
-//! the chain's pace can tell them apart.
+//! A node keeps making blocks while its API is closed for a shutdown, or while a fault suspends the sidecar
+//! that serves the API. Afterwards, it may answer with lower heights while it replays its blocks. These
+//! blocks look exactly like new ones, so only their heights and the chain's pace can distinguish them.
 
 use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
@@ -16,28 +16,29 @@ use super::{
 
 /// A node that has not been read for this long has missed a status.
 const UNREAD_MS: u64 = 1_000;
-/// An API that returns may be behind its node for so many times as long as the chain went on unseen. That is enough if it
-/// catches up at one and a half times the chain's pace.
+/// After an outage, an API may lag behind its node for this many times as long as the chain ran unseen. That
+/// is enough if the API catches up at one and a half times the chain's pace.
 const CATCH_UP_FACTOR: u64 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unseen {
     /// The node's head, and when it got there.
     latest: Mark,
-    /// The last time at which it is known how high the node's head was at most.
+    /// The latest time for which an upper bound of the node's head is known, and that bound.
     known: Mark,
-    /// The highest final height that it has shown.
+    /// The highest final height that the node has reported.
     known_final: u64,
-    /// The latest time in which it could make no block, because it was paused or down. The time before the run is the first.
+    /// The latest period in which it could make no block, because it was paused or down. The time before the
+    /// run is the first such period.
     idle: Span,
-    /// Whether that time has ended.
+    /// Whether the `idle` period has ended.
     is_running: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     outage: Outage,
-    /// Since when it is shutting down.
+    /// The time at which the node's current shutdown began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     shutdown_since_ms: Option<u64>,
-    /// Its own process has exited while a fault holds one of its sidecars.
+    /// Whether the node's own process has exited while a fault suspends one of its sidecars.
     #[serde(default, skip_serializing_if = "is_default")]
     has_exited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -56,29 +57,30 @@ impl Mark {
     }
 }
 
-/// The time in which the API did not answer because a fault had paused or ended a sidecar.
-/// That sidecar then has to fetch the node's blocks.
+/// A period in which the API did not answer, because a fault had suspended a sidecar. Afterwards, that
+/// sidecar has to fetch the node's blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Outage {
-    /// The API has not answered yet. It may take long to start after the heal.
+    /// Whether the API still has not answered. It may take a long time to start after the heal.
     goes_on: bool,
-    /// Until when it may be catching up.
+    /// The time until which the API may be catching up.
     lags_until_ms: u64,
-    /// The chain had no witness meanwhile, so it may be ahead of all nodes' answers.
+    /// Whether the chain had no witness during the outage, so that it may be ahead of all nodes' answers.
     has_hidden_chain: bool,
 }
 
 /// The blocks that a node may have made unseen, and may show as if they were new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replay {
-    /// They are from after this time.
+    /// The blocks were made after this time.
     pub since_ms: u64,
-    /// For how long the chain may have gone on unseen.
+    /// How long the chain may have made progress unseen.
     pub lasted_ms: u64,
-    /// The blocks of that time are counted up to here.
+    /// The time up to which the unseen blocks have been counted.
     counted_until_ms: u64,
-    /// The highest of them, and the highest that can have been final.
+    /// The highest of these blocks.
     pub head: u64,
+    /// The highest of these blocks that can have been final.
     highest_final: u64,
     /// The last step of finality that may be replayed is the first one above this height.
     last_step_above: u64,
@@ -90,7 +92,8 @@ pub(crate) struct Replay {
 enum Stage {
     #[default]
     Open,
-    /// The node has a higher head, and has begun at this time to show a step of finality, which may come in pieces.
+    /// The node has a higher head. At this time it began to show a step of finality, which may come in
+    /// pieces.
     Ending(u64),
     /// Later steps are new, even if they finalize old blocks, as an epoch does.
     Over,
@@ -99,15 +102,15 @@ enum Stage {
 /// A new block that may be replayed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Replayed {
-    /// The node that may have had it.
+    /// The node that may already have had the block.
     pub node: usize,
-    /// How old it may be.
+    /// How old the block may be.
     pub age_ms: u64,
     /// See [`Replay::lasted_ms`].
     pub unseen_ms: u64,
 }
 
-/// What limits the blocks that a node can have made unseen.
+/// The bounds on the blocks that a node can have made unseen.
 #[derive(Clone, Copy)]
 struct Bounds {
     /// The highest head and final height that any node has shown.
@@ -115,12 +118,14 @@ struct Bounds {
     chain_final: u64,
     depth: u64,
     block_interval_ms: u64,
-    /// Every quorum includes a node that is being read, so the chain cannot get ahead unseen.
+    /// Whether every quorum includes a node that is being read (a witness), so that the chain cannot advance
+    /// unseen.
     has_witness: bool,
 }
 
 impl State {
-    /// To be called before the nodes take in this observation. `suspensions` is by node.
+    /// Updates the blocks that each node may have made unseen. Call it before the nodes record this
+    /// observation. `suspensions` is indexed by node.
     pub(super) fn note_unseen(&mut self, now_ms: u64, observed: &Observed, suspensions: &[Suspension]) {
         if !self.nodes.are_polled {
             return;
@@ -182,7 +187,7 @@ impl NodeState {
         self.polls.may_show_block_of(now_ms.saturating_sub(UNREAD_MS))
     }
 
-    /// Whether it may be making blocks that no poll shows.
+    /// Returns whether the node may be making blocks that no poll shows.
     pub fn runs_unread(&self, now_ms: u64) -> bool {
         // A sidecar may answer for a node that is shutting down.
         let is_in_long_shutdown =
@@ -207,22 +212,23 @@ impl Unseen {
         }
     }
 
-    /// Whether its API may still show old blocks after a fault on a sidecar.
+    /// Returns whether the node's API may still show old blocks after a fault on a sidecar.
     pub fn is_catching_up(&self, now_ms: u64) -> bool {
         now_ms < self.outage.lags_until_ms
     }
 
-    /// The same, if no other node has shown those blocks.
+    /// Returns whether the API is [catching up](Self::is_catching_up) on blocks that no other node has shown.
     fn may_lag(&self, now_ms: u64) -> bool {
         self.outage.has_hidden_chain && self.is_catching_up(now_ms)
     }
 
-    /// Whether its head is still moving through blocks that it may have made unseen.
+    /// Returns whether the node's head is still moving through blocks that it may have made unseen.
     pub fn is_replaying(&self, now_ms: u64) -> bool {
         self.open_replay().is_some() && now_ms < self.latest.at_ms + UNREAD_MS
     }
 
-    /// Takes in the highest head that answers have shown by `at_ms`. Those of a node that replays do not tell how far it is.
+    /// Records the highest head that answers have shown by `at_ms`. It ignores the answers of a replaying
+    /// node, because they do not show how far the node really is.
     fn know(&mut self, now_ms: u64, at_ms: u64, head: u64) {
         if self.is_replaying(now_ms) || self.may_lag(now_ms) {
             return;
@@ -278,7 +284,8 @@ impl Unseen {
                 Stage::Open | Stage::Ending(_) | Stage::Over => {}
             }
         }
-        // A sidecar that serves the API may learn of blocks only now and then, and of none once its node shuts down.
+        // A sidecar that serves the API may learn of blocks only now and then, and of none once its node
+        // shuts down.
         let trusted_ms =
             |read_ms: u64| if suspension.is_ended { 0 } else { read_ms.saturating_sub(UNREAD_MS) };
         let current_ms =
@@ -298,14 +305,14 @@ impl Unseen {
         self.is_running = !is_idle;
     }
 
-    /// The replay that may include the final block of this height.
+    /// Returns the replay that may include the final block at this height.
     pub fn replay_of(&self, height: u64) -> Option<Replay> {
         self.replay.filter(|replay| replay.stage != Stage::Over && height <= replay.highest_final)
     }
 }
 
 impl Replay {
-    /// The node may have had these heights, and one block and one step of finality more.
+    /// Extends the replay to these heights, plus one more block and one more step of finality.
     fn raise(&mut self, head: u64, final_height: u64, depth: u64) {
         self.head = self.head.max(head.saturating_add(1));
         self.highest_final = self.head.saturating_sub(depth);
@@ -339,7 +346,8 @@ mod tests {
         }
     }
 
-    /// The node was last read at 1 s with the head 20, is held from `suspended_at_ms` on, and is still unread at 5.1 s.
+    /// Returns the highest block that may be replayed. The node was last read at 1 s with its head at 20, is
+    /// suspended from `suspended_at_ms` on, and is still unread at 5.1 s.
     fn highest_replayed(
         suspension: Suspension,
         suspended_at_ms: u64,

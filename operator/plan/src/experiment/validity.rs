@@ -6,17 +6,19 @@ use super::agreement::{Agreement, Conflict};
 use super::observed::FinalBlock;
 use super::reason::{Problem, Reason};
 
-/// Kept only for an experiment with `validity`: not every chain reports its states.
+/// The comparison of the nodes' states. Only an experiment with `validity` has one, because not every chain
+/// reports its states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Validity {
     roots: Agreement,
-    /// Blocks whose node did not report the state after them.
+    /// The number of blocks whose node did not report the state after them.
     #[serde(rename = "untold")]
     unreported: u64,
 }
 
 impl Validity {
-    /// `highest` is the highest height that this node has reported before.
+    /// Compares the state after one block. `highest` is the highest height that this node has reported
+    /// before.
     pub fn see(&mut self, node: usize, highest: u64, block: &FinalBlock) {
         match &block.state_root {
             Some(root) => self.roots.see(node, highest, block.height, root),
@@ -37,7 +39,8 @@ impl Validity {
         self.roots.conflict()
     }
 
-    /// How many states were equal to another node's; an error unless all were compared.
+    /// Returns how many states were equal to another node's state, or an error unless all states were
+    /// compared.
     pub fn compared(&self) -> Result<u64, Problem> {
         let (compared, uncompared) = (self.roots.compared(), self.roots.uncompared());
         let (reason, text) = if self.unreported > 0 {

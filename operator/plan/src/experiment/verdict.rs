@@ -1,4 +1,4 @@
-//! How a run ends.
+//! The phases, the verdict and the timeline of a run.
 
 use std::fmt;
 
@@ -8,11 +8,11 @@ use super::reason::Reason;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
-    /// Waits until every node runs and its block stream is connected.
+    /// The run waits until every node is running and its block stream is connected.
     Pending,
-    /// Watches the untouched chain.
+    /// The run observes the chain without faults.
     Baseline,
-    /// Faults come and go.
+    /// The run applies and heals the faults.
     Running,
     /// The last fault is healed.
     Recovering,
@@ -22,12 +22,12 @@ pub enum Phase {
     Failed,
     /// The run proves nothing, and says why.
     Invalid,
-    /// Ended from outside, or by the experiment's `abort`.
+    /// The run was stopped from outside, or by the experiment's `abort`.
     Aborted,
 }
 
 impl Phase {
-    /// Whether the baseline is over, and the run is not.
+    /// Returns whether the baseline is over, and the run has not ended.
     pub fn is_after_baseline(self) -> bool {
         matches!(self, Self::Running | Self::Recovering)
     }
@@ -56,31 +56,33 @@ impl fmt::Display for Phase {
     }
 }
 
-/// What `netsplit run` exits with.
+/// The exit code of `netsplit run`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum ExitCode {
     Passed = 0,
     Failed = 1,
     Usage = 2,
-    /// Invalid or aborted.
+    /// The run was Invalid or Aborted.
     Invalid = 3,
 }
 
-/// The end of a run.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Verdict {
     /// One of the four final phases.
     pub phase: Phase,
-    /// In the order of the spec.
+    /// The result of each expectation, in the order of the spec.
     pub expectations: Vec<ExpectationResult>,
-    /// Why it is not Passed, and what else a reader must know, such as a heal that was not confirmed.
+    /// The reasons why the run did not pass, and anything else that a reader must know, such as a heal that
+    /// was not confirmed.
     pub reasons: Vec<String>,
     /// The code of each of `reasons`, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reason_codes: Vec<Reason>,
-    /// Milliseconds from the run's start to this verdict.
+    /// The time from the start of the baseline to this verdict, or from the start of the run if it had no
+    /// baseline.
     pub lasted_ms: u64,
 }
 
@@ -97,15 +99,15 @@ impl Verdict {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExpectationResult {
-    /// `stall within 5s`.
+    /// The expectation in words, such as `stall within 5s`.
     pub text: String,
     pub outcome: Outcome,
-    /// Why it was not met; absent if it was.
+    /// The reason why the expectation was not met, or `None` if it was met.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
     /// What was observed, as one sentence.
     pub detail: String,
-    /// What was measured against `within`, where there is one.
+    /// The time that was measured against `within`, if the expectation has that limit.
     pub measured_ms: Option<u64>,
 }
 
@@ -113,9 +115,9 @@ pub struct ExpectationResult {
 pub enum Outcome {
     Passed,
     Failed,
-    /// Missed or undecidable, for a reason other than the chain.
+    /// The expectation was missed or could not be decided, for a reason other than the chain.
     Invalid,
-    /// The run ended before it could be judged.
+    /// The run ended before the expectation could be judged.
     NotJudged,
 }
 

@@ -1,4 +1,4 @@
-//! Wall clocks of nodes that are off.
+//! Faults that shift the wall clocks of nodes.
 
 use std::fmt::{self, Display};
 
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Kind, Words, joined};
 
-/// The wall clocks of these nodes are off. In a plan the nodes are sorted and without duplicates.
+/// A fault that shifts the wall clocks of these nodes. In a plan, the nodes are sorted and have no
+/// duplicates.
 ///
 /// Faults compose: the offsets of one clock add up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +33,7 @@ impl<N> Kind<N> for ClockFault<N> {
 }
 
 impl<N: Display> Display for ClockFault<N> {
-    /// `clock validator-0, validator-1 +2s`.
+    /// Writes a text such as `clock validator-0, validator-1 +2s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "clock {} {}", joined(&self.nodes, ", "), self.offset)
     }

@@ -1,4 +1,4 @@
-//! Links that carry nothing: a partition, or a cut from some nodes to others.
+//! Faults that drop all packets on some links: a partition, or a cut from some nodes to others.
 
 use std::fmt::{self, Display};
 
@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{Kind, Words, joined};
 
-/// Every directed link from a node in `from` to another node in `to`. In a plan both are sorted and have no
-/// duplicates.
+/// The set of all directed links from a node in `from` to another node in `to`. In a plan, both lists are
+/// sorted and have no duplicates.
 ///
-/// A rectangle instead of pairs keeps a half/half cut of 100 nodes at two sets of 50 instead of 5,000
-/// entries.
+/// With this representation, cutting 100 nodes in half takes two sets with 50 nodes at each end, instead of
+/// 5,000 pairs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LinkSet<N = NodeIndex> {
     pub from: Vec<N>,
@@ -19,8 +19,8 @@ pub struct LinkSet<N = NodeIndex> {
 }
 
 impl<N: PartialEq> LinkSet<N> {
-    /// Returns whether the set contains the directed link between two different nodes. The lists of nodes need
-    /// not be sorted.
+    /// Returns whether the set contains the directed link between two different nodes. The lists of nodes
+    /// need not be sorted.
     pub fn covers(&self, from: &N, to: &N) -> bool {
         self.targets_of(from).contains(to)
     }
@@ -32,7 +32,8 @@ impl<N: PartialEq> LinkSet<N> {
 }
 
 impl<N: Clone + Ord> LinkSet<N> {
-    /// One rectangle a side, to all other sides together: n rectangles instead of n * (n - 1).
+    /// Returns the links between the sides of a partition. Each side gets one set that leads to all other
+    /// sides, so n sides need n sets instead of n * (n - 1).
     pub(super) fn between_sides(sides: &[Vec<N>]) -> Vec<Self> {
         let others = |place: usize| -> Vec<N> {
             let others = sides.iter().enumerate().filter(|(n, _)| *n != place);
@@ -44,7 +45,7 @@ impl<N: Clone + Ord> LinkSet<N> {
         link_sets.filter(|link_set| !link_set.to.is_empty()).collect()
     }
 
-    /// From the first nodes to the second, and back unless `one_way`.
+    /// Returns the links from `from` to `to`, and the reverse links unless `one_way` is set.
     pub(super) fn between(from: &[N], to: &[N], one_way: bool) -> Vec<Self> {
         let there = Self { from: from.to_vec(), to: to.to_vec() };
         if one_way {
@@ -55,7 +56,7 @@ impl<N: Clone + Ord> LinkSet<N> {
     }
 }
 
-/// Every packet on these links is lost. Faults compose by union, so their order never matters.
+/// A fault that drops every packet on these links. Cuts compose by union, so their order never matters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CutFault<N = NodeIndex> {
     pub link_sets: Vec<LinkSet<N>>,
@@ -77,14 +78,14 @@ impl<N> Kind<N> for CutFault<N> {
 }
 
 impl<N: Display> Display for CutFault<N> {
-    /// `a,b -> c; c -> a,b`.
+    /// Writes a text such as `a,b -> c; c -> a,b`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&sides(&self.link_sets))
     }
 }
 
-/// Both ends of each rectangle. Of a partition with more than two sides only the sides: 200 single nodes
-/// would otherwise be named 200 times each.
+/// Describes both ends of each link set. For a partition with more than two sides, it lists only the sides,
+/// because 200 single nodes would otherwise be named 200 times each.
 pub(super) fn sides<N: Display>(link_sets: &[LinkSet<N>]) -> String {
     if link_sets.len() > 2 {
         return link_sets.iter().map(|link_set| joined(&link_set.from, ",")).collect::<Vec<_>>().join(" | ");

@@ -1,4 +1,5 @@
-//! Disks of nodes that are slow. A full one ends its node's process: that is a [`SuspensionFault`](super::SuspensionFault).
+//! Faults that slow down the disks of nodes. A full disk ends its node's process, so it is a
+//! [`SuspensionFault`](super::SuspensionFault).
 
 use std::fmt::{self, Display};
 use std::time::Duration;
@@ -8,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Kind, Words, joined};
 
-/// Each write of these nodes' logs is delayed. In a plan the nodes are sorted and without duplicates.
+/// A fault that delays each write to these nodes' logs. In a plan, the nodes are sorted and have no
+/// duplicates.
 ///
 /// Faults compose: the delays of one disk add up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,7 +50,7 @@ impl<N> Kind<N> for DiskFault<N> {
 }
 
 impl<N: Display> Display for DiskFault<N> {
-    /// `disk validator-0, validator-1 delay 200ms`.
+    /// Writes a text such as `disk validator-0, validator-1 delay 200ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "disk {} delay {}", joined(&self.nodes, ", "), self.delay())
     }

@@ -1,4 +1,4 @@
-//! Links with changed latency, loss, rate and the like.
+//! Faults that change the latency, loss, rate or other settings of links.
 
 use std::fmt::{self, Display};
 use std::time::Duration;
@@ -9,17 +9,17 @@ use serde::{Deserialize, Serialize};
 use super::{Kind, LinkSet, Words, cut::sides};
 use crate::experiment::limits::MEASURE_LINK_MS;
 
-/// These links have this latency, loss, rate and the like; what is not configured stays.
+/// A fault that gives these links the settings in `links`. Any other settings stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkFault<N = NodeIndex> {
     pub link_sets: Vec<LinkSet<N>>,
     pub links: Links,
-    /// How `links` are reached. Without it they are in force at once.
+    /// How the links gradually reach the settings in `links`. Without a ramp, these apply at once.
     pub ramp: Option<Ramp>,
 }
 
 impl<N> LinkFault<N> {
-    /// The state of the links at this time after the fault's start.
+    /// Returns the settings of the links `since_ms` after the fault's start.
     pub fn links_after(&self, since_ms: u64) -> Links {
         self.ramp.map_or(self.links, |ramp| ramped(&ramp, self.links, since_ms))
     }
@@ -53,18 +53,18 @@ impl<N> Kind<N> for LinkFault<N> {
 }
 
 impl<N: Display> Display for LinkFault<N> {
-    /// `a -> b; b -> a: latency 80ms, over 10s`.
+    /// Writes a text such as `a -> b; b -> a: latency 80ms, over 10s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", sides(&self.link_sets), self.links)?;
         self.ramp.map_or(Ok(()), |ramp| write!(f, ", over {}", format_duration(ramp.over)))
     }
 }
 
-/// From one step of a ramp to the next.
+/// The time from one step of a ramp to the next.
 const RAMP_STEP_MS: u64 = 500;
 
-/// The state of links on a ramp to `goal`, `since_ms` after its start; afterwards they stay at `goal`. The
-/// first step is taken at once, so that the last one leaves the most time for its proof.
+/// Returns the settings of links on a ramp to `goal`, `since_ms` after its start. After the ramp, they stay
+/// at `goal`. The first step is taken at once, so that the last one leaves the most time for the proof.
 pub fn ramped(ramp: &Ramp, goal: Links, since_ms: u64) -> Links {
     let steps = (ramp.over.as_millis() as u64).div_ceil(RAMP_STEP_MS).max(1);
     let step = (since_ms / RAMP_STEP_MS + 1).min(steps);

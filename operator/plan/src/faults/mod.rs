@@ -1,8 +1,8 @@
-//! What faults do to a testnet, one kind a file: its effect, what proves it, and what is seen once it is
-//! healed.
+//! Defines what faults do to a testnet. Each kind of fault has its own file, which defines its effect, what
+//! proves it, and what is seen once it is healed.
 //!
-//! Backends are handed the whole desired state, so a fault is undone by leaving it out. A new kind of fault
-//! is a file here and a variant of [`Effect`].
+//! Backends receive the whole desired state, so a fault is undone by leaving it out. To add a kind of fault,
+//! add a file here and a variant of [`Effect`].
 
 mod clock;
 mod cut;
@@ -24,7 +24,7 @@ pub use self::{
     process::SuspensionFault,
 };
 
-/// What a fault does. `N` names a node: by its index in a plan, by its name in a running testnet.
+/// The effect of a fault. `N` identifies a node, by its index in a plan and by its name in a running testnet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Effect<N = NodeIndex> {
@@ -35,51 +35,52 @@ pub enum Effect<N = NodeIndex> {
     Disk(DiskFault<N>),
 }
 
-/// Parts of the sentences that describe a run.
+/// The phrases that describe a kind of fault in the messages of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Words {
-    /// What the fault is done to: `links`.
+    /// What the fault acts on, such as `links`.
     pub targets: &'static str,
-    /// What the targets are once it is healed: `open`.
+    /// The state of the targets after the heal, such as `open`.
     pub healed: &'static str,
-    /// What has been observed when it counts as proven.
+    /// What has been observed when the fault counts as proven.
     pub proof: &'static str,
-    /// What reports the evidence.
+    /// The component that reports the evidence.
     pub witness: &'static str,
 }
 
-/// What every kind of fault provides.
+/// The interface that every kind of fault implements.
 pub trait Kind<N> {
-    /// The directed links that it is done to.
+    /// Returns the directed links that the fault acts on.
     fn link_sets(&self) -> &[LinkSet<N>] {
         &[]
     }
 
-    /// The nodes that it is done to, if it is not done to links.
+    /// Returns the nodes that the fault acts on, unless it acts on links.
     fn nodes(&self) -> &[N] {
         &[]
     }
 
-    /// What it does to each of its nodes, if no other part of a preview shows that: `disk delay 200ms`.
+    /// Describes what the fault does to each of its nodes, such as `disk delay 200ms`, unless another part of
+    /// a preview shows that.
     fn on_node(&self) -> Option<String> {
         None
     }
 
     fn words(&self) -> Words;
 
-    /// How much longer than usual its proof, and that of its heal, may take.
+    /// Returns how much longer than usual the proofs of the fault and of its heal may take.
     fn extra_proof_ms(&self) -> u64 {
         0
     }
 
-    /// How long after its start it is wholly in force: it cannot be proven before.
+    /// Returns how long after its start the fault is fully in force. It cannot be proven before then.
     fn growth_ms(&self) -> u64 {
         0
     }
 }
 
 impl<N: Clone + Ord> Effect<N> {
-    /// What a fault of the spec does. Only a `link` has a `ramp`.
+    /// Returns the effect of a fault from the spec. Only a `link` has a `ramp`.
     pub fn of(kind: &FaultKind<N>, ramp: Option<Ramp>) -> Self {
         let process = |what, nodes: &[N]| Self::Process(SuspensionFault::new(what, nodes.to_vec()));
         let one = |what, nodes: &[N], name: &String| {
@@ -133,7 +134,7 @@ impl<N> Effect<N> {
         }
     }
 
-    /// One word for its kind, from a closed set.
+    /// Returns one word for the kind of fault, from a fixed set of words.
     pub fn label(&self) -> &'static str {
         match self {
             Self::Cut(_) => "cut",
@@ -144,7 +145,8 @@ impl<N> Effect<N> {
         }
     }
 
-    /// The same effect with its nodes named in another way. `rename` may leave out nodes without such a name.
+    /// Returns the same effect with its nodes identified in another way. `rename` may leave out nodes that
+    /// have no such identifier.
     pub fn rename<M>(&self, rename: impl Fn(&[N]) -> Vec<M>) -> Effect<M> {
         let link_sets = |link_sets: &[LinkSet<N>]| -> Vec<LinkSet<M>> {
             link_sets
@@ -174,7 +176,8 @@ impl<N> Effect<N> {
         }
     }
 
-    /// Whether it asks nodes to shut down. Such a fault is applied only when they are down.
+    /// Returns whether the fault asks nodes to shut down. Such a fault counts as applied only once they are
+    /// down.
     pub fn is_shutdown(&self) -> bool {
         self.process().is_some_and(|process| process.what.is_shutdown())
     }
@@ -191,7 +194,7 @@ impl<N> Effect<N> {
         if let Self::Process(process) = self { Some(process) } else { None }
     }
 
-    /// What the nodes of an upgrade run afterwards.
+    /// Returns what the nodes run afterwards, if this is an upgrade.
     pub fn upgrade(&self) -> Option<&Upgrade> {
         self.process()?.to.as_deref()
     }
@@ -218,7 +221,7 @@ impl<N: Display> Display for Effect<N> {
 #[serde(from = "stored::StoredFault", into = "stored::StoredFault")]
 pub struct PlannedFault {
     pub id: String,
-    /// With a `trigger` it is a guess until the fault begins.
+    /// The fault's start. If the fault has a `trigger`, this is an estimate until the fault begins.
     pub at_ms: u64,
     pub trigger: Option<Trigger>,
     pub lasts_ms: u64,
@@ -236,13 +239,13 @@ impl PlannedFault {
         }
     }
 
-    /// Whether both are occurrences of one fault, such as `name/2` and `name/1`.
+    /// Returns whether both are occurrences of the same fault, such as `name/2` and `name/1`.
     pub(crate) fn is_repeat_of(&self, other: &Self) -> bool {
         let ids = self.id.rsplit_once('/').zip(other.id.rsplit_once('/'));
         ids.is_some_and(|((name, _), (other_name, _))| name == other_name)
     }
 
-    /// When it is to be healed, if it was applied at once.
+    /// Returns when the fault is to be healed, assuming that it is applied without delay.
     pub fn heals_at_ms(&self) -> u64 {
         self.at_ms.saturating_add(self.lasts_ms)
     }

@@ -1,4 +1,4 @@
-//! Processes of nodes: killed, paused, or ended in order and kept down.
+//! Faults that suspend nodes: they kill or pause a node's processes, or shut them down and keep them down.
 
 use std::fmt::{self, Display};
 
@@ -8,32 +8,34 @@ use serde::{Deserialize, Serialize};
 use super::{Kind, Words, joined};
 use crate::experiment::limits::{ORDERLY_MS, PULL_MS};
 
-/// The processes of these nodes are killed, paused or ended in order. In a plan the nodes are sorted and
-/// without duplicates.
+/// A fault that kills, pauses or gracefully shuts down the processes of these nodes. In a plan, the nodes are
+/// sorted and have no duplicates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SuspensionFault<N = NodeIndex> {
     pub what: NodeFault,
     pub nodes: Vec<N>,
-    /// Only this process of each node, which has sidecars. The node as a whole keeps running then.
+    /// The only process of each node that the fault acts on, for nodes with sidecars. The node as a whole
+    /// then keeps running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
-    /// Of an upgrade: what the nodes run afterwards.
+    /// What the nodes run afterwards, if this is an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Box<Upgrade>>,
 }
 
 impl<N> SuspensionFault<N> {
-    /// Of all processes of these nodes.
+    /// Returns a fault that acts on all processes of these nodes.
     pub fn new(what: NodeFault, nodes: Vec<N>) -> Self {
         Self { what, nodes, process: None, to: None }
     }
 
-    /// Whether the nodes have no process while it lasts.
+    /// Returns whether the nodes have no process while the fault lasts.
     pub fn ends_processes(&self) -> bool {
         self.what != NodeFault::Pause && self.process.is_none()
     }
 
-    /// `kill app`, or `upgrade to ./new`, if its kind does not say all.
+    /// Returns a description such as `kill app` or `upgrade to ./new`, if the kind of fault alone is not
+    /// enough.
     fn detail(&self) -> Option<String> {
         let one = self.process.as_ref().map(|process| format!("{} `{process}`", self.what.as_str()));
         one.or_else(|| Some(format!("upgrade to {}", self.to.as_ref()?)))
@@ -60,7 +62,7 @@ impl<N> Kind<N> for SuspensionFault<N> {
         Words { targets: "nodes", healed: "running", proof, witness: "the nodes' supervisor" }
     }
 
-    /// A node that ends in order may need this time, and so may an image or a sidecar that starts.
+    /// Allows time for a node to shut down gracefully, for an image to be pulled, or for a sidecar to start.
     fn extra_proof_ms(&self) -> u64 {
         match &self.to {
             Some(to) if to.image.is_some() || to.program.is_none() => PULL_MS,
@@ -71,7 +73,7 @@ impl<N> Kind<N> for SuspensionFault<N> {
 }
 
 impl<N: Display> Display for SuspensionFault<N> {
-    /// `kill validator-0, validator-1`.
+    /// Writes a text such as `kill validator-0, validator-1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = joined(&self.nodes, ", ");
         match (&self.process, &self.to) {

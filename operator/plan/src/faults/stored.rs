@@ -1,7 +1,7 @@
-//! A fault in the stored state of a run, which is a file or a part of an object's status. Another release may
-//! have written it, or may read it.
+//! The format of a fault in the stored state of a run, which is a file or a part of an object's status.
+//! Another release may have written it, or may read it.
 //!
-//! Fields may be added, each with a default; none is renamed or removed.
+//! You may add fields, each with a default, but never rename or remove one.
 
 use netsplit_spec::{Links, NodeIndex, Ramp, Trigger};
 use serde::{Deserialize, Serialize};
@@ -15,10 +15,10 @@ pub(super) struct StoredFault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     trigger: Option<Trigger>,
     lasts_ms: u64,
-    /// Of a fault that is done to links.
+    /// The fault's links, if it acts on links.
     #[serde(rename = "rects")]
     link_sets: Vec<StoredLinkSet>,
-    /// What the links are changed to. None of links that are cut.
+    /// The settings that the links get, or `None` if they are cut.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     links: Option<Links>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,7 +27,7 @@ pub(super) struct StoredFault {
     suspension: Option<SuspensionFault>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clocks: Option<ClockFault>,
-    /// Of every kind that format 1 did not have.
+    /// The effect, for every kind of fault that format 1 did not have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     effect: Option<Effect>,
 }
@@ -90,7 +90,7 @@ impl From<StoredFault> for PlannedFault {
 mod tests {
     use super::*;
 
-    /// As earlier releases wrote them: each kind, and a link with a ramp and without.
+    /// Faults as earlier releases wrote them. The list has each kind, and a link with and without a ramp.
     const FAULTS: [&str; 7] = [
         r#"{"id":"split","at_ms":5000,"lasts_ms":15000,"rects":[{"from":[[0,1],4],"to":[[2,3],5]},{"from":[[2,3],5],"to":[[0,1],4]}]}"#,
         r#"{"id":"slow/1","at_ms":5000,"lasts_ms":20000,"rects":[{"from":[0],"to":[[1,3]]}],"links":{"latency":"80ms","loss":"2%"},"ramp":{"over":"10s","latency":"20ms"}}"#,

@@ -1,4 +1,5 @@
-//! The links of one stretch of time: one by one, or between groups of nodes that the faults treat alike.
+//! The links during one stretch of time, listed either one by one, or between groups of nodes that the faults
+//! treat alike.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +8,8 @@ use netsplit_spec::{FaultKind, Links, NodeIndex, ValidFault};
 
 use crate::links::{Base, worst};
 
-/// Groups are worked out for each two kinds of nodes, so not for more kinds than these.
+/// The maximum number of kinds of nodes for which groups are computed, because the work is done for every
+/// pair of kinds.
 const MAX_KINDS: usize = 32;
 /// The marks of a node at the two ends of [`Ends::Between`].
 const FROM: usize = 1;
@@ -21,7 +23,7 @@ pub enum LinkDoes {
 }
 
 impl LinkDoes {
-    /// Of two faults on one link.
+    /// Returns the combined effect of two faults on the same link.
     fn with(self, other: Self) -> Self {
         match (self, other) {
             (Self::Shape(one), Self::Shape(other)) => Self::Shape(worst(one, other)),
@@ -30,7 +32,7 @@ impl LinkDoes {
     }
 }
 
-/// The links that a fault is done to. Lists of nodes are ascending.
+/// The links that a fault acts on. All lists of nodes are in ascending order.
 #[derive(Debug)]
 pub enum Ends {
     /// All links between two of the sides.
@@ -48,14 +50,15 @@ pub struct LinkRule {
     /// The fault's id.
     pub fault: String,
     pub ends: Ends,
-    /// Of a change, only the fields that the fault gives.
+    /// The fault's effect. If it shapes links, only the fields that the fault specifies are set.
     pub does: LinkDoes,
-    /// By node: its side from 1, or [`FROM`] and [`TO`]; 0 if the fault leaves it alone.
+    /// A mark for each node: the number of its side starting at 1, or the bits [`FROM`] and [`TO`]. The mark
+    /// is 0 if the fault does not affect the node.
     marks: Vec<usize>,
 }
 
 impl LinkRule {
-    /// `None` for a fault of nodes.
+    /// Returns the rule of a fault, or `None` if the fault acts on nodes.
     pub(super) fn of(fault: &ValidFault, nodes: usize) -> Option<Self> {
         let between = |from: &[NodeIndex], to: &[NodeIndex], one_way| Ends::Between {
             from: from.to_vec(),
@@ -92,7 +95,8 @@ impl LinkRule {
         }
     }
 
-    /// The far ends of its links from this node. They may have duplicates, and the node itself.
+    /// Returns the destinations of the rule's links from this node. The result may contain duplicates, and
+    /// the node itself.
     fn targets(&self, node: NodeIndex) -> Vec<&[NodeIndex]> {
         let mark = self.marks[node];
         match &self.ends {
@@ -121,16 +125,16 @@ impl LinkRule {
     }
 }
 
-/// All links from some nodes to others, which do the same.
+/// All links from one set of nodes to another, which behave in the same way.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkGroup {
-    /// Ascending.
+    /// The source nodes, in ascending order.
     pub from: Vec<NodeIndex>,
     pub to: Vec<NodeIndex>,
-    /// The links back do the same, and are in no other group.
+    /// Whether the reverse links behave in the same way. They are then in no other group.
     pub both_ways: bool,
     pub does: LinkDoes,
-    /// How many directed links these are.
+    /// The number of directed links in the group.
     pub links: usize,
 }
 
@@ -143,7 +147,7 @@ pub struct LinksInForce {
     rules: Vec<Arc<LinkRule>>,
 }
 
-/// Links between kinds of nodes, by their numbers.
+/// The links between kinds of nodes, which are identified by their indices.
 #[derive(PartialEq)]
 struct Block {
     from: Vec<usize>,
@@ -160,18 +164,18 @@ impl LinksInForce {
         self.rules.push(rule);
     }
 
-    /// In the order of the spec.
+    /// Returns the rules in the order of the spec.
     pub fn rules(&self) -> impl Iterator<Item = &LinkRule> {
         self.rules.iter().map(|rule| &**rule)
     }
 
-    /// A bound of the links that [`Self::leaving`] looks at for all nodes together.
+    /// Returns an upper bound for the number of links that [`Self::leaving`] examines for all nodes together.
     pub fn most_links(&self) -> usize {
         let shaped = if self.is_base_empty { 0 } else { self.nodes * (self.nodes - 1) };
         shaped.max(self.rules().map(LinkRule::most_links).sum())
     }
 
-    /// The links from this node that do anything, by their other end.
+    /// Returns the cut or shaped links from this node, in the order of their destinations.
     pub fn leaving(&self, from: NodeIndex) -> Vec<(NodeIndex, LinkDoes)> {
         let mut faulted: BTreeMap<NodeIndex, LinkDoes> = BTreeMap::new();
         for rule in self.rules() {
@@ -197,8 +201,8 @@ impl LinksInForce {
         }
     }
 
-    /// The links that differ from those without faults; each is in one group. `None` if the faults tell too
-    /// many kinds of nodes apart.
+    /// Returns the links that the faults change, each in exactly one group. Returns `None` if the faults
+    /// distinguish too many kinds of nodes.
     pub fn groups(&self) -> Option<Vec<LinkGroup>> {
         let kinds = self.kinds()?;
         let mut blocks: Vec<Block> = Vec::new();
@@ -232,7 +236,7 @@ impl LinksInForce {
         Some(groups)
     }
 
-    /// One block for each thing that the changed links from this kind of nodes do.
+    /// Returns one block for each distinct behaviour among the changed links from this kind of node.
     fn blocks_from(&self, kinds: &[Vec<NodeIndex>], from: usize) -> Vec<Block> {
         let mut blocks: Vec<Block> = Vec::new();
         // A single node has no link to itself.
@@ -246,7 +250,7 @@ impl LinksInForce {
         blocks
     }
 
-    /// What the link does, unless that is the same without faults.
+    /// Returns what the link does, unless it would do the same without faults.
     fn change(&self, from: NodeIndex, to: NodeIndex) -> Option<LinkDoes> {
         let given =
             self.rules().filter(|rule| rule.covers(from, to)).map(|rule| rule.does).reduce(LinkDoes::with);
@@ -254,7 +258,8 @@ impl LinksInForce {
         (does != LinkDoes::Shape(self.base.link(from, to))).then_some(does)
     }
 
-    /// The nodes that neither a fault nor, where links are changed, their region tells apart.
+    /// Groups the nodes into kinds. No fault distinguishes between the nodes of one kind, and neither does
+    /// their region if a fault shapes their links.
     fn kinds(&self) -> Option<Vec<Vec<NodeIndex>>> {
         let mut kinds = vec![(0..self.nodes).collect()];
         let are_alike = self.rules.is_empty() || self.base.all_alike().is_some();
@@ -269,7 +274,7 @@ impl LinksInForce {
     }
 }
 
-/// Divides each kind by the marks of its nodes; `None` if they become too many.
+/// Divides each kind by the marks of its nodes. Returns `None` if that results in too many kinds.
 fn divided(kinds: Vec<Vec<NodeIndex>>, mark: impl Fn(NodeIndex) -> usize) -> Option<Vec<Vec<NodeIndex>>> {
     let mut finer = Vec::new();
     for kind in kinds {

@@ -35,7 +35,7 @@ fn a_fault_can_be_aimed_until_it_is_requested() {
     );
 }
 
-/// The first and the last step with an audit.
+/// Returns the times of the first and the last step with an audit.
 fn audits(world: World, fields: &str) -> Option<(u64, u64)> {
     let times = Rc::new(RefCell::new(Vec::new()));
     let noted = Rc::clone(&times);

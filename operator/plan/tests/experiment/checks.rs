@@ -1,4 +1,4 @@
-//! `log`, `metric`, `query`, `script` and `durability`, each rule by itself.
+//! Tests each rule of the checks `log`, `metric`, `query`, `script` and `durability`.
 
 use netsplit_plan::experiment::{
     Answer, ChainRead, Checked, Found, HostPressure, LogLine, LogRead, Outcome, Phase, Reason, Recount,
@@ -8,11 +8,11 @@ use netsplit_spec::SeriesValue;
 
 use crate::world::{EPOCH, Run, World, experiment};
 
-/// validator-3 is down from 5 s to 8 s, and the run closes at 10 s.
+/// validator-3 is down from 5 s to 8 s, and the final audit begins at 10 s.
 const CRASH: &str = "faults: [{name: crash, at: 5s, for: 3s, kill: [validator-3]}]";
 const NODES: usize = 6;
 
-/// The caller is replaced at `takeover_ms`. `news` gets the time.
+/// Runs a check whose updates `news` returns for each time. The caller is replaced at `takeover_ms`.
 fn run_in(
     mut world: World,
     check: &str,
@@ -51,7 +51,8 @@ fn is_invalid(run: &Run, reason: Reason, words: &str) {
     ends(run, Phase::Invalid, Some(reason), words);
 }
 
-/// Each node's log, read whole. The matching lines of validator-3 are at these times; all others have one at `others_ms`.
+/// Reports each node's log as read completely. validator-3 has matching lines at `own_ms`, and all other
+/// nodes have one at `others_ms`.
 fn logs(
     others_ms: Option<u64>,
     own_ms: &'static [u64],
@@ -186,7 +187,8 @@ fn after_a_fault_earlier_lines_do_not_count() {
     fails(&run(seen, logs(None, &[500, 9_500], |_| ())), Reason::LineNotLogged, "validator-3");
 }
 
-/// `values` gets the time, and is that of validator-3: `None` is no answer. All others have a 0.
+/// Reports a sample for each node. `values` maps the time to the values of validator-3, or to `None` for no
+/// answer. All other nodes report 0.
 fn samples(values: fn(u64) -> Option<Vec<f64>>) -> impl Fn(u64) -> Vec<Checked> {
     move |now| {
         let series = |value| SeriesValue { series: "errors".to_owned(), value };
@@ -256,7 +258,7 @@ fn always_gives_a_restarted_node_five_seconds_to_return_to_its_bounds() {
     fails(&run(always, samples(stays_outside)), Reason::MetricOutOfBounds, "validator-3 at 13.6s");
 }
 
-/// `own` gets the time, and is the answer of validator-3.
+/// Reports a round of answers at each step. `own` maps the time to the answer of validator-3.
 fn rounds(others: Answer, own: fn(u64) -> Answer) -> impl Fn(u64) -> Vec<Checked> {
     move |now| {
         let answers = (0..NODES).map(|node| if node == 3 { own(now) } else { others.clone() }).collect();

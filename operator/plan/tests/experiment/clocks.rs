@@ -1,4 +1,4 @@
-//! Faults of clocks.
+//! Tests faults that shift clocks.
 
 use crate::world::{Run, World, after, experiment};
 use netsplit_plan::experiment::{Action, Observed, Phase};
@@ -64,7 +64,6 @@ fn a_loss_of_the_offset_that_is_reported_only_with_the_heal_is_invalid() {
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
 }
 
-/// As while the node's pod is replaced.
 #[test]
 fn a_node_with_a_wrong_clock_must_recover_like_the_others() {
     let run = run(&mut World { lost_node: Some(1), ..World::default() });

@@ -1,4 +1,4 @@
-//! Faults of disks: a slow one is no excuse for its node, a full one is.
+//! Tests disk faults. A slow disk does not excuse its node, but a full disk does.
 
 use crate::world::{World, experiment};
 use netsplit_plan::experiment::Phase;

@@ -12,7 +12,7 @@ fn between(from: u64, to: u64) -> When {
     Box::new(move |now| (from..to).contains(&now))
 }
 
-/// The phase, the outcomes in the order of `ALL`, and a part of the reasons or the details.
+/// Asserts the phase, the outcomes in the order of `ALL`, and that the reasons or the details contain `part`.
 fn ends(name: &str, mut world: World, phase: Phase, outcomes: [Outcome; 3], part: &str) {
     let run = split_brain(&mut world);
     let verdict = &run.verdict;
@@ -66,8 +66,8 @@ fn a_good_run_passes_with_its_measurements() {
     );
     assert_eq!(verdict.exit_code(), ExitCode::Passed);
     assert_eq!(verdict.reasons, Vec::<String>::new());
-    // Pending takes the first step; 5 s of baseline, then the fault at once, for exactly 15 s after it was
-    // applied.
+    // Pending takes the first step. The fault follows right after 5 s of baseline, and lasts for exactly 15 s
+    // from the time when it was applied.
     let sides = [vec![0, 1, 4], vec![2, 3, 5]];
     let link_sets =
         [(0, 1), (1, 0)].map(|(from, to)| LinkSet { from: sides[from].clone(), to: sides[to].clone() });
@@ -78,7 +78,7 @@ fn a_good_run_passes_with_its_measurements() {
     assert_eq!(measured[1], Some(21_000 + 5 - 20_205), "{verdict:#?}");
     assert!(measured[0].is_some_and(|ms| ms <= world.in_flight), "{verdict:#?}");
     assert_eq!(measured[2], None);
-    // Two seconds of settling after the heal, and a step for the audit.
+    // The run settles for two seconds after the heal, and needs one more step for the audit.
     assert_eq!((run.ended_at, verdict.lasted_ms), (22_400, 22_300));
     let kinds: Vec<TimelineKind> = run.state.timeline().iter().map(|event| event.kind).collect();
     for kind in [
@@ -239,13 +239,13 @@ fn a_fault_that_ends_a_little_early_is_judged_by_its_observed_end() {
     let run = split_brain(&mut early(20_000));
     assert_eq!(run.verdict.phase, Phase::Passed, "{:#?}", run.verdict);
     assert!(run.verdict.expectations[1].measured_ms.is_some_and(|ms| ms < 200), "{:#?}", run.verdict);
-    // The same, observed a step late: the block came before that step, but after the links had opened.
+    // Here the heal is observed a step late. The block came before that step, but after the links had opened.
     let mut late = World { asleep: Box::new(|now| now == 20_000), ..early(19_950) };
     assert_eq!(split_brain(&mut late).verdict.phase, Phase::Passed);
     ends("ended early", early(12_000), Phase::Invalid, [N; 3], "ended early, after 6.8");
 }
 
-/// Its links were open in between.
+/// The fault's links were open between the two applications.
 #[test]
 fn a_fault_that_was_applied_twice_proves_nothing() {
     let twice = World { applied_again_at: Some(12_000), ..World::default() };

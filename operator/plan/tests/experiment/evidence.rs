@@ -345,7 +345,7 @@ fn a_fault_that_takes_the_stake_of_a_quorum_leaves_another_no_stall_to_prove() {
     ends(&with(9), Phase::Invalid, &Reason::AllNodesHeld, "no quorum");
 }
 
-/// Its fault is seen to be over at 10.6 s.
+/// The node's fault is seen to be over at 10.6 s.
 #[test]
 fn a_node_that_exits_right_after_its_fault_has_exited_by_itself() {
     let exits = World { up: Box::new(|node, now| node != 4 || now < 10_700), ..World::default() };

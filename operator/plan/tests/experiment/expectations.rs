@@ -1,4 +1,4 @@
-//! Each expectation at its limit, and beyond it.
+//! Tests each expectation at its limit, and beyond it.
 
 mod load;
 mod refusals;
@@ -15,7 +15,7 @@ const CUT: &str = "faults: [{name: cut, at: 5s, for: 5s, cut: {from: [full-0], t
 
 const LATENCY: &str = "latency: {p90: 1200ms}";
 
-/// The chain goes on under the cut.
+/// Returns a world whose chain keeps making progress during the cut, with edited observations.
 fn edited(edit: impl Fn(u64, &mut Observed) + 'static) -> World {
     World { edit: Box::new(edit), ignores_cuts: true, ..World::default() }
 }
@@ -24,8 +24,8 @@ fn expecting(expect: &str) -> ValidExperiment {
     experiment(&format!("{CUT}\n  expect: [{{{expect}}}]"))
 }
 
-/// The outcome of the first expectation, its code and its sentence. `takeover_ms`: when another operator
-/// takes over, or 0.
+/// Returns the outcome, the reason code and the detail of the first expectation. Another operator takes over
+/// at `takeover_ms`, unless that is 0.
 fn said_with(mut world: World, valid: &ValidExperiment, takeover_ms: u64) -> String {
     let verdict = world.run(valid, &|tick| tick * STEP == takeover_ms).verdict;
     let result = &verdict.expectations[0];
@@ -161,7 +161,7 @@ fn download_is_judged_when_it_has_ended() {
     assert!(said_with(unwatched, &valid, 0).starts_with("Invalid NodeNotWatched"));
 }
 
-/// All have block 30 from the start, and block 31 from this time on. The heal is at 10,205 ms.
+/// All nodes agree on block 30 from the start, and on block 31 from `at_ms` on. The heal is at 10,205 ms.
 fn converges_at(at_ms: u64) -> World {
     edited(move |now, observed| {
         observed.branches.agreed = if now < at_ms { 30 } else { 31 };
@@ -278,7 +278,7 @@ fn converge_pauses_the_limit_of_a_suspended_node_only() {
 fn a_fault_does_not_reset_the_limit_of_honest_peer() {
     let paused =
         experiment(&format!("faults: [{{at: 7s, for: 3s, pause: [full-0]}}]\n  expect: [{{{HONEST_PEER}}}]"));
-    // It is without a peer for 1.5 s before the fault, which is over at 10.5 s.
+    // The node has no peer for 1.5 s before the fault, which is over at 10.5 s.
     assert!(said_with(eclipsed(5_600, 10_900), &paused, 0).starts_with("Passed"));
     let missed = "Failed NoHonestPeer: full-0 had no honest outbound peer for 2.10s";
     assert_eq!(said_with(eclipsed(5_600, 12_000), &paused, 0), missed);
@@ -308,7 +308,8 @@ fn a_block_that_forks_is_no_recovery() {
     assert!(said(forks, "recover: {within: 2s}").starts_with("NotJudged"));
 }
 
-/// A load of 20 transfers a second, of which `count` changes the figures by the number that are due.
+/// Returns a world with a load of 20 transfers a second. `count` edits the load's figures, given the time and
+/// the number of transfers that are due.
 fn loaded(count: impl Fn(u64, u64, &mut LoadObserved) + 'static) -> World {
     edited(move |now, observed| {
         let due = now / 50;

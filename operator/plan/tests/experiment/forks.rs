@@ -24,7 +24,7 @@ fn forks_pass_only_within_their_limits_and_with_every_block_seen() {
 fn a_busy_host_excuses_only_as_many_losses_as_blocks_were_mined_meanwhile() {
     let fields = "baseline: 5s\n  settle: 15s\n  expect: [{forks: {deepest: 2, stale: 10%}}]";
     let experiment = experiment_with(("pow", "miner"), fields);
-    // A tenth of the run, in which 10 blocks are mined.
+    // The overload covers a tenth of the run, in which 10 blocks are mined.
     let host =
         |now| HostPressure { steal: (6_000..8_000).contains(&now).then_some(0.5), ..HostPressure::default() };
     for (stale, deepest, phase) in

@@ -7,8 +7,8 @@ use crate::world::{World, experiment};
 
 const RECOVER: &str = "recover: {within: 5s}";
 
-/// full-0 gets no block above `highest`, which gets the time. The chain has block 34 at 12 s, and the final audit begins
-/// at 20 s, at block 50.
+/// Runs an experiment in which full-0 gets no block above `highest`, a function of the time. The chain has
+/// block 34 at 12 s, and the final audit begins at 20 s, at block 50.
 fn verdict(world: World, expect: &str, highest: fn(u64) -> u64) -> Verdict {
     let edit = move |now, observed: &mut Observed| {
         for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.name == "full-0") {

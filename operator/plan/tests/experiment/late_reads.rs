@@ -1,4 +1,4 @@
-//! Blocks that are timed on arrival while the host holds netsplit up.
+//! Tests blocks that are timed on arrival while the host delays netsplit.
 
 use std::{cell::RefCell, collections::VecDeque};
 
@@ -9,12 +9,12 @@ use crate::{
     world::{EPOCH, World, experiment},
 };
 
-/// It is healed at 20 s.
+/// A partition that is healed at 20 s.
 const SPLIT: &str =
     "{at: 5s, for: 15s, partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}";
 const PASSED: (Phase, Vec<Reason>) = (Phase::Passed, Vec::new());
 
-/// The chain does not tell when its blocks became final.
+/// The chain does not report when its blocks became final.
 fn untimed() -> World {
     let edit = |now: u64, observed: &mut Observed| {
         for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
@@ -112,7 +112,7 @@ fn a_block_that_may_be_from_before_the_heal_proves_convergence_only_if_another_f
     assert_eq!(converge(lagging(20_400, stops(25_700))), overloaded());
 }
 
-/// Polls find the blocks, and each may have been final for so long before.
+/// Polls find the blocks, and each block may already have been final for `poll_lag_ms`.
 fn polled(poll_lag_ms: u64, world: World) -> World {
     let inner = world.edit;
     let edit = move |now: u64, observed: &mut Observed| {
@@ -183,7 +183,8 @@ fn the_first_block_that_a_node_shows_after_a_pause_proves_no_recovery() {
     }
 }
 
-/// The chain comes back after 7 s. If no poll has been answered since the limit neared, its block may have been in time.
+/// The chain recovers after 7 s. If no poll has been answered since shortly before the limit, the new block
+/// may have been in time.
 #[test]
 fn a_miss_waits_for_the_polls_that_were_open_at_the_limit() {
     for expect in ["recover: {within: 5s}", "converge: {within: 5s}"] {
@@ -225,7 +226,7 @@ fn answering_late(world: World) -> World {
     World { edit: Box::new(edit), ..world }
 }
 
-/// The node may have passed it on to them before its API answered.
+/// The node may have relayed the block to the other nodes before its API answered.
 #[test]
 fn a_block_in_a_first_answer_proves_no_recovery_even_if_other_nodes_have_shown_it_before() {
     let recover = |dead_from_ms: u64| {

@@ -14,7 +14,7 @@ fn invalid(mut world: World, reason: &str) {
 fn a_link_that_differs_for_longer_than_a_proof_may_take_makes_the_run_invalid() {
     let wrong = "a link differed from the testnet's `links` for 5.00s: packets from full-0 to full-1 take 7.00 ms, not 73.00 ms";
     invalid(World { links_off: after(7_000), ..World::default() }, wrong);
-    // From the start: the link tables of the testnet are wrong.
+    // A difference from the start means that the testnet's link tables are wrong.
     invalid(World { links_off: after(0), ..World::default() }, wrong);
     let mut moment = World { links_off: Box::new(|now| (7_000..11_000).contains(&now)), ..World::default() };
     assert_eq!(split_brain(&mut moment).verdict.phase, Phase::Passed);
@@ -41,7 +41,7 @@ fn packets_that_the_emulation_loses_make_the_run_invalid() {
     assert_eq!(run.verdict.phase, Phase::Passed, "a fault by hand continues");
 }
 
-/// Each of them needs some probes.
+/// Each changed link needs some probes.
 #[test]
 fn the_time_for_a_proof_grows_with_the_number_of_changed_links() {
     let run = |proven_from: u64| {

@@ -1,4 +1,4 @@
-//! Faults of nodes, and nodes that exit without one.
+//! Tests faults on nodes, and nodes that exit without a fault.
 
 use crate::world::{Run, STEP, World, after, experiment};
 use netsplit_plan::experiment::{Action, Observed, Outcome, Phase, TimelineKind};
@@ -110,7 +110,7 @@ fn a_stall_while_every_node_is_suspended_proves_nothing() {
     assert!(run.verdict.reasons[0].contains("held every node"), "{:?}", run.verdict.reasons);
 }
 
-/// Its block stream is disconnected by the pause. The others are judged.
+/// The pause disconnects the node's block stream. The other nodes are judged.
 #[test]
 fn a_paused_node_does_not_make_progress_undecidable() {
     let faults = "faults: [{name: hang, at: 5s, for: 8s, pause: [validator-0, validator-1]}]";
@@ -169,7 +169,7 @@ fn a_node_that_is_killed_again_before_it_recovered_keeps_only_the_rest_of_its_ti
     );
 }
 
-/// For each step.
+/// The test restarts the caller once at each step of the run.
 #[test]
 fn a_restart_at_any_step_changes_no_outcome() {
     let valid = experiment(&format!("{KILL}\n  {EXPECT}"));
@@ -188,7 +188,7 @@ fn a_violated_kill_is_invalid() {
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
 }
 
-/// As when a pod is evicted, and the next one is slow to start.
+/// This happens when a pod is evicted, and its replacement is slow to start.
 #[test]
 fn a_plain_fault_waits_for_a_node_that_is_away() {
     for fault in ["clock: [validator-1], offset: -2s", "cut: {from: [validator-0], to: [validator-1]}"] {

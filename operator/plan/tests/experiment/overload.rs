@@ -8,13 +8,13 @@ use netsplit_spec::{ValidExpectation, ValidExperiment};
 
 use crate::world::{EPOCH, Run, STEP, World, experiment};
 
-/// It is healed at 7.2 s.
+/// A kill that is healed at 7.2 s.
 const KILL: &str = "{name: kill, at: 5s, for: 2s, kill: [full-0]}";
 const RECOVER: &str = "recover: {within: 5s, after: kill}";
 const SCRIPT: &str = "script: {run: ./check, within: 5s}";
 const NEVER: u64 = u64::MAX;
 
-/// The host is overloaded all the time, and each node waits for a processor for this part of each step.
+/// The host is overloaded all the time, and each node waits for a processor for `waited_ms` in each step.
 fn overloaded(waited_ms: u64, edit: impl Fn(u64, &mut Observed) + 'static) -> World {
     let edit = move |now, observed: &mut Observed| {
         for node in &mut observed.nodes {
@@ -88,7 +88,7 @@ fn a_run_that_ends_during_the_watch_keeps_the_excused_miss() {
     assert_eq!((verdict.phase, verdict.expectations[0].outcome), (Phase::Aborted, Outcome::Invalid));
 }
 
-/// Gets the time and whether the chain has come back.
+/// A function that edits the observations, given the time and whether the chain has recovered.
 type Defect = fn(u64, bool, &mut Observed);
 
 fn no_blocks(now: u64, is_back: bool, observed: &mut Observed) {
@@ -123,7 +123,7 @@ fn no_truth(now: u64, is_back: bool, observed: &mut Observed) {
     observed.checks.insert(0, vec![Checked::Round(round)]);
 }
 
-/// Its deadline is at 14 s. From 25 s on it has ended with this code, if any.
+/// Reports a script whose deadline is at 14 s. If there is a `code`, the script exits with it at 25 s.
 fn slow_script(now: u64, code: Option<i32>, waited_ms: u64, observed: &mut Observed) {
     let overdue = (now >= 14_000).then_some(Checked::ScriptOverdue(CpuWait { measured_ms: 100, waited_ms }));
     let end = code.filter(|_| now >= 25_000).map(|code| ScriptEnd::Exited { code, last_line: String::new() });
@@ -218,7 +218,7 @@ fn an_overload_in_the_closing_excuses_the_transfers_that_it_delays() {
     is_excused(&run(World { host, ..world }, KILL, "latency: {p50: 3s}"), "p50 was");
 }
 
-/// A node refuses every second one of 20 transfers a second.
+/// A node refuses half of a load of 20 transfers a second.
 fn refuse_half(now: u64, observed: &mut Observed) {
     let half = now / 100;
     let mut load = LoadObserved { offered: 2 * half, committed: half, ..LoadObserved::default() };

@@ -12,7 +12,8 @@ fn run(epoch_ms: u64, fields: &str) -> Run {
     run_in(World::default(), epoch_ms, fields)
 }
 
-/// The head advances every 500 ms. Its blocks become final every `epoch_ms`, unless a split has stopped the head.
+/// The head advances every 500 ms. Its blocks become final every `epoch_ms`, unless a split has stopped the
+/// head.
 fn run_in(world: World, epoch_ms: u64, fields: &str) -> Run {
     let unfinal: RefCell<[Vec<FinalBlock>; 6]> = RefCell::default();
     let edit = move |now: u64, observed: &mut Observed| {

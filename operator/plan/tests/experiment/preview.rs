@@ -1,4 +1,4 @@
-//! What a run would do.
+//! Tests the preview of what a run would do.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -50,13 +50,13 @@ fn each_stretch_has_every_link_and_node_of_its_time() {
 
 type AllLinks = BTreeMap<[NodeIndex; 2], LinkDoes>;
 
-/// Of six nodes.
+/// Returns all links of a stretch with six nodes.
 fn links_of(stretch: &Stretch) -> AllLinks {
     let leaving = |from| stretch.links.leaving(from).into_iter().map(move |(to, does)| ([from, to], does));
     (0..6).flat_map(leaving).collect()
 }
 
-/// The links as a run asks its backend for them.
+/// Returns the links that a run would request from its backend.
 fn links_of_a_run(base: &Base, faults: &[PlannedFault]) -> AllLinks {
     let changes: Vec<_> = faults.iter().filter_map(|fault| fault.effect.link().cloned()).collect();
     let rows = base_links(base).into_iter().chain(faulted_links(base, &changes));

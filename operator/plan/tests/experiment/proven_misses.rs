@@ -1,4 +1,4 @@
-//! A miss, and then something that ends the run early.
+//! Tests a miss that is followed by a problem which ends the run early.
 
 use netsplit_plan::experiment::{Observed, Outcome, Phase, Problem, Reason, Verdict};
 

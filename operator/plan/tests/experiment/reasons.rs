@@ -1,10 +1,10 @@
-//! The codes of what ends a run, and of what it expected.
+//! Tests the reason codes of verdicts and of expectations.
 
 use netsplit_plan::experiment::{HostPressure, Reason};
 
 use crate::world::{Run, World, after, split_brain};
 
-/// The codes of the three expectations and of the verdict's reasons.
+/// Asserts the codes of the three expectations and of the verdict's reasons.
 fn ends(mut world: World, expected: &[Option<Reason>; 3], codes: &[Reason]) {
     let Run { verdict, .. } = split_brain(&mut world);
     let of_expectations: Vec<_> = verdict.expectations.iter().map(|result| result.reason.clone()).collect();

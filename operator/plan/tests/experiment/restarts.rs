@@ -1,10 +1,10 @@
-//! Restarts of the caller at any step, and observations of any kind.
+//! Tests restarts of the caller at any step, and arbitrary observations.
 
 use crate::world::{EPOCH, Run, STEP, World, after, split_brain, split_brain_experiment};
 use netsplit_plan::experiment::{Action, FaultObserved, FinalBlock, NodeObserved, Observed, start, step};
 use proptest::prelude::*;
 
-/// Worlds for the property below, by number.
+/// Returns the world with this number, for the tests below.
 fn some_world(kind: usize) -> World {
     let w = World::default;
     match kind {
@@ -23,7 +23,7 @@ fn some_world(kind: usize) -> World {
 
 const WORLDS: usize = 10;
 
-/// For each step.
+/// The test restarts the caller once at each step of the run.
 #[test]
 fn a_restart_at_any_step_changes_no_outcome() {
     for kind in 0..WORLDS {
@@ -38,8 +38,8 @@ fn a_restart_at_any_step_changes_no_outcome() {
     }
 }
 
-/// An operator that takes over a run has as long to observe a fault applied, proven or healed as the last one
-/// had left.
+/// An operator that takes over a run has as much time to observe that a fault is applied, proven or healed as
+/// the previous operator had left.
 #[test]
 fn time_without_an_operator_does_not_count_against_a_proof() {
     const AWAY_MS: u64 = 9_000;
@@ -50,9 +50,9 @@ fn time_without_an_operator_does_not_count_against_a_proof() {
     {
         let from = from.next_multiple_of(STEP);
         let away = move |now: u64| now > from && now < from + AWAY_MS;
-        // Its own proof takes a while, too.
+        // The new operator's own proof takes a while, too.
         let proves = move |now: u64| now <= from || now > from + AWAY_MS + 2_000;
-        // It ends by itself a second after its time.
+        // The fault ends by itself a second after its time.
         let opens_at = Some(applied_at_ms + 16_000);
         let mut world =
             World { asleep: Box::new(away), proves: Box::new(proves), opens_at, ..World::default() };

@@ -11,7 +11,7 @@ use crate::world::{Run, World, experiment};
 
 const RESTART: &str = "faults: [{at: 5s, for: 2s, restart: [validator-2]}]\n  expect: [agreement]";
 
-/// When each repeat of a restart was first requested.
+/// Returns when each repeat of a restart was first requested.
 fn starts(applies_after: u64) -> Vec<u64> {
     let mut world = World { applies_after, ..World::default() };
     let fields =

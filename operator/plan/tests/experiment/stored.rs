@@ -3,7 +3,7 @@
 use netsplit_plan::experiment::{Observed, Reason, State, step};
 use serde_json::{Value, json};
 
-/// During an upgrade operators of both releases may read each other's states.
+/// During an upgrade, operators of both releases may read each other's states.
 #[test]
 fn a_state_of_an_earlier_release_is_read_and_written_as_it_was() {
     let text = include_str!("state.json");

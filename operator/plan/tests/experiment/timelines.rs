@@ -1,4 +1,4 @@
-//! What runs say and when, word for word. Renew with `INSTA_UPDATE=always`, and read the diff.
+//! Snapshots of what runs report and when. Update them with `INSTA_UPDATE=always`, and read the diff.
 //!
 //! Blocks come every 500 ms, a fault at `5s` is applied at 5,105 ms, and nodes 0 to 3 are validators.
 
@@ -22,7 +22,7 @@ impl Runs {
         self.add_away(name, valid, world, 0..0);
     }
 
-    /// No operator runs in that time, and another one afterwards.
+    /// Adds a run that has no operator during `away`, and a different operator afterwards.
     fn add_away(&mut self, name: &str, valid: &ValidExperiment, world: World, away: Range<u64>) {
         let last_step = away.start.checked_sub(STEP);
         let mut world = World { asleep: between(away), thorough: false, ..world };
@@ -64,7 +64,7 @@ fn between(time: Range<u64>) -> When {
     Box::new(move |now| time.contains(&now))
 }
 
-/// For `up` and `following`.
+/// Returns a function for `up` or `following` that is false only for this node during `time`.
 fn but(node: usize, time: Range<u64>) -> Box<dyn Fn(usize, u64) -> bool> {
     Box::new(move |index, now| index != node || !time.contains(&now))
 }
@@ -78,7 +78,7 @@ fn of_one(edit: impl Fn(u64, &mut NodeObserved) + 'static) -> World {
     edited(move |now, observed| edit(now, &mut observed.nodes[4]))
 }
 
-/// As from a chain that does not tell when its blocks became final.
+/// Returns an edit that imitates a chain which does not report when its blocks became final.
 fn untimed() -> Edit {
     Box::new(|now, observed| {
         for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks) {
@@ -221,7 +221,7 @@ fn closings() {
     runs.add("two nodes do not answer", &quiet, mute);
     runs.add("a node stays behind", &of(kill, "agreement"), World { lost_node: Some(4), ..w() });
     runs.add("and one of miners", &mined(kill, "agreement"), World { lost_node: Some(4), ..w() });
-    // It gets one block a second until then.
+    // The node gets one block a second until `until_ms`.
     let catches_up = |until_ms: u64| {
         of_one(move |now, node| {
             if now > 35_000 {

@@ -31,7 +31,7 @@ fn only_the_proof_at_its_end_counts_for_an_upgrade() {
     ends(&run, Phase::Invalid, &Reason::FaultNotProven, "ended before it was proven");
 }
 
-/// The upgrade's node reports its version at this time, and that is another one or the same.
+/// The upgraded node reports its version at `at_ms`. `is_new` says whether that version has changed.
 fn reporting_at(at_ms: u64, is_new: bool) -> World {
     let edit = move |now: u64, observed: &mut Observed| {
         for fault in &mut observed.faults {

@@ -24,7 +24,7 @@ fn equal_states_pass() {
     assert!(validity.detail.contains(" states compared, to height "), "{}", validity.detail);
 }
 
-/// As a fork, it ends the run at once; the blocks themselves are the same.
+/// Different states end the run at once, as a fork does. The blocks themselves are the same.
 #[test]
 fn one_node_with_another_state_fails_at_once_with_names_and_height() {
     let root =
@@ -37,7 +37,7 @@ fn one_node_with_another_state_fails_at_once_with_names_and_height() {
     assert_eq!(run.verdict.expectations[1].detail, said);
     assert_eq!(run.verdict.reasons, [format!("different states: {said}")]);
     assert!(run.state.timeline().iter().any(|event| event.kind == TimelineKind::Fork));
-    // Block 13 is the third: half a second each.
+    // Block 13 is the third block of the run, and each takes half a second.
     assert!(run.ended_at < 3_000, "{}", run.ended_at);
 }
 

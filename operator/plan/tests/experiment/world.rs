@@ -15,23 +15,23 @@ const NODES: usize = 6;
 pub type When = Box<dyn Fn(u64) -> bool>;
 pub type Edit = Box<dyn Fn(u64, &mut Observed)>;
 
-/// What happens; times are milliseconds since the start. By default the chain is healthy and every fault
-/// works.
+/// The behaviour of a simulated testnet. Times are milliseconds since the start. By default, the chain is
+/// healthy and every fault works.
 #[allow(clippy::struct_excessive_bools)] // each is a way to go wrong by itself
 pub struct World {
-    /// No blocks at these times.
+    /// The times at which the chain makes no blocks.
     pub dead: When,
-    /// Blocks come in spite of an applied fault.
+    /// Whether the chain makes blocks despite an applied fault.
     pub ignores_cuts: bool,
     /// How long blocks in flight still become final after a fault is applied.
     pub in_flight: u64,
-    /// How long after a heal the first block comes; `None`: never.
+    /// How long after a heal the first block comes, or `None` if it never does.
     pub recovers_after: Option<u64>,
-    /// A node that does not come back after a heal, though it runs.
+    /// A node that does not recover after a heal, although it is running.
     pub lost_node: Option<usize>,
     /// From this height on, the last node has other blocks.
     pub forks_at: Option<u64>,
-    /// The state that a node reports after that height.
+    /// The state that a node reports after a given height.
     pub state_root: Box<dyn Fn(usize, u64) -> Option<String>>,
     pub applies: bool,
     /// Milliseconds from the request of a fault until it is in force.
@@ -50,43 +50,45 @@ pub struct World {
     /// Whether a node runs, and whether its stream is connected.
     pub up: Box<dyn Fn(usize, u64) -> bool>,
     pub following: Box<dyn Fn(usize, u64) -> bool>,
-    /// Why a node is not `following`.
+    /// Whether a node that is not `following` is reported as outrunning its stream.
     pub outruns_stream: bool,
-    /// In the split-brain experiment.
+    /// Whether the split-brain experiment allows exits.
     pub allows_exits: bool,
     pub abort_at: Option<u64>,
     /// When the disk is full.
     pub full_at: Option<u64>,
-    /// A link without a fault differs from the testnet's `links`.
+    /// The times at which a link without a fault differs from the testnet's `links`.
     pub links_off: When,
     /// The errors of the link emulation so far.
     pub emulation_faults: Box<dyn Fn(u64) -> Option<Vec<String>>>,
     /// The caller does not step at these times.
     pub asleep: When,
-    /// When a fault by hand begins.
+    /// When a manual fault begins.
     pub other_fault_at: Option<u64>,
     pub loses_blocks: u64,
     pub branches: Branches,
-    /// From then on they are counted anew.
+    /// The time from which the branches are counted from zero again.
     pub forgets_branches_at: Option<u64>,
-    /// What every node answers to the final audit, in place of its own height and of no block.
+    /// The height and the block with which every node answers the final audit. By default, a node answers
+    /// with its own height and no block.
     pub audited_height: Option<u64>,
     pub audited_id: Option<&'static str>,
-    /// That of node 2.
+    /// The conduct of node 2.
     pub conduct: ConductObserved,
-    /// A load of ten transfers a block, each of which takes so long to become final.
+    /// The latency of each transfer, if there is a load. The load has ten transfers per block.
     pub load_latency_ms: Option<u64>,
-    /// The fault of an earlier run with the same name is still reported.
+    /// Whether the fault of an earlier run with the same name is still reported.
     pub reports_earlier_fault: bool,
-    /// Changes what is observed at a time.
+    /// A function that changes what is observed at a given time.
     pub edit: Edit,
-    /// Checks at every step that the state survives being persisted; else only where the caller dies.
+    /// Whether to check at every step that the state survives being persisted. Otherwise, this is checked
+    /// only where the caller dies.
     pub thorough: bool,
-    /// A field of the state that the caller does not store, as one of an earlier release.
+    /// A field of the state that the caller does not store, as if the caller were an earlier release.
     pub not_stored: Option<&'static str>,
 
     pub now: Now,
-    /// The requested faults: time, name, links.
+    /// The time, name and links of each requested fault.
     pub applied: Vec<(u64, String, Vec<LinkSet>)>,
     pub healed: Vec<(u64, String)>,
 }
@@ -101,7 +103,7 @@ pub struct Now {
 
 struct Active {
     id: String,
-    /// `None` of one that was never applied.
+    /// The fault's effect, or `None` if the fault was never applied.
     effect: Option<Effect>,
     applied: Option<u64>,
     healed: Option<u64>,
@@ -124,7 +126,8 @@ impl Active {
         self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
-    /// Blocks go on while nodes are down, as long as they are few, and while clocks are off or disks slow.
+    /// Returns whether the fault itself stops blocks. Shifted clocks and slow disks do not, and suspensions
+    /// do so only if they affect too many nodes.
     fn stops_blocks(&self) -> bool {
         self.process().is_none()
             && self.effect.as_ref().is_none_or(|effect| !matches!(effect, Effect::Clock(_) | Effect::Disk(_)))
@@ -134,7 +137,7 @@ impl Active {
 #[derive(Default)]
 struct Node {
     height: u64,
-    /// Final, not yet reported.
+    /// The blocks that are final, but have not been reported yet.
     pending: Vec<FinalBlock>,
 }
 
@@ -324,7 +327,7 @@ impl World {
         }
     }
 
-    /// Links that are cut now.
+    /// Returns whether any fault is applied and not yet healed.
     pub fn is_cut(&self) -> bool {
         self.now.faults.iter().any(|fault| fault.applied.is_some() && fault.healed.is_none())
     }

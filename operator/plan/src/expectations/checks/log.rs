@@ -21,7 +21,7 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Log {
     seen: Option<Seen>,
-    /// The nodes without a matching line so far.
+    /// The nodes that have not logged a matching line so far.
     silent: Vec<NodeIndex>,
 }
 
@@ -41,7 +41,7 @@ impl Log {
         self.seen.is_some()
     }
 
-    /// From when `within` counts, once that is known.
+    /// Returns the time from which `within` counts, once that is known.
     fn origin_ms(&self, record: &Record<'_>) -> Option<u64> {
         self.seen?.after.map_or(Some(record.zero_ms), |fault| record.faults[fault].healed_at_ms)
     }
@@ -80,7 +80,8 @@ impl Log {
         })
     }
 
-    /// After the deadline: whether a node still has no such line, in a log that is known to be whole.
+    /// Returns whether, after the deadline, a node still has no matching line in a log that is known to be
+    /// complete.
     pub fn is_still_missed(&mut self, record: &Record<'_>, news: &[Checked]) -> bool {
         let after = self.seen.and_then(|seen| seen.after);
         for news in news {
@@ -94,7 +95,8 @@ impl Log {
         !self.silent.is_empty()
     }
 
-    /// That no line has matched says something only of logs that were read whole.
+    /// Returns the finding for the nodes without a matching line. The absence of such a line proves something
+    /// only if the whole log was read.
     fn conclude(&self, step: &Step<'_>, reads: &[&LogRead]) -> Option<Finding> {
         let record = step.record;
         let due_ms = step.due_ms?;
@@ -143,7 +145,8 @@ impl Log {
     }
 }
 
-/// When a line of this node counts as one after the fault: of an upgraded node, only those of its new version do.
+/// Returns the period in which a line of this node counts as logged after the fault. If the fault upgrades
+/// the node, only the lines of its new version count.
 fn times_after(record: &Record<'_>, fault: usize, node: NodeIndex) -> Option<Range<u64>> {
     let own = &record.faults[fault];
     let from_ms =

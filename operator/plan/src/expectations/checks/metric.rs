@@ -17,9 +17,9 @@ pub(super) struct Metric {
     at_most: Option<Bound>,
     pub when: When,
     nodes: Vec<Sampled>,
-    /// The first hole in the samples. A later one out of bounds still fails the run.
+    /// The first gap in the samples. A later sample that is out of bounds still fails the run.
     lack: Option<Problem>,
-    /// The finite values so far.
+    /// The range of the finite values so far.
     lowest: Option<Bound>,
     highest: Option<Bound>,
 }
@@ -27,15 +27,15 @@ pub(super) struct Metric {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Sampled {
     node: NodeIndex,
-    /// When its last good sample was asked for.
+    /// When the node's last good sample was requested.
     good_ms: Option<u64>,
-    /// The last step at which a fault held it.
+    /// The last step at which a fault suspended the node.
     #[serde(rename = "held_ms")]
     suspended_ms: Option<u64>,
-    /// When its last sample was taken that was out of bounds, but excused by a fault.
+    /// The time of the node's last sample that was out of bounds, but excused by a fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
-    /// Why it has given no good sample since.
+    /// The reason why the node has given no good sample since `good_ms`.
     trouble: Option<Problem>,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
 }
 
 impl Sampled {
-    /// The problem if it has given no sample for too long between these times.
+    /// Returns a problem if the node has given no sample for too long between these times.
     fn hole(&self, record: &Record<'_>, from_ms: u64, to_ms: u64) -> Option<Problem> {
         let last_ms = self.good_ms.max(self.suspended_ms).max(self.excused_ms);
         let unsampled_ms = to_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
@@ -101,7 +101,7 @@ impl Metric {
         }
         let mut is_whole = step.due_ms.is_some();
         for sampled in &self.nodes {
-            // The last sample is one of the end.
+            // This node has a good sample from the end of the run.
             if step.due_ms.is_some() && sampled.good_ms >= step.due_ms {
                 continue;
             }
@@ -113,14 +113,14 @@ impl Metric {
         is_whole.then(|| self.lack.clone().map_or_else(|| self.met(), Finding::Lacks))
     }
 
-    /// Returns a miss.
+    /// Records a sample, and returns a miss if it is out of bounds.
     fn take(&mut self, record: &Record<'_>, sample: &Sample) -> Option<Finding> {
         let name = record.nodes.name(sample.node);
         let at = seconds(sample.at_ms.saturating_sub(record.started_ms));
         let values = sample.values.as_deref().unwrap_or_default();
         let outside = values.iter().find(|one| self.is_outside(one.value));
         let sampled = self.nodes.iter_mut().find(|sampled| sampled.node == sample.node)?;
-        // If netsplit was held up, no step has seen the hole that this sample ends.
+        // If netsplit itself was delayed, no step has seen the gap that this sample ends.
         if self.when == When::Always && self.lack.is_none() {
             self.lack = sampled.hole(record, record.running_ms, sample.at_ms);
         }
@@ -129,11 +129,11 @@ impl Metric {
             sampled.suspended_ms.is_some_and(|suspended_ms| sample.at_ms <= suspended_ms + UNSAMPLED_MS);
         if let Some(SeriesValue { series, value }) = outside {
             if is_starting {
-                // This is no good sample, so a run cannot end on it.
+                // This does not count as a good sample, so a run cannot end on it.
                 sampled.excused_ms = Some(sample.at_ms);
                 return None;
             }
-            // A counter has the whole run in it.
+            // The value of a counter may stem from any time in the run.
             let detail = format!("{series} was {value} on {name} at {at}");
             return Some(Finding::missed(Reason::MetricOutOfBounds, detail, record.so_far()));
         }

@@ -1,5 +1,5 @@
-//! Checks: expectations for which the caller reads logs, asks nodes or runs a program. Each becomes due at some
-//! time, and the caller then does its work until there is a finding.
+//! Checks are expectations for which the caller reads logs, queries nodes or runs a program. Each check
+//! becomes due at some time, and the caller then works on it until there is a finding.
 
 mod durability;
 mod log;
@@ -16,19 +16,19 @@ use crate::experiment::{
     Checked, Observed, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record, span::Span,
 };
 
-/// So many characters of a pattern, an expression or a command name a check.
+/// The number of characters of a pattern, an expression or a command that appear in a check's name.
 const NAMED: usize = 60;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Check {
-    /// Its place among the expectations.
+    /// The check's index among the expectations.
     index: usize,
     kind: Kind,
     due_ms: Option<u64>,
     finding: Option<Finding>,
-    /// An earlier caller has seen a part of the run.
+    /// Whether an earlier caller has observed a part of the run.
     is_resumed: bool,
-    /// After its time limit, it was met or could not be observed any more.
+    /// Whether, after its time limit, the check was met or could not be observed any more.
     #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     is_delay_over: bool,
 }
@@ -45,11 +45,12 @@ enum Kind {
 /// When a check is decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// At a time of its own, for which the run waits.
+    /// The check is decided at a time of its own, for which the run waits.
     Own,
-    /// In the final audit, after those that stand before it: a script may change what the next one finds.
+    /// The check is decided in the final audit, after the checks that are listed before it, because a script
+    /// may change what the next check finds.
     FinalAudit,
-    /// After all others, since it is about the whole run.
+    /// The check is decided after all others, because it covers the whole run.
     Last,
 }
 
@@ -59,13 +60,14 @@ enum Finding {
         detail: String,
         measured_ms: Option<u64>,
     },
-    /// Unless the record has an excuse for that time.
+    /// The check was missed. It fails unless the record has an excuse for `window`.
     Missed {
         problem: Problem,
         window: Span,
     },
-    /// On any host.
+    /// The check fails, however busy the host was.
     Broken(Problem),
+    /// Evidence is missing, so the result is Invalid.
     Lacks(Problem),
 }
 
@@ -97,7 +99,7 @@ pub(super) fn text(check: &ValidCheck, fault_ids: &[String]) -> String {
     }
 }
 
-/// On one line, and short.
+/// Returns the text in backticks, on one line, and shortened if it is long.
 fn quoted(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(NAMED) {
@@ -106,7 +108,7 @@ fn quoted(text: &str) -> String {
     }
 }
 
-/// `1 node`, `4 nodes`.
+/// Formats a count with its noun, such as `1 node` or `4 nodes`.
 fn counted(count: usize, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
@@ -133,22 +135,23 @@ impl Check {
         }
     }
 
-    /// Whether it is a `log` check with `never`, which also covers the baseline.
+    /// Returns whether this is a `log` check with `never`, which also covers the baseline.
     pub fn forbids_lines(&self) -> bool {
         matches!(&self.kind, Kind::Log(log) if !log.has_deadline())
     }
 
-    /// When the caller began its work.
+    /// Returns when the check became due, which is when the caller began its work.
     pub fn due_ms(&self) -> Option<u64> {
         self.due_ms
     }
 
-    /// Its index, while the caller has to work for it.
+    /// Returns the check's index while the caller has to work on it.
     pub fn due(&self) -> Option<usize> {
         (self.due_ms.is_some() && (self.finding.is_none() || self.is_overdue())).then_some(self.index)
     }
 
-    /// It has missed its time limit, and may still be met late. The work goes on until the miss is judged.
+    /// Returns whether the check has missed its time limit, but may still be met late. The caller keeps
+    /// working on it until the miss is judged.
     fn is_overdue(&self) -> bool {
         let can_be_late = match &self.kind {
             Kind::Log(log) => log.has_deadline(),
@@ -159,7 +162,8 @@ impl Check {
         can_be_late && !self.is_delay_over && matches!(self.finding, Some(Finding::Missed { .. }))
     }
 
-    /// `news` is absent if the work has broken off.
+    /// Records whether an overdue check is still missed. `news` is `None` if the caller's work has been
+    /// aborted.
     fn see_delay(&mut self, record: &Record<'_>, news: Option<&[Checked]>) {
         let goes_on = news.is_some_and(|news| match &mut self.kind {
             // A new operator has not read the earlier lines.
@@ -175,7 +179,7 @@ impl Check {
         self.is_delay_over = !goes_on;
     }
 
-    /// Makes it due if it is its turn, or its time.
+    /// Makes the check due if its turn or its own time has come.
     pub fn begin(&mut self, record: &Record<'_>, is_its_turn: bool) {
         let own_ms = match &self.kind {
             Kind::Log(log) => log.deadline_ms(record),
@@ -186,7 +190,7 @@ impl Check {
             return;
         }
         self.due_ms = Some(record.now_ms);
-        // It would not meet the faults that it was timed for.
+        // A script that starts late would not run during the faults that it was timed for.
         if matches!(self.kind, Kind::Script(_))
             && own_ms.is_some_and(|own_ms| record.now_ms > own_ms + STEP_GAP_MS)
         {
@@ -257,7 +261,7 @@ impl Check {
         })
     }
 
-    /// Describes the overload of the host at the time when a criterion of the user was violated.
+    /// Describes the overload of the host, if there was one when a user-defined criterion was violated.
     pub fn overload(&self, record: &Record<'_>) -> Option<String> {
         match self.finding.as_ref()? {
             Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
@@ -267,7 +271,7 @@ impl Check {
         }
     }
 
-    /// Beside what its own observations have to show.
+    /// Returns the evidence that the check needs in addition to its own observations.
     fn needs(&self) -> Vec<Need> {
         match &self.kind {
             Kind::Metric(metric) if metric.when == When::Always => {

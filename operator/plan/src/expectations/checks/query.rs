@@ -1,4 +1,4 @@
-//! `query`: within a time, an expression is true on all nodes at once, or has one value on all.
+//! `query`: within a time limit, an expression is true on all nodes at once, or has the same value on all.
 
 use netsplit_spec::{NodeIndex, checks::ValidQuery, format_duration};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ pub(super) struct Query {
     is_compared: bool,
     within_ms: u64,
     of: Vec<NodeIndex>,
-    /// That of the latest round.
+    /// The finding of the latest round.
     last: Option<Finding>,
 }
 
@@ -47,8 +47,8 @@ impl Query {
         None
     }
 
-    /// After the limit: whether no new round meets it. One without usable answers does not end the wait, since a busy host
-    /// causes those.
+    /// Returns whether, after the limit, still no round meets the check. A round without usable answers does
+    /// not end the wait, because a busy host causes such rounds.
     pub fn is_still_missed(&mut self, record: &Record<'_>, news: &[Checked]) -> bool {
         for news in news {
             let Checked::Round(round) = news else { continue };
@@ -60,7 +60,7 @@ impl Query {
         true
     }
 
-    /// Why a miss that never ends may say nothing about the chain.
+    /// Returns the reason, if any, why a miss that never ends may say nothing about the chain.
     pub fn hindrance(&self) -> Option<&'static str> {
         matches!(self.last, Some(Finding::Lacks(_))).then_some("the last answers were missing or unusable")
     }

@@ -1,4 +1,4 @@
-//! `script`: the user's program ends with code 0 before its deadline.
+//! `script`: the user's program exits with code 0 before its deadline.
 
 use netsplit_spec::checks::ValidScript;
 use serde::{Deserialize, Serialize};
@@ -8,10 +8,11 @@ use crate::experiment::{Checked, CpuWait, Reason, ScriptEnd, log::seconds, span:
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Script {
-    /// On the run's clock; without it, in the final audit.
+    /// The start time on the run's clock. If it is `None`, the script runs in the final audit.
     pub at_ms: Option<u64>,
     within_ms: u64,
-    /// Present while it runs on after its deadline: how long it has waited for a processor since.
+    /// How long the script has waited for a processor since its deadline. This is set only while the script
+    /// keeps running after that deadline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overrun: Option<CpuWait>,
 }
@@ -29,7 +30,7 @@ impl Script {
         self.overrun.is_some()
     }
 
-    /// Why a script that never ends may say nothing about the chain.
+    /// Returns the reason, if any, why a script that never exits may say nothing about the chain.
     pub fn hindrance(&self) -> Option<&'static str> {
         let cpu = self.overrun?;
         if cpu.measured_ms == 0 {
@@ -38,8 +39,8 @@ impl Script {
         cpu.is_starved().then_some("the script was starved")
     }
 
-    /// To be called after the deadline was missed. Returns the finding that replaces that miss if the script has ended with
-    /// an error, which no overload excuses.
+    /// Handles a step after the deadline was missed. If the script has exited with an error, which no
+    /// overload excuses, returns the finding that replaces the missed deadline.
     pub fn see_overrun(&mut self, step: &Step<'_>) -> Option<Finding> {
         self.see(step).filter(|finding| {
             matches!(finding, Finding::Missed { problem, .. } if problem.reason == Reason::ScriptFailed)

@@ -8,26 +8,28 @@ use crate::experiment::{read_lag::BlockLag, unseen::Replayed};
 pub(crate) struct Fresh {
     pub node: usize,
     pub height: u64,
-    /// It became final no sooner than this, which is `at_ms` unless its time is not known.
+    /// The earliest time at which the block can have become final. It equals `at_ms` if the block's time is
+    /// known.
     pub earliest_ms: u64,
     pub at_ms: u64,
-    /// By how much both times may be too late.
+    /// How much too late `earliest_ms` and `at_ms` may be.
     pub lag: BlockLag,
     pub replayed: Option<Replayed>,
 }
 
 impl Fresh {
-    /// How old it may be if it is replayed, and 0 if it cannot be.
+    /// Returns how old the block may be if it is replayed, or 0 if it cannot be a replay.
     pub fn replay_lag_ms(&self) -> u64 {
         self.replayed.map_or(0, |replayed| replayed.age_ms)
     }
 
-    /// How much too late it may be dated for any reason, including a fault that has held a node.
+    /// Returns how much too late the block may be dated for any reason, including a node's suspension.
     pub fn longest_lag_ms(&self) -> u64 {
         self.lag.across_suspension_ms.max(self.replay_lag_ms())
     }
 
-    /// If it was read in time to be from after this heal, the node that may nevertheless have had it during a fault.
+    /// Returns the node that may already have had the block during a fault, if read lag alone cannot place
+    /// the block before the heal at `heal_ms`.
     pub fn suspended_node(&self, heal_ms: u64) -> Option<usize> {
         let is_read_in_time = self.at_ms >= heal_ms.saturating_add(self.lag.read_ms);
         is_read_in_time.then(|| self.replayed.map_or(self.node, |replayed| replayed.node))
@@ -35,7 +37,8 @@ impl Fresh {
 }
 
 impl Nodes {
-    /// Whichever node shows a block may have fetched it from one that has replayed it after a fault.
+    /// Marks the blocks that may be replays. Any node that reports a block may have fetched it from a node
+    /// that replayed it after a fault.
     pub(super) fn mark_replayed(&self, fresh: &mut [Fresh], suspensions: &[Suspension]) {
         let replaying: Vec<(usize, &NodeState)> =
             self.list.iter().enumerate().filter(|(_, node)| node.unseen.replay.is_some()).collect();
@@ -54,7 +57,7 @@ impl Nodes {
         }
     }
 
-    /// For how long the chain may have gone on unseen after its highest block.
+    /// Returns how long the chain may have made progress unseen after its highest known block.
     pub fn unseen_ms(&self) -> u64 {
         let replays =
             self.list.iter().filter_map(|node| node.unseen.replay_of(self.height.saturating_add(1)));

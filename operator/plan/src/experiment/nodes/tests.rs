@@ -1,7 +1,9 @@
+//! Tests how the reports of nodes are recorded.
+
 use super::*;
 use crate::experiment::observed::FinalBlock;
 
-/// Heights are contiguous: between 1 and 5 three blocks are missing.
+/// Heights are contiguous, so three blocks are missing between heights 1 and 5.
 #[test]
 fn heights_left_out_are_blocks_that_were_not_compared() {
     let mut nodes = Nodes::new(&["a-0".to_owned()]);

@@ -115,7 +115,7 @@ fn latency_leaves_out_transfers_from_before_the_baselines_end() {
 
 #[test]
 fn latency_makes_the_baseline_wait_for_transfers_of_an_earlier_run() {
-    // Until the lost one is final at 9 s, others wait behind it.
+    // Other transfers wait behind the lost one until it is final at 9 s.
     let delayed = loaded(|now, _, load| {
         if now < 9_000 {
             load.waiting.record((now + 4_000) * 1_000, 1);
@@ -189,7 +189,8 @@ fn latency_does_not_blame_a_chain_whose_transfers_are_all_unknown() {
     assert!(result.starts_with("Invalid LoadNotSent: no transfer could be measured"), "{result}");
 }
 
-/// Blocks become final 6 s after they are made. They have all transfers that are sent until `included_until_ms`.
+/// Blocks become final 6 s after they are made. They contain all transfers that are sent until
+/// `included_until_ms`.
 fn trailing(included_until_ms: u64) -> World {
     edited(move |now, observed| {
         let committed = now.saturating_sub(6_000).min(included_until_ms) / 50;
