@@ -20,7 +20,7 @@ use crate::client::{BlocksQuery, ChainClient, ClientError, StartAt};
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
 /// The time to wait for a block that another node has already reported, before switching to another node.
-const BEHIND: Duration = Duration::from_millis(250);
+const LAG_LIMIT: Duration = Duration::from_millis(250);
 /// The minimum time that a newly opened stream gets before such a switch, since its node may be far away.
 const OPENING: Duration = Duration::from_secs(1);
 /// The time for a newly opened stream doubles up to this limit for as long as streams deliver nothing within
@@ -28,27 +28,27 @@ const OPENING: Duration = Duration::from_secs(1);
 const LONGEST_OPENING: Duration = Duration::from_secs(4);
 /// The maximum number of reported heights whose transactions have not been read yet. A block beyond that
 /// limit is timed when its transactions arrive.
-const MAX_NEWS: usize = 4_096;
+const MAX_UNREAD: usize = 4_096;
 
 /// The first report of a height.
 #[derive(Clone, Copy)]
-struct First {
+struct FirstReport {
     client: usize,
     at: Instant,
 }
 
 /// The blocks that some node has reported and whose transactions have not been read yet, by height.
 #[derive(Default)]
-struct News {
+struct UnreadHeights {
     /// The next height whose transactions are to be read. It is 0 until the first stream of transactions
     /// opens.
     next_height: u64,
-    firsts: BTreeMap<u64, First>,
+    reports: BTreeMap<u64, FirstReport>,
 }
 
-impl News {
+impl UnreadHeights {
     fn unread_since(&self) -> Option<Instant> {
-        self.firsts.values().next().map(|first| first.at)
+        self.reports.values().next().map(|first| first.at)
     }
 }
 
@@ -59,30 +59,31 @@ pub(super) async fn follow(
     clients: Vec<Arc<dyn ChainClient>>,
     open: watch::Sender<bool>,
 ) {
-    let news = watch::Sender::new(News::default());
-    let rivals = clients.iter().enumerate().filter(|_| clients.len() > 1);
-    let heights =
-        join_all(rivals.map(|(number, client)| follow_heights(&tracker, &news, number, client.as_ref())));
-    let mut reader = Reader { tracker: &tracker, news: &news, open, next_height: None, backoff: BACKOFF };
+    let unread = watch::Sender::new(UnreadHeights::default());
+    let height_sources = clients.iter().enumerate().filter(|_| clients.len() > 1);
+    let heights = join_all(
+        height_sources.map(|(number, client)| follow_heights(&tracker, &unread, number, client.as_ref())),
+    );
+    let mut reader = Reader { tracker: &tracker, unread: &unread, open, next_height: None, backoff: BACKOFF };
     tokio::join!(heights, reader.follow(&clients));
 }
 
 async fn follow_heights(
     tracker: &Tracker,
-    news: &watch::Sender<News>,
+    unread: &watch::Sender<UnreadHeights>,
     number: usize,
     client: &dyn ChainClient,
 ) {
     loop {
         if let Ok(mut heights) = client.final_heights().await {
             while let Some(Ok(height)) = heights.next().await {
-                news.send_if_modified(|news| {
-                    let is_new = height >= news.next_height
-                        && news.firsts.len() < MAX_NEWS
-                        && !news.firsts.contains_key(&height);
+                unread.send_if_modified(|unread| {
+                    let is_new = height >= unread.next_height
+                        && unread.reports.len() < MAX_UNREAD
+                        && !unread.reports.contains_key(&height);
                     if is_new {
-                        news.firsts.insert(height, First { client: number, at: Instant::now() });
-                        tracker.set_unread_since(news.unread_since());
+                        unread.reports.insert(height, FirstReport { client: number, at: Instant::now() });
+                        tracker.set_unread_since(unread.unread_since());
                     }
                     is_new
                 });
@@ -94,7 +95,7 @@ async fn follow_heights(
 
 struct Reader<'a> {
     tracker: &'a Tracker,
-    news: &'a watch::Sender<News>,
+    unread: &'a watch::Sender<UnreadHeights>,
     open: watch::Sender<bool>,
     /// The next height to read. It is set before the load begins, so that switching to another client skips
     /// no block.
@@ -107,12 +108,12 @@ impl Reader<'_> {
         let mut number = 0;
         let mut opening = OPENING;
         loop {
-            let news = self.news.subscribe();
+            let unread = self.unread.subscribe();
             let height_before = self.tracker.height();
             let ended = tokio::select! {
                 biased;
                 ended = self.read(clients[number].as_ref()) => ended,
-                ahead = another_is_ahead(news, number, opening) => {
+                ahead = another_is_ahead(unread, number, opening) => {
                     let has_delivered = self.tracker.height() > height_before;
                     opening = if has_delivered { OPENING } else { (opening * 2).min(LONGEST_OPENING) };
                     number = ahead;
@@ -140,49 +141,53 @@ impl Reader<'_> {
             Some(height) => height,
             None => client.status().await?.final_height + 1,
         };
-        self.go_on_at(from);
+        self.resume_at(from);
         let query = BlocksQuery { from: StartAt::Height(from), transaction_ids: true, state_roots: false };
         let mut blocks = client.blocks(query).await?;
         self.open.send_replace(true);
         while let Some(block) = blocks.next().await {
             let block = block?;
-            let first = self.news.borrow().firsts.get(&block.height).copied();
+            let first = self.unread.borrow().reports.get(&block.height).copied();
             self.tracker.block(&block, first.map_or_else(Instant::now, |first| first.at));
-            self.go_on_at(block.height + 1);
+            self.resume_at(block.height + 1);
             self.backoff = BACKOFF;
         }
         Ok(())
     }
 
-    fn go_on_at(&mut self, height: u64) {
+    fn resume_at(&mut self, height: u64) {
         self.next_height = Some(height);
-        self.news.send_modify(|news| {
-            news.next_height = height;
-            news.firsts = news.firsts.split_off(&height);
-            self.tracker.set_unread_since(news.unread_since());
+        self.unread.send_modify(|unread| {
+            unread.next_height = height;
+            unread.reports = unread.reports.split_off(&height);
+            self.tracker.set_unread_since(unread.unread_since());
         });
     }
 }
 
 /// Waits until the followed client has stopped delivering blocks although another one is ahead. Returns the
 /// index of the client that is furthest ahead.
-async fn another_is_ahead(mut news: watch::Receiver<News>, followed: usize, opening: Duration) -> usize {
+async fn another_is_ahead(
+    mut unread: watch::Receiver<UnreadHeights>,
+    followed: usize,
+    opening: Duration,
+) -> usize {
     let mut not_before = Instant::now() + opening;
-    let mut next_height = news.borrow().next_height;
+    let mut next_height = unread.borrow().next_height;
     loop {
         let ahead = {
-            let news = news.borrow_and_update();
-            if std::mem::replace(&mut next_height, news.next_height) != news.next_height {
-                not_before = not_before.max(Instant::now() + BEHIND);
+            let unread = unread.borrow_and_update();
+            if std::mem::replace(&mut next_height, unread.next_height) != unread.next_height {
+                not_before = not_before.max(Instant::now() + LAG_LIMIT);
             }
-            let oldest = news.firsts.values().next();
-            let furthest = news.firsts.values().next_back().filter(|first| first.client != followed);
-            oldest.zip(furthest).map(|(oldest, furthest)| First { at: oldest.at, ..*furthest })
+            let oldest = unread.reports.values().next();
+            let furthest = unread.reports.values().next_back().filter(|first| first.client != followed);
+            oldest.zip(furthest).map(|(oldest, furthest)| FirstReport { at: oldest.at, ..*furthest })
         };
-        let deadline = ahead.map_or(not_before, |ahead| not_before.max(ahead.at + BEHIND));
+        let deadline = ahead.map_or(not_before, |ahead| not_before.max(ahead.at + LAG_LIMIT));
         tokio::select! {
             biased;
-            Ok(()) = news.changed() => {}
+            Ok(()) = unread.changed() => {}
             () = sleep_until(deadline), if ahead.is_some() => return ahead.map_or(followed, |ahead| ahead.client),
         }
     }

@@ -23,16 +23,16 @@ use crate::client::ClientError;
 /// afterwards.
 const CREDIT_SECONDS: f64 = 0.25;
 /// The lower bound of a lane's credit limit, so that rounding does not reduce low rates.
-const CREDIT_LEAST: u64 = 32;
+const MIN_CREDIT_LIMIT: u64 = 32;
 /// The maximum amount that is signed ahead, in seconds at the lane's rate.
 const SIGNED_SECONDS: f64 = 0.25;
 /// The lower and upper bounds on the number of transfers that are signed ahead.
-const SIGNED_LEAST: usize = 16;
-const SIGNED_MOST: usize = 2048;
+const MIN_SIGNED: usize = 16;
+const MAX_SIGNED: usize = 2048;
 /// The maximum number of transfers in one signing job, which occupies a thread for a few milliseconds.
 const SIGN_PIECE: usize = 256;
 /// The maximum number of concurrent nonce requests.
-const REQUESTS_MOST: usize = 32;
+const MAX_NONCE_REQUESTS: usize = 32;
 /// The pause after a failed call. It doubles up to [`BACKOFF_LIMIT`].
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ const CHECK: Duration = Duration::from_secs(1);
 const CHECKS_WITHOUT_PROGRESS: u32 = 10;
 /// The maximum number of lost transfers that one check signs again, which it does in the lane's own task.
 /// Further lost transfers wait for their account's turn.
-const LOST_A_CHECK: usize = 256;
+const MAX_LOST_PER_CHECK: usize = 256;
 
 /// A signed transfer. `slot` is the index of its account in the lane.
 struct Signed {
@@ -112,8 +112,8 @@ impl Lane {
             requesting: 0,
             signing: 0,
             submitting: false,
-            credit_limit: ((rate * CREDIT_SECONDS) as u64).max(CREDIT_LEAST),
-            signed_target: ((rate * SIGNED_SECONDS) as usize).clamp(SIGNED_LEAST, SIGNED_MOST),
+            credit_limit: ((rate * CREDIT_SECONDS) as u64).max(MIN_CREDIT_LIMIT),
+            signed_target: ((rate * SIGNED_SECONDS) as usize).clamp(MIN_SIGNED, MAX_SIGNED),
             max_in_flight,
             retry_at: None,
             backoff: BACKOFF,
@@ -161,7 +161,7 @@ impl Lane {
             return;
         }
         for slot in 0..self.accounts.len() {
-            if self.requesting >= REQUESTS_MOST {
+            if self.requesting >= MAX_NONCE_REQUESTS {
                 return;
             }
             let account = &mut self.accounts[slot];
@@ -376,7 +376,7 @@ impl Lane {
                 if is_in_flight {
                     counters.refuse(kind);
                 } else {
-                    counters.turn_away(self.client.node(), kind, &message);
+                    counters.reject(self.client.node(), kind, &message);
                 }
             }
         });
@@ -444,7 +444,7 @@ impl Lane {
             let confirmed = self.tracker.confirmed(account.number);
             if account.check(confirmed, grown) >= CHECKS_WITHOUT_PROGRESS {
                 account.start_over();
-                let room = LOST_A_CHECK - lost.len();
+                let room = MAX_LOST_PER_CHECK - lost.len();
                 lost.extend((confirmed..account.next).take(room).map(|nonce| (slot, nonce)));
             }
         }

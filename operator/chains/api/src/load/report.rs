@@ -249,7 +249,7 @@ pub(super) struct Counters {
     pub slow_failures: LatencyHistogram,
     refused: BTreeMap<RefusalKind, u64>,
     /// The number of refusals after which the transaction is no longer in flight.
-    turned_away: u64,
+    rejected: u64,
     send_errors: BTreeMap<String, SendErrors>,
     lost: LatencyHistogram,
     dropped: BTreeMap<Dropped, u64>,
@@ -277,7 +277,7 @@ impl Counters {
             final_before_answer: LatencyHistogram::default(),
             slow_failures: LatencyHistogram::default(),
             refused: BTreeMap::new(),
-            turned_away: 0,
+            rejected: 0,
             send_errors: BTreeMap::new(),
             lost: LatencyHistogram::default(),
             dropped: BTreeMap::new(),
@@ -294,9 +294,9 @@ impl Counters {
     }
 
     /// Counts a refusal after which the transaction is no longer in flight.
-    pub fn turn_away(&mut self, node: &str, kind: RefusalKind, error: &str) {
+    pub fn reject(&mut self, node: &str, kind: RefusalKind, error: &str) {
         self.refuse(kind);
-        self.turned_away += 1;
+        self.rejected += 1;
         self.errors.add(error);
         let errors = self.send_errors.entry(node.to_owned()).or_default();
         if kind.is_caused_by_load() {
@@ -319,7 +319,7 @@ impl Counters {
 
     pub fn transactions(&self, offered: u64, pending: u64) -> Transactions {
         let (finalized, failed, refused, lost) =
-            (self.committed, self.failed, self.turned_away, self.lost.total());
+            (self.committed, self.failed, self.rejected, self.lost.total());
         let not_sent = offered.saturating_sub(finalized + failed + refused + lost + pending);
         Transactions { finalized, failed, refused, lost, pending, not_sent }
     }

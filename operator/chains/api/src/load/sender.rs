@@ -126,7 +126,7 @@ fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
     match error {
         ClientError::Refused { node, message, .. } => {
             let kind = RefusalKind::of_message(message);
-            counters.turn_away(node, kind, &text);
+            counters.reject(node, kind, &text);
             counters.failed_calls += u64::from(kind.is_caused_by_load());
         }
         ClientError::Unreachable { node, .. } => {

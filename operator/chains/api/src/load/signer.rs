@@ -17,11 +17,11 @@ const MAX_AHEAD: u64 = 300_000;
 const THREADS: usize = 4;
 
 /// An account number and a nonce.
-type Place = (usize, u64);
+type AccountNonce = (usize, u64);
 
 pub(super) struct Signer {
     wallet: Arc<dyn Wallet>,
-    ahead: Mutex<HashMap<Place, SignedTransfer>>,
+    ahead: Mutex<HashMap<AccountNonce, SignedTransfer>>,
     /// The processor time spent on signing before the clock started, and since then.
     micros: [AtomicU64; 2],
 }
@@ -54,20 +54,20 @@ impl Signer {
 
     /// Returns the transfers for these accounts and nonces, and signs those that were not signed ahead. This
     /// may block.
-    pub fn sign(&self, places: impl Iterator<Item = Place>) -> Vec<SignedTransfer> {
-        let one = |place: Place| {
-            let signed = self.ahead.lock().remove(&place);
-            signed.unwrap_or_else(|| self.wallet.transfer(place.0, place.1))
+    pub fn sign(&self, keys: impl Iterator<Item = AccountNonce>) -> Vec<SignedTransfer> {
+        let one = |key: AccountNonce| {
+            let signed = self.ahead.lock().remove(&key);
+            signed.unwrap_or_else(|| self.wallet.transfer(key.0, key.1))
         };
-        timed(&self.micros[1], || places.map(one).collect())
+        timed(&self.micros[1], || keys.map(one).collect())
     }
 
     /// Keeps a transfer that will be sent again, so that a full mempool does not cause the same transfers to
     /// be signed over and over.
-    pub fn keep(&self, place: Place, transfer: &SignedTransfer) {
+    pub fn keep(&self, key: AccountNonce, transfer: &SignedTransfer) {
         let mut ahead = self.ahead.lock();
         if ahead.len() < MAX_AHEAD as usize {
-            ahead.insert(place, transfer.clone());
+            ahead.insert(key, transfer.clone());
         }
     }
 

@@ -47,12 +47,12 @@ struct Flight {
     sent: Instant,
     kind: Option<&'static str>,
     first_sent: Instant,
-    custody: Custody,
+    delivery: Delivery,
 }
 
 /// Whether any node has ever received a transfer.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Custody {
+enum Delivery {
     /// The transfer's call is still open, has succeeded, or has hung.
     Assumed,
     /// All calls for the transfer failed immediately. It is waiting for its node to come back, and that time
@@ -64,21 +64,21 @@ enum Custody {
 
 impl Flight {
     fn new(place: Place, sent: Instant, kind: Option<&'static str>) -> Self {
-        Self { place, sent, kind, first_sent: sent, custody: Custody::Assumed }
+        Self { place, sent, kind, first_sent: sent, delivery: Delivery::Assumed }
     }
 
     fn send_again(&mut self, now: Instant) {
-        if self.custody == Custody::Unknown {
+        if self.delivery == Delivery::Unknown {
             self.sent = now;
-            self.custody = Custody::Assumed;
+            self.delivery = Delivery::Assumed;
         } else {
-            self.custody = Custody::Known;
+            self.delivery = Delivery::Known;
         }
     }
 }
 
 /// When and where a transaction became final.
-struct Landing {
+struct Inclusion {
     final_at: Instant,
     height: u64,
 }
@@ -90,7 +90,7 @@ pub(super) struct Call(u64);
 struct State {
     flights: HashMap<Id, Flight>,
     /// Final transactions whose id no sender has returned yet.
-    unclaimed: HashMap<Id, Landing>,
+    unclaimed: HashMap<Id, Inclusion>,
     /// The start time of each unanswered call that asks a node to create a transaction. The id of that
     /// transaction is not known yet.
     open_calls: BTreeMap<Call, Instant>,
@@ -155,7 +155,7 @@ impl Tracker {
         let state = self.state.lock();
         let mut waiting = LatencyHistogram::default();
         // A transfer whose nonce the chain has passed is final, even if this load's stream has not shown it.
-        let waits = |flight: &&Flight| !self.is_passed(flight) && flight.custody != Custody::Unknown;
+        let waits = |flight: &&Flight| !self.is_passed(flight) && flight.delivery != Delivery::Unknown;
         let age_us = |sent: Instant| now.saturating_duration_since(sent).as_micros() as u64;
         for flight in state.flights.values().filter(waits) {
             waiting.record(age_us(flight.sent), 1);
@@ -238,7 +238,7 @@ impl Tracker {
         let mut state = self.state.lock();
         let Some(sent) = state.open_calls.remove(&call) else { return };
         state.counters.accepted += 1;
-        if let Some(Landing { final_at, height }) = state.unclaimed.remove(&id) {
+        if let Some(Inclusion { final_at, height }) = state.unclaimed.remove(&id) {
             self.finals.add(Final { id, height });
             let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
             state.counters.commit(final_at - sent, since_start);
@@ -259,10 +259,10 @@ impl Tracker {
         for id in ids {
             state.counters.unanswered += 1;
             if let Some(flight) = state.flights.get_mut(&id)
-                && flight.custody == Custody::Assumed
+                && flight.delivery == Delivery::Assumed
                 && flight.sent.elapsed() < FAILS_WITHIN
             {
-                flight.custody = Custody::Unknown;
+                flight.delivery = Delivery::Unknown;
             }
         }
     }
@@ -288,7 +288,7 @@ impl Tracker {
         for (place, id) in (0..).zip(&block.transaction_ids) {
             let Some(flight) = state.flights.remove(id) else {
                 if self.signer.is_none() && state.unclaimed.len() < MAX_UNCLAIMED {
-                    state.unclaimed.insert(*id, Landing { final_at, height: block.height });
+                    state.unclaimed.insert(*id, Inclusion { final_at, height: block.height });
                 }
                 continue;
             };
@@ -319,7 +319,7 @@ impl Tracker {
     pub fn forget_late(&self) {
         let now = Instant::now();
         let State { flights, unclaimed, counters, .. } = &mut *self.state.lock();
-        unclaimed.retain(|_, landing| now - landing.final_at < UNCLAIMED_FOR);
+        unclaimed.retain(|_, inclusion| now - inclusion.final_at < UNCLAIMED_FOR);
         flights.retain(|_, flight| {
             let is_late = now - flight.sent >= LATE;
             let is_lost = is_late
