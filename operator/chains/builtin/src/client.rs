@@ -62,7 +62,7 @@ impl NetsplitClient {
     /// Returns the sightings that a spy has made since the last call.
     pub async fn take_sightings(&self) -> Result<Vec<Sighting>, ClientError> {
         let mut api = self.api.clone();
-        let answer = called(&self.node, "sightings", api.take_sightings(TakeSightingsRequest {})).await?;
+        let answer = timed_call(&self.node, "sightings", api.take_sightings(TakeSightingsRequest {})).await?;
         let read = |seen| wire::sighting(seen).map_err(|malformed| malformed.from(&self.node, "sightings"));
         answer.sightings.into_iter().map(read).collect()
     }
@@ -87,7 +87,7 @@ pub fn channel(connector: Connector) -> Channel {
 }
 
 /// Awaits the answer to one call, within [`CALL_LIMIT`].
-pub(super) async fn called<T>(
+pub(super) async fn timed_call<T>(
     node: &str,
     call: &'static str,
     answer: impl Future<Output = tonic::Result<tonic::Response<T>>>,
@@ -130,7 +130,7 @@ impl ChainClient for NetsplitClient {
 
     async fn status(&self) -> Result<NodeState, ClientError> {
         let mut api = self.api.clone();
-        let status = called(&self.node, "status", api.get_status(GetStatusRequest {})).await?;
+        let status = timed_call(&self.node, "status", api.get_status(GetStatusRequest {})).await?;
         wire::state(status).map_err(|malformed| malformed.from(&self.node, "status"))
     }
 
@@ -173,7 +173,7 @@ impl Submitter for NetsplitClient {
     async fn submit(&self, transactions: Vec<Bytes>) -> Result<Vec<Submission>, ClientError> {
         let mut api = self.api.clone();
         let request = SubmitTransactionsRequest { transactions };
-        let answer = called(&self.node, "submit", api.submit_transactions(request)).await?;
+        let answer = timed_call(&self.node, "submit", api.submit_transactions(request)).await?;
         answer
             .results
             .into_iter()
@@ -184,7 +184,7 @@ impl Submitter for NetsplitClient {
     async fn next_nonce(&self, address: &str) -> Result<u64, ClientError> {
         let mut api = self.api.clone();
         let request = GetAccountRequest { address: address.to_owned() };
-        Ok(called(&self.node, "account", api.get_account(request)).await?.nonce)
+        Ok(timed_call(&self.node, "account", api.get_account(request)).await?.nonce)
     }
 
     fn max_batch(&self) -> usize {

@@ -80,7 +80,7 @@ struct Trial<'a> {
     overdue: &'a (dyn Fn(Downloaded) + Sync),
 }
 
-fn leeches(node: &PlannedNode) -> bool {
+fn is_leecher(node: &PlannedNode) -> bool {
     node.conduct.byzantine == Some(Attack::Leech)
 }
 
@@ -89,14 +89,14 @@ fn mean(speeds: &[f64]) -> u64 {
 }
 
 impl Trial<'_> {
-    fn those(&self, are: impl Fn(&PlannedNode) -> bool) -> Vec<&Files> {
-        self.nodes.iter().filter(|(node, _)| are(node)).map(|(_, files)| files).collect()
+    fn clients_where(&self, predicate: impl Fn(&PlannedNode) -> bool) -> Vec<&Files> {
+        self.nodes.iter().filter(|(node, _)| predicate(node)).map(|(_, files)| files).collect()
     }
 
     /// Measures the download with the leechers, if there are any, and then without them. The round with
     /// leechers comes first, when the honest nodes have not earned any credit yet.
     async fn compare(&self) -> Result<Downloaded, Downloaded> {
-        let leechers = self.those(leeches);
+        let leechers = self.clients_where(is_leecher);
         let speeds = self.round(&leechers).await?;
         let alone = if leechers.is_empty() { None } else { Some(self.round(&[]).await?.honest) };
         Ok(Downloaded::Whole { speeds, alone })
@@ -105,13 +105,14 @@ impl Trial<'_> {
     async fn round(&self, leechers: &[&Files]) -> Result<Speeds, Downloaded> {
         // This also removes a file that a crashed operator left behind.
         self.clear().await;
-        let (mut honest, not_begun) = (self.those(PlannedNode::is_honest), |error: ClientError| {
+        let (mut honest, not_begun) = (self.clients_where(PlannedNode::is_honest), |error: ClientError| {
             Downloaded::NotBegun(error.to_string())
         });
         let id =
             honest.remove(0).add_random(NAME, self.wanted.size.0, new_seed()).await.map_err(not_begun)?.id;
         self.last.send_replace(id.clone());
-        let (attackers, began) = (self.those(|node| !node.is_honest() && !leeches(node)), Instant::now());
+        let (attackers, began) =
+            (self.clients_where(|node| !node.is_honest() && !is_leecher(node)), Instant::now());
         try_join_all(attackers.iter().chain(leechers).map(|node| node.fetch(&id)))
             .await
             .map_err(not_begun)?;

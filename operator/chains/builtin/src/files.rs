@@ -9,7 +9,7 @@ use netsplit_proto::files::{AddRequest, FileId, ListRequest, files_client::Files
 use tonic::{Status, transport::Channel};
 
 use super::answers::gather;
-use super::client::{called, channel, failed};
+use super::client::{channel, failed, timed_call};
 use netsplit_chain_api::{ClientError, Connector};
 
 /// The maximum size of one chunk of a file that is added.
@@ -49,7 +49,7 @@ impl Files {
     ) -> Result<File, ClientError> {
         let first = stream::iter([AddRequest { name: name.to_owned(), size, bytes: Bytes::new() }]);
         let parts = first.chain(chunks.map(|bytes| AddRequest { bytes, ..AddRequest::default() }));
-        let answer = called(&self.node, "the file", self.api.clone().add(parts)).await?.next().await;
+        let answer = timed_call(&self.node, "the file", self.api.clone().add(parts)).await?.next().await;
         answer
             .unwrap_or_else(|| Err(Status::unavailable("the node stops")))
             .map_err(|status| failed(&self.node, "the file", status))
@@ -68,11 +68,11 @@ impl Files {
 
     /// Starts the download of a file if necessary, and returns its progress.
     pub async fn fetch(&self, id: &str) -> Result<File, ClientError> {
-        called(&self.node, "the download", self.api.clone().fetch(FileId { id: id.to_owned() })).await
+        timed_call(&self.node, "the download", self.api.clone().fetch(FileId { id: id.to_owned() })).await
     }
 
     pub async fn list(&self) -> Result<Vec<File>, ClientError> {
-        Ok(called(&self.node, "its files", self.api.clone().list(ListRequest {})).await?.files)
+        Ok(timed_call(&self.node, "its files", self.api.clone().list(ListRequest {})).await?.files)
     }
 
     pub async fn read(
@@ -80,12 +80,12 @@ impl Files {
         id: &str,
     ) -> Result<impl Stream<Item = Result<Bytes, ClientError>>, ClientError> {
         let chunks =
-            called(&self.node, "the file", self.api.clone().read(FileId { id: id.to_owned() })).await?;
+            timed_call(&self.node, "the file", self.api.clone().read(FileId { id: id.to_owned() })).await?;
         Ok(chunks.map_ok(|chunk| chunk.bytes).map_err(|status| failed(&self.node, "the file", status)))
     }
 
     pub async fn remove(&self, id: &str) -> Result<(), ClientError> {
-        called(&self.node, "the removal", self.api.clone().remove(FileId { id: id.to_owned() }))
+        timed_call(&self.node, "the removal", self.api.clone().remove(FileId { id: id.to_owned() }))
             .await
             .map(drop)
     }

@@ -19,7 +19,7 @@ use tonic::{
     transport::Channel,
 };
 
-use crate::client::{called, channel};
+use crate::client::{channel, timed_call};
 
 const CALL: &str = "the query";
 const SERVICES: [&str; 2] = ["netsplit.node.v1.Node", "netsplit.ledger.v1.Ledger"];
@@ -112,7 +112,7 @@ impl Rpc for Nodes {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let path = path.parse().map_err(|error| refused(format!("{path} is no path: {error}")))?;
         let mut grpc = Grpc::new(node.channel.get_or_init(|| channel(Arc::clone(&node.connector))).clone());
-        let answer = called(&node.name, CALL, async {
+        let answer = timed_call(&node.name, CALL, async {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
             grpc.unary(tonic::Request::new(request), path, Dynamic(method.output())).await
         });

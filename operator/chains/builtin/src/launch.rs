@@ -258,20 +258,20 @@ fn node_artifacts(
 /// Returns what the node's group adds. The built-in chain has no templates, so all values are used literally.
 fn additions(plan: &TestnetPlan, node: &PlannedNode) -> Result<Additions, ArtifactsError> {
     let own = &node.software;
-    let mistake = |field: String, problem: &str| ArtifactsError::Declared {
+    let error_at = |field: String, problem: &str| ArtifactsError::Declared {
         place: format!("Testnet/{}: group `{}`: {field}", plan.name, node.group),
         problem: problem.to_owned(),
     };
     let file = |(path, file): (&String, &spec::declaration::ChainFile)| {
         let text = file.text.as_ref().or(file.template.as_ref());
         let text =
-            text.ok_or_else(|| mistake(format!("files.{path}"), "the file that it names was not read"))?;
+            text.ok_or_else(|| error_at(format!("files.{path}"), "the file that it names was not read"))?;
         Ok(ArtifactFile::given(path, file, text.clone()))
     };
     let sidecar = |(n, sidecar): (usize, &spec::Sidecar)| {
         let command = shlex::split(&sidecar.command).filter(|words| !words.is_empty());
         let wrong = || {
-            mistake(format!("sidecars[{n}].command"), "names no program, or has a quote that is not closed")
+            error_at(format!("sidecars[{n}].command"), "names no program, or has a quote that is not closed")
         };
         Ok(Sidecar { name: sidecar.name.clone(), command: command.ok_or_else(wrong)?, port: sidecar.port })
     };

@@ -61,7 +61,7 @@ impl Chain for Netsplit {
         let spying = plan.nodes.iter().filter(|node| node.conduct.byzantine == Some(Attack::Spy));
         let spies = Spies::new(spying.map(|node| NetsplitClient::new(&node.name, connector(node))).collect());
         let loaded = |node: &PlannedNode| {
-            spies.noting(client(&node.name, connector(node)), keys::identity(plan, node))
+            spies.record_origins(client(&node.name, connector(node)), keys::identity(plan, node))
         };
         let nodes = plan.nodes.iter().filter(|node| node.serves_honestly()).map(loaded).collect();
         Ok(Extras {

@@ -55,7 +55,7 @@ impl Spies {
     }
 
     /// Wraps a client of the load, so that it records the true origin of each transfer.
-    pub(crate) fn noting(
+    pub(crate) fn record_origins(
         self: &Arc<Self>,
         client: Arc<dyn Submitter>,
         identity: String,

@@ -86,7 +86,7 @@ impl<'a> Staker<'a> {
             *amount = candidate.bonded;
         }
         // Check this first, because a proposer drops an inapplicable action without notifying its sender.
-        if let Some(why) = obstacle(candidate, action) {
+        if let Some(why) = refusal_reason(candidate, action) {
             return Err(Error::Refused(why));
         }
         let own = validator_key(self.plan, &candidate.node);
@@ -105,7 +105,7 @@ fn is_rounded_down(bonded: u64, amount: u64) -> bool {
     bonded > 0 && bonded < amount && amount - bonded <= (amount / 100).max(4)
 }
 
-fn obstacle(candidate: &Candidate, action: StakeAction) -> Option<String> {
+fn refusal_reason(candidate: &Candidate, action: StakeAction) -> Option<String> {
     let Candidate { node, bonded, bound_for_ms, .. } = candidate;
     Some(match action {
         StakeAction::Bond { .. } if candidate.standing == "slashed" => {

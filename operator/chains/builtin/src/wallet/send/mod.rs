@@ -78,7 +78,7 @@ impl Sender {
     ) -> Result<Transaction> {
         let began = Instant::now();
         loop {
-            let sent = self.hand_over(chain, action, tell).await?;
+            let sent = self.sign_and_submit(chain, action, tell).await?;
             match timeout(self.patience.saturating_sub(began.elapsed()), sent.follow(chain)).await {
                 Ok(Err(replaced @ Error::Replaced { .. })) if self.nonce.is_none() => {
                     tell(&replaced.to_string());
@@ -89,7 +89,7 @@ impl Sender {
         }
     }
 
-    async fn hand_over(&self, chain: &impl Gateway, action: &Action, tell: Tell<'_>) -> Result<Sent> {
+    async fn sign_and_submit(&self, chain: &impl Gateway, action: &Action, tell: Tell<'_>) -> Result<Sent> {
         let signer = self.key.public();
         let after = chain.status().await?.final_height;
         let holdings = chain.holdings_of(&signer).await?;
@@ -139,7 +139,7 @@ impl Sent {
         let mut last_sent = Instant::now();
         loop {
             sleep(POLL).await;
-            match self.look(chain, &mut last_sent).await {
+            match self.poll(chain, &mut last_sent).await {
                 Ok(Some(transaction)) => return Ok(transaction),
                 Ok(None) | Err(Error::Unreachable { .. } | Error::Behind { .. }) => {}
                 Err(error) => return Err(error),
@@ -147,7 +147,7 @@ impl Sent {
         }
     }
 
-    async fn look(&self, chain: &impl Gateway, last_sent: &mut Instant) -> Result<Option<Transaction>> {
+    async fn poll(&self, chain: &impl Gateway, last_sent: &mut Instant) -> Result<Option<Transaction>> {
         if last_sent.elapsed() >= SEND_AGAIN {
             chain.choose_again().await?;
             // Ignore a refusal here, which usually means that the node already has the transaction.

@@ -106,9 +106,9 @@ impl Chain {
     async fn send(&self, nonce: Option<u64>) -> Result<Transaction> {
         let sender = Sender { nonce, ..Sender::new(SecretKey::from_seed([1; 32]), Duration::from_secs(10)) };
         let action = Operation::Token(TokenAction::Burn(Amount::new(1, COIN))).into();
-        let told = RefCell::new(String::new());
-        let ended = sender.send_through(self, &action, &|line| told.borrow_mut().push_str(line)).await;
-        assert!(self.submitted.borrow().iter().all(|one| told.borrow().contains(&one.id().to_string())));
+        let reported = RefCell::new(String::new());
+        let ended = sender.send_through(self, &action, &|line| reported.borrow_mut().push_str(line)).await;
+        assert!(self.submitted.borrow().iter().all(|one| reported.borrow().contains(&one.id().to_string())));
         ended
     }
 

@@ -103,7 +103,7 @@ impl Swap<'_> {
                 && first.terms.wants == Some((amounts.second.clone(), self.second.chain_id)),
             "this swap has other amounts, or another second testnet",
         )?;
-        let terms = rules::answer(&first, amounts.second, now).ok_or_else(|| {
+        let terms = rules::taker_terms(&first, amounts.second, now).ok_or_else(|| {
             Error::Refused("this swap leaves too little time: ask for a new one".to_owned())
         })?;
         self.lock(self.second, terms).await
@@ -152,7 +152,7 @@ impl Swap<'_> {
 
     /// Reads both chains. `second_height` is the second chain's final height at the previous call, and is
     /// updated.
-    async fn look(&self, id: &Hash, second_height: &mut Height) -> Result<View> {
+    async fn read_view(&self, id: &Hash, second_height: &mut Height) -> Result<View> {
         let (here, there) = tokio::try_join!(self.first.choose_node(), self.second.choose_node())?;
         let is_second_moving = std::mem::replace(second_height, there.final_height) < there.final_height;
         let first = self.first.lock_record(id).await?;
@@ -174,7 +174,7 @@ impl Swap<'_> {
         last: &mut LastStep,
         tell: Tell<'_>,
     ) -> Result<Option<Ending>> {
-        let view = self.look(id, &mut last.second_height).await?;
+        let view = self.read_view(id, &mut last.second_height).await?;
         let (ledger, action) = match view.next(party) {
             Step::End(ending) => return Ok(Some(ending)),
             Step::Wait(reason) => {

@@ -132,7 +132,7 @@ impl View {
             None => self.second_head.time_ms < self.first.terms.expires_ms,
             Some(second) => {
                 second.state == LockState::Open
-                    && answers(second, &self.first)
+                    && matches_offer(second, &self.first)
                     && self.second_head.time_ms < second.terms.expires_ms
             }
         }
@@ -140,7 +140,7 @@ impl View {
 }
 
 /// Returns whether the taker has locked what the maker wants, in a lock that expires before the maker's.
-fn answers(second: &Lock, first: &Lock) -> bool {
+fn matches_offer(second: &Lock, first: &Lock) -> bool {
     second.terms.to == first.from
         && second.terms.expires_ms < first.terms.expires_ms
         && second.terms.notice_blocks == 0
@@ -164,7 +164,7 @@ pub(super) struct Times {
 
 /// Returns the terms of the taker's lock of `amount`, which lasts for half of the time that is left on both
 /// chains. Returns `None` if too little time is left.
-pub(super) fn answer(first: &Lock, amount: Amount, now: Times) -> Option<Terms> {
+pub(super) fn taker_terms(first: &Lock, amount: Amount, now: Times) -> Option<Terms> {
     let half_ms = first.terms.expires_ms.saturating_sub(now.first_ms.max(now.second_ms)) / 2;
     let leaves_time =
         first.state == LockState::Open && half_ms > MARGIN_MS && first.terms.notice_blocks >= NOTICE_BLOCKS;
@@ -208,7 +208,7 @@ mod tests {
             wants: None,
         };
         let first = Lock { from: to, terms, state: LockState::Open };
-        let second = answer(&first, amount, Times { first_ms: 600_000, second_ms: 1_000 }).unwrap();
+        let second = taker_terms(&first, amount, Times { first_ms: 600_000, second_ms: 1_000 }).unwrap();
         assert_eq!(second.expires_ms, 31_000);
     }
 }

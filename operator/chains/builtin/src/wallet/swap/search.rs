@@ -99,8 +99,12 @@ impl Search {
         Self { first, executed: HashMap::new(), next }
     }
 
-    fn answer(&self, now_ms: u64) -> Option<Terms> {
-        rules::answer(&self.first, Amount::new(3, COIN), rules::Times { first_ms: now_ms, second_ms: now_ms })
+    fn taker_terms(&self, now_ms: u64) -> Option<Terms> {
+        rules::taker_terms(
+            &self.first,
+            Amount::new(3, COIN),
+            rules::Times { first_ms: now_ms, second_ms: now_ms },
+        )
     }
 
     fn lock(&self, payer: Party, chain: &Chain, stage: Stage) -> Option<Lock> {
@@ -113,7 +117,7 @@ impl Search {
         };
         let terms = match payer {
             Party::Maker => self.first.terms.clone(),
-            Party::Taker => self.answer(chain.signed_ms)?,
+            Party::Taker => self.taker_terms(chain.signed_ms)?,
         };
         Some(Lock { from: address(payer), terms, state })
     }
@@ -133,7 +137,7 @@ impl Search {
             lock.write(&mut state, &id);
         }
         let operation = Operation::Lock(match sent {
-            Move::Lock => LockAction::Lock(Box::new(self.answer(chain.signed_ms).unwrap())),
+            Move::Lock => LockAction::Lock(Box::new(self.taker_terms(chain.signed_ms).unwrap())),
             Move::Claim => LockAction::Claim { lock: id, secret: SECRET },
             Move::Refund => LockAction::Refund(id),
         });
@@ -221,7 +225,7 @@ impl Search {
         }
         let has_accepted = world.chains[Party::Taker as usize].is_sent[Move::Lock as usize];
         if !has_accepted
-            && self.answer(world.now_ms).is_some_and(|terms| TIMES_MS.contains(&terms.expires_ms))
+            && self.taker_terms(world.now_ms).is_some_and(|terms| TIMES_MS.contains(&terms.expires_ms))
         {
             let mut accepted = sending(Party::Taker, Move::Lock);
             accepted.chains[Party::Taker as usize].signed_ms = world.now_ms;
