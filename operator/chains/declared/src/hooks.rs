@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The interval at which a failed call is retried and new processes are noticed.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit for `afterStart` and `prepare`.
 const SETUP_LIMIT: Duration = Duration::from_mins(1);
 /// The time limit for `connect` and `produce`.
@@ -121,7 +121,7 @@ impl Hooks {
                     }
                 }
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -161,12 +161,12 @@ impl Hooks {
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
         *self.chain.prepared_height.lock() = None;
         while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
         loop {
             match self.nodes[0].heights().await {
                 Ok(heights) => return heights.newest,
-                Err(_) => sleep(AGAIN).await,
+                Err(_) => sleep(RETRY_INTERVAL).await,
             }
         }
     }
@@ -183,7 +183,7 @@ impl Hooks {
     async fn produce(&self, processes: &Processes, produce: &Expression, prepared_height: u64) {
         let plan = &self.chain.plan;
         let validators: Vec<usize> = plan.validators().map(|node| node.index).collect();
-        let mut turns = (0_u64..).flat_map(|round| drawn(plan.seed, round, &validators));
+        let mut turns = (0_u64..).flat_map(|round| turn_order(plan.seed, round, &validators));
         let mut ticks = interval(plan.block_time);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut is_busy = vec![false; self.nodes.len()];
@@ -210,7 +210,7 @@ impl Hooks {
 }
 
 /// Returns the pseudo-random order of the validators in one round.
-fn drawn(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
+fn turn_order(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
     let lot = |node: &usize| {
         *blake3::hash([seed, round, *node as u64].map(u64::to_le_bytes).as_flattened()).as_bytes()
     };

@@ -43,7 +43,7 @@ impl Launch for Declared {
                 "spec.chain: the Chain `{name}` has a `setup`, which runs on one machine only: give its result as `files`"
             ));
         }
-        let lacks = || {
+        let missing_image = || {
             format!(
                 "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
             )
@@ -52,7 +52,7 @@ impl Launch for Declared {
         let of_groups: Option<Vec<&String>> =
             self.0.plan.nodes.iter().map(|node| node.software.image.as_ref()).collect();
         let image = chain.image.as_ref().or(of_groups.and_then(|images| images.first().copied()));
-        Ok(Pods::OwnImage { image: image.cloned().ok_or_else(lacks)?, user: chain.user })
+        Ok(Pods::OwnImage { image: image.cloned().ok_or_else(missing_image)?, user: chain.user })
     }
 
     fn ports(&self) -> Ports {
@@ -159,7 +159,7 @@ impl Declared {
             let path = PathBuf::from(folder.trim());
             let is_below = path.components().all(|part| matches!(part, std::path::Component::Normal(_)));
             if !is_below || path.as_os_str().is_empty() || folders.contains(&path) {
-                return Err(templates.mistake(
+                return Err(templates.error_at(
                     "setup.folder",
                     format!("`{folder}` is no folder of this node alone, below that of the ceremony"),
                 ));
@@ -245,7 +245,7 @@ fn render_file(
     let text = match (&file.template, &file.text) {
         (Some(template), _) => templates.text(&field, template, scope)?,
         (None, Some(text)) => text.clone(),
-        (None, None) => return Err(templates.mistake(&field, "the file that it names was not read")),
+        (None, None) => return Err(templates.error_at(&field, "the file that it names was not read")),
     };
     Ok(ArtifactFile::given(path, file, text))
 }

@@ -87,7 +87,7 @@ fn a_value_stays_one_argument() {
 }
 
 #[test]
-fn a_mistake_is_named_with_its_line() {
+fn an_error_is_named_with_its_line() {
     for (command, height, words) in [
         ("node {{ node.nmae }}", "1", "c.yaml:6: Chain/mine: spec.command: "),
         ("node | tee log", "1", "no shell runs it"),
@@ -101,16 +101,16 @@ fn a_mistake_is_named_with_its_line() {
         ("node {{ [node.nmae, 1] | join }}", "1", "an item of `join` has no value"),
         ("node", "it.number", "`it` is not known here"),
     ] {
-        let mistake = own(command, height).unwrap_err();
-        assert!(mistake.contains(words), "{command}, {height}: {mistake}");
+        let error = own(command, height).unwrap_err();
+        assert!(error.contains(words), "{command}, {height}: {error}");
     }
 }
 
 #[test]
 fn an_id_that_asks_no_node_is_refused() {
     let etcd = bundled::find("etcd").unwrap().text;
-    let mistake = build(&etcd.replace("id: it.value", "id: height"), "etcd").unwrap_err();
-    assert!(mistake.contains("spec.block.id: uses neither `it` nor a call"), "{mistake}");
+    let error = build(&etcd.replace("id: it.value", "id: height"), "etcd").unwrap_err();
+    assert!(error.contains("spec.block.id: uses neither `it` nor a call"), "{error}");
 }
 
 #[test]
@@ -135,8 +135,8 @@ fn validation_refuses_what_a_stored_testnet_still_starts_with() {
             "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: mine}}\nspec:\n  \
              block: {{id: get('/id'), transactions: get('/txs')}}\n  command: node\n  height: get('/')\n  {field}"
         );
-        let mistake = validate(&chain, "mine").unwrap_err();
-        assert!(mistake.contains(words), "{field}: {mistake}");
+        let error = validate(&chain, "mine").unwrap_err();
+        assert!(error.contains(words), "{field}: {error}");
         let plan = plan(&chain, "mine").unwrap();
         assert!(Declared::new(&plan, None).unwrap().programs(&plan).is_ok(), "{field}");
     }

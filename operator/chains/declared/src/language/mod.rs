@@ -206,13 +206,13 @@ impl Expressions {
         };
         let block = &chain.block;
         let of_block: &[&str] = if block.get.is_some() { &["it", "height"] } else { &["height"] };
-        let told = match &chain.finality {
+        let reported = match &chain.finality {
             netsplit_spec::declaration::FinalityRule::Told(text) => Some(text.clone()),
             _ => None,
         };
         Ok(Self {
             height: Expression::new(chain, "height", &chain.height, &[])?,
-            final_height: optional("finality", &told, &[])?,
+            final_height: optional("finality", &reported, &[])?,
             get: optional("block.get", &block.get, &["height"])?,
             id: Expression::new(chain, "block.id", &block.id, of_block)?,
             parent: optional("block.parent", &block.parent, of_block)?,

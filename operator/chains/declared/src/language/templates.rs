@@ -103,15 +103,15 @@ impl<'a> Templates<'a> {
     /// Renders a command, and splits it into a program and its arguments.
     pub fn command(&self, field: &str, template: &str, scope: &Value) -> Result<Vec<String>, ArtifactsError> {
         let line = self.render(&COMMANDS, field, template, scope)?;
-        let words = split_command(&line).map_err(|error| self.mistake(field, error.to_string()))?;
+        let words = split_command(&line).map_err(|error| self.error_at(field, error.to_string()))?;
         let words: Vec<String> = words.iter().map(|word| restore(word)).collect();
         if words.first().is_none_or(String::is_empty) {
-            return Err(self.mistake(field, "names no program"));
+            return Err(self.error_at(field, "names no program"));
         }
         Ok(words)
     }
 
-    pub fn mistake(&self, field: &str, problem: impl Into<String>) -> ArtifactsError {
+    pub fn error_at(&self, field: &str, problem: impl Into<String>) -> ArtifactsError {
         let of_group = self.group.borrow().as_ref().map(|group| format!("{group}: {field}"));
         let place = of_group.unwrap_or_else(|| self.chain.place_of(field));
         ArtifactsError::Declared { place, problem: problem.into() }
@@ -129,7 +129,7 @@ impl<'a> Templates<'a> {
         }
         let strict = rewrite::template(template).map_err(|error| self.failure(field, template, &error))?;
         if let Some((problem, line)) = strict.wrong_call {
-            return Err(self.mistake_in_line(field, template, &problem, Some(line)));
+            return Err(self.error_in_line(field, template, &problem, Some(line)));
         }
         let text = self.render_bounded(language, field, template, scope)?;
         let checked = EXPRESSIONS
@@ -155,7 +155,7 @@ impl<'a> Templates<'a> {
         let max_time = if self.is_validating { 3 * MAX_TIME } else { MAX_TIME };
         if self.began.elapsed() > max_time {
             return Err(
-                self.mistake(field, format!("the templates of all nodes take more than {max_time:?}"))
+                self.error_at(field, format!("the templates of all nodes take more than {max_time:?}"))
             );
         }
         let mut out = Bounded { bytes: Vec::new(), left: self.bytes_left.get() };
@@ -165,7 +165,7 @@ impl<'a> Templates<'a> {
         self.bytes_left.set(out.left);
         match rendered {
             Ok(()) => Ok(String::from_utf8_lossy(&out.bytes).into_owned()),
-            Err(_) if out.left == 0 => Err(self.mistake(
+            Err(_) if out.left == 0 => Err(self.error_at(
                 field,
                 format!("the templates of all nodes give more than {} MiB", MAX_BYTES >> 20),
             )),
@@ -174,10 +174,10 @@ impl<'a> Templates<'a> {
     }
 
     fn failure(&self, field: &str, template: &str, error: &minijinja::Error) -> ArtifactsError {
-        self.mistake_in_line(field, template, &explain(error), error.line())
+        self.error_in_line(field, template, &explain(error), error.line())
     }
 
-    fn mistake_in_line(
+    fn error_in_line(
         &self,
         field: &str,
         template: &str,
@@ -186,10 +186,10 @@ impl<'a> Templates<'a> {
     ) -> ArtifactsError {
         match line.filter(|_| template.trim_end().contains('\n')) {
             Some(line) if problem.ends_with('?') => {
-                self.mistake(field, format!("in its line {line}: {problem}"))
+                self.error_at(field, format!("in its line {line}: {problem}"))
             }
-            Some(line) => self.mistake(field, format!("{problem}, in its line {line}")),
-            None => self.mistake(field, problem),
+            Some(line) => self.error_at(field, format!("{problem}, in its line {line}")),
+            None => self.error_at(field, problem),
         }
     }
 }

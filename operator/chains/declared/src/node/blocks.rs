@@ -33,18 +33,19 @@ impl Node {
     pub async fn heights(&self) -> Result<Heights, ClientError> {
         let expressions = &self.chain.expressions;
         // Read the final height first, so that it cannot be above the newest height.
-        let told = match &expressions.final_height {
-            Some(told) => Some(self.read(told, With::default(), values::number).await?.0),
+        let reported = match &expressions.final_height {
+            Some(reported) => Some(self.read(reported, With::default(), values::number).await?.0),
             None => None,
         };
         let (newest, _) = self.read(&expressions.height, With::default(), values::number).await?;
-        if let Some(told) = told.filter(|told| *told > newest) {
-            return Err(
-                self.inconsistent("finality", format!("it gives {told}, which is above `height`, {newest}"))
-            );
+        if let Some(reported) = reported.filter(|reported| *reported > newest) {
+            return Err(self.inconsistent(
+                "finality",
+                format!("it gives {reported}, which is above `height`, {newest}"),
+            ));
         }
         let by_depth = newest.saturating_sub(self.chain.declaration.finality.depth().into());
-        Ok(Heights { newest, last_final: told.unwrap_or(by_depth) })
+        Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 
     /// Reads the block that the node currently has at this height.

@@ -28,21 +28,21 @@ use super::{
 
 /// The time for which errors and unusable answers are retried. A node may report a height before it can
 /// return that block, or switch branches between two calls.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RETRY_TIME: Duration = Duration::from_secs(1);
 /// The retry time for the state of a block. A node may report a height before it has executed that block.
-const STATE_PATIENCE: Duration = Duration::from_secs(5);
+const STATE_RETRY_TIME: Duration = Duration::from_secs(5);
 /// The shortest and the longest pause between two attempts.
-const AGAIN: Duration = Duration::from_millis(25);
-const AGAIN_AT_LATEST: Duration = Duration::from_millis(200);
+const MIN_BACKOFF: Duration = Duration::from_millis(25);
+const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Returns whether the error means that the node returned a block, but not the state after it.
-pub(super) fn lacks_state(error: &ClientError) -> bool {
+pub(super) fn is_state_missing(error: &ClientError) -> bool {
     error.call() == "block.state" && !matches!(error, ClientError::Unreachable { .. })
 }
 
 /// Returns the time for which this error is retried before it is reported.
-pub(super) fn patience_for(error: &ClientError) -> Duration {
-    if lacks_state(error) { STATE_PATIENCE } else { PATIENCE }
+pub(super) fn retry_time_for(error: &ClientError) -> Duration {
+    if is_state_missing(error) { STATE_RETRY_TIME } else { RETRY_TIME }
 }
 
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub(super) struct Inner {
     pub branches: Option<tokio::sync::Mutex<Branches>>,
     /// The node's cached identity and version. They are cleared when the node is unreachable, because a
     /// different process may answer afterwards.
-    introduction: Mutex<Option<Introduction>>,
+    cached_info: Mutex<Option<NodeInfo>>,
     pub memory: Mutex<Memory>,
     /// Whether the node has shown a final block. From then on, its heights are reported unchanged, even if
     /// they fall below the height of `prepare`.
@@ -63,7 +63,7 @@ pub(super) struct Inner {
 }
 
 #[derive(Clone, Default)]
-struct Introduction {
+struct NodeInfo {
     identity: String,
     version: String,
 }
@@ -82,7 +82,7 @@ impl Client {
         Self(Arc::new(Inner {
             node,
             branches,
-            introduction: Mutex::default(),
+            cached_info: Mutex::default(),
             memory: Mutex::default(),
             has_begun: AtomicBool::new(false),
         }))
@@ -90,29 +90,29 @@ impl Client {
 }
 
 /// Decides whether a failed attempt is retried.
-pub(super) struct Patience<'a> {
+pub(super) struct Retry<'a> {
     client: &'a Inner,
     first_failure: Option<Instant>,
 }
 
-impl Patience<'_> {
-    pub async fn bear(&mut self, error: ClientError) -> Result<(), ClientError> {
+impl Retry<'_> {
+    pub async fn wait_or_fail(&mut self, error: ClientError) -> Result<(), ClientError> {
         if matches!(error, ClientError::Unreachable { .. }) {
-            *self.client.introduction.lock() = None;
+            *self.client.cached_info.lock() = None;
             return Err(error);
         }
         let waited = self.first_failure.get_or_insert_with(Instant::now).elapsed();
-        if waited > patience_for(&error) {
+        if waited > retry_time_for(&error) {
             return Err(error);
         }
-        sleep((waited / 2).clamp(AGAIN, AGAIN_AT_LATEST)).await;
+        sleep((waited / 2).clamp(MIN_BACKOFF, MAX_BACKOFF)).await;
         Ok(())
     }
 }
 
 impl Inner {
-    pub fn patience(&self) -> Patience<'_> {
-        Patience { client: self, first_failure: None }
+    pub fn retry(&self) -> Retry<'_> {
+        Retry { client: self, first_failure: None }
     }
 
     /// Returns the node's heights, which count as 0 until it has all blocks of `prepare`. Otherwise the
@@ -134,23 +134,23 @@ impl Inner {
         Ok(heights)
     }
 
-    async fn introduce(&self) -> Result<Introduction, ClientError> {
-        if let Some(known) = self.introduction.lock().clone() {
+    async fn node_info(&self) -> Result<NodeInfo, ClientError> {
+        if let Some(known) = self.cached_info.lock().clone() {
             return Ok(known);
         }
         let node = &self.node;
-        let mut said = Introduction::default();
+        let mut info = NodeInfo::default();
         if let Some(identity) = &node.chain.expressions.identity {
-            said.identity = node.read(identity, With::default(), values::text).await?.0;
+            info.identity = node.read(identity, With::default(), values::text).await?.0;
             let mut names = node.chain.names.lock();
             names.retain(|_, name| name != node.name());
-            names.insert(said.identity.clone(), node.name().to_owned());
+            names.insert(info.identity.clone(), node.name().to_owned());
         }
         if let Some(version) = &node.chain.expressions.version {
-            said.version = node.read(version, With::default(), values::text).await?.0;
+            info.version = node.read(version, With::default(), values::text).await?.0;
         }
-        *self.introduction.lock() = Some(said.clone());
-        Ok(said)
+        *self.cached_info.lock() = Some(info.clone());
+        Ok(info)
     }
 
     async fn status(&self) -> Result<NodeState, ClientError> {
@@ -177,9 +177,9 @@ impl Inner {
         }
         state.height = heights.newest + 1;
         state.final_height = heights.last_final;
-        let said = self.introduce().await?;
-        state.identity = said.identity;
-        state.version = said.version;
+        let info = self.node_info().await?;
+        state.identity = info.identity;
+        state.version = info.version;
         if let Some(peers) = &node.chain.expressions.peers {
             let (mut peers, _) = node.read(peers, With::default(), values::peers).await?;
             peers.sort();
@@ -206,21 +206,21 @@ impl ChainClient for Client {
     }
 
     async fn status(&self) -> Result<NodeState, ClientError> {
-        let mut patience = self.0.patience();
+        let mut retry = self.0.retry();
         loop {
             match self.0.status().await {
                 Ok(state) => return Ok(state),
-                Err(error) => patience.bear(error).await?,
+                Err(error) => retry.wait_or_fail(error).await?,
             }
         }
     }
 
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
-        let mut patience = self.0.patience();
+        let mut retry = self.0.retry();
         let heights = loop {
             match self.0.heights().await {
                 Ok(heights) => break heights,
-                Err(error) => patience.bear(error).await?,
+                Err(error) => retry.wait_or_fail(error).await?,
             }
         };
         let next = match query.from {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{
     READ_LIMIT,
     blocks::{BARE, Block, Heights},
-    client::{Inner, lacks_state, patience_for},
+    client::{Inner, is_state_missing, retry_time_for},
     history::Fields,
 };
 
@@ -69,13 +69,17 @@ impl Memory {
 /// Streams the node's final heights. This takes one request per poll, however many blocks the node makes.
 pub(super) async fn final_heights(client: Arc<Inner>) -> Result<HeightStream, ClientError> {
     let first = client.node.heights().await?.last_final;
-    let polls = stream::try_unfold(first, move |told| {
+    let polls = stream::try_unfold(first, move |reported| {
         let client = Arc::clone(&client);
         async move {
             sleep(poll_pause(&client)).await;
             // Limit the step, because a node may report any number.
-            let now = client.heights().await?.last_final.clamp(told, told.saturating_add(REMEMBERED as u64));
-            Ok::<_, ClientError>(Some((stream::iter((told..now).map(|below| Ok(below + 1))), now)))
+            let now = client
+                .heights()
+                .await?
+                .last_final
+                .clamp(reported, reported.saturating_add(REMEMBERED as u64));
+            Ok::<_, ClientError>(Some((stream::iter((reported..now).map(|below| Ok(below + 1))), now)))
         }
     });
     Ok(polls.try_flatten().boxed())
@@ -118,7 +122,7 @@ impl Follower {
     pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
         let client = Arc::clone(&self.client);
         let pause = poll_pause(&client);
-        let mut patience = client.patience();
+        let mut retry = client.retry();
         loop {
             if let Some(block) = self.read.pop_front() {
                 return Ok(block);
@@ -127,8 +131,8 @@ impl Follower {
                 sleep_until(at + pause).await;
             }
             match self.poll().await {
-                Ok(()) => patience = client.patience(),
-                Err(error) => patience.bear(self.unless_withheld(error)?).await?,
+                Ok(()) => retry = client.retry(),
+                Err(error) => retry.wait_or_fail(self.unless_withheld(error)?).await?,
             }
         }
     }
@@ -137,8 +141,8 @@ impl Follower {
     /// too long. A node that hides its final blocks would otherwise seem to be stalled, and to agree with the
     /// others.
     fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
-        let patience = patience_for(&error);
-        if self.client.memory.lock().withholds_since.is_none_or(|since| since.elapsed() <= patience) {
+        let retry_time = retry_time_for(&error);
+        if self.client.memory.lock().withholds_since.is_none_or(|since| since.elapsed() <= retry_time) {
             return Ok(error);
         }
         if matches!(error, ClientError::Unusable { .. }) {
@@ -159,7 +163,7 @@ impl Follower {
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
         // A block without a time is timestamped when it is delivered.
         let dated_at = if was_caught_up { answered_at } else { Instant::now() };
-        let awaits_state = read.as_ref().is_err_and(lacks_state);
+        let awaits_state = read.as_ref().is_err_and(is_state_missing);
         // Each block gets its own time limit for its state, because a node's execution may always lag behind.
         let read = if awaits_state && self.next > first { Ok(()) } else { read };
         {
@@ -180,7 +184,7 @@ impl Follower {
         read?;
         if self.next > heights.last_final {
             self.caught_up_at = Some(asked_at);
-            self.see_branch(heights).await;
+            self.update_branches(heights).await;
         }
         Ok(())
     }
@@ -208,7 +212,7 @@ impl Follower {
             match blocks.next().await {
                 Some(Ok(block)) => read.push(block),
                 // The blocks before it are complete.
-                Some(Err(error)) if lacks_state(&error) => break Err(error),
+                Some(Err(error)) if is_state_missing(&error) => break Err(error),
                 Some(Err(error)) => return Err(error),
                 None => break Ok(()),
             }
@@ -242,7 +246,7 @@ impl Follower {
         }
         self.next = height + 1;
         self.last_read = Some((height, Instant::now()));
-        self.pass_on(block);
+        self.deliver(block);
         Ok(())
     }
 
@@ -253,13 +257,13 @@ impl Follower {
         let node = &self.client.node;
         if node.block(height, BARE).await?.seen.id != known {
             let block = node.block(height, self.query).await?;
-            self.pass_on(block);
+            self.deliver(block);
         }
         self.last_read = Some((height, Instant::now()));
         Ok(())
     }
 
-    fn pass_on(&mut self, block: Block) {
+    fn deliver(&mut self, block: Block) {
         // A stream without states only rereads known blocks, and must not overwrite the fields that the final
         // audit compares against.
         if self.query.state_roots || self.id_at(block.seen.height) != Some(block.seen.id) {
@@ -273,7 +277,7 @@ impl Follower {
     }
 
     /// Updates the node's branches, because a losing block may be gone before the next status call.
-    async fn see_branch(&self, heights: Heights) {
+    async fn update_branches(&self, heights: Heights) {
         let Some(mut branches) = self.client.branches.as_ref().and_then(|branches| branches.try_lock().ok())
         else {
             return;
