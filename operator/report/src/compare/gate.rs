@@ -40,7 +40,7 @@ impl FromStr for Threshold {
 pub(super) struct Gate<'a>(pub &'a [Threshold]);
 
 impl Gate<'_> {
-    pub fn is_asked(self) -> bool {
+    pub fn is_enabled(self) -> bool {
         !self.0.is_empty()
     }
 
@@ -92,7 +92,7 @@ impl Finding {
     }
 
     /// Returns whether this finding may hide a regression.
-    pub fn is_open(self) -> bool {
+    pub fn is_undecided(self) -> bool {
         matches!(self, Self::TooFewRuns | Self::MissingInNew | Self::FailuresNotComparable)
     }
 

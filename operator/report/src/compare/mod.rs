@@ -89,7 +89,7 @@ impl Comparison {
             Experiment::of(name, old, new, new_failures.unmatched_in(old_failures), gate)
         };
         let experiments: Vec<Experiment> = names.into_iter().map(experiment).collect();
-        let decision = gate.is_asked().then(|| Decision::of(&experiments, gate, old.share_a_run(new)));
+        let decision = gate.is_enabled().then(|| Decision::of(&experiments, gate, old.share_a_run(new)));
         Self { gate: decision, experiments }
     }
 
@@ -177,23 +177,23 @@ impl Decision {
                 open.push(format!("{name}: it fails in NEW ({new}), and OLD has no run of it"));
             }
             // If there are too few runs to compare the verdicts, each figure would only repeat that.
-            let is_news =
+            let is_relevant =
                 |one: &&Compared| one.finding == Finding::Regression || experiment.has_enough_runs();
-            let gated = experiment.figures.iter().filter(|one| one.threshold.is_some()).filter(is_news);
+            let gated = experiment.figures.iter().filter(|one| one.threshold.is_some()).filter(is_relevant);
             let figures = gated.map(|one| (one.finding, format!("{name}: {}", one.why())));
             for (finding, why) in std::iter::once(verdicts).chain(figures) {
                 if finding == Finding::Regression {
                     regressions.push(why);
-                } else if finding.is_open() {
+                } else if finding.is_undecided() {
                     open.push(why);
                 }
             }
         }
         let all = || experiments.iter().flat_map(|experiment| &experiment.figures);
         let is_unknown = |kind: &Kind| !all().any(|one| one.figure.kind == *kind && one.old.is_some());
-        let asked_in_vain = Kind::ALL.into_iter().filter(|kind| gate.names(*kind)).filter(is_unknown);
+        let unmeasured = Kind::ALL.into_iter().filter(|kind| gate.names(*kind)).filter(is_unknown);
         open.extend(
-            asked_in_vain.map(|kind| format!("the gate names {kind}, which no run of OLD has measured")),
+            unmeasured.map(|kind| format!("the gate names {kind}, which no run of OLD has measured")),
         );
         if share_a_run && regressions.is_empty() && open.is_empty() {
             open.push("OLD and NEW hold the same run".to_owned());

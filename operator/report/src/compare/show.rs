@@ -39,8 +39,9 @@ impl Comparison {
     }
 
     fn advice(&self) -> Option<String> {
-        let lacks_runs = |one: &Experiment| one.old.is_some() && one.new.is_some() && !one.has_enough_runs();
-        self.experiments.iter().any(lacks_runs).then(|| {
+        let needs_more_runs =
+            |one: &Experiment| one.old.is_some() && one.new.is_some() && !one.has_enough_runs();
+        self.experiments.iter().any(needs_more_runs).then(|| {
             format!(
                 "Too few runs to tell: each side needs {LEAST_RUNS} that passed or failed. `netsplit run --repeat 5` \
                  makes five."

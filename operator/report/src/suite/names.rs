@@ -20,14 +20,14 @@ pub(super) fn unique(members: &[Member]) -> Vec<String> {
         if others.is_empty() {
             return member.experiment.clone();
         }
-        let is_its_own = |end: &&str| others.iter().all(|other| ends(other).all(|theirs| theirs != *end));
-        format!("{}@{}", member.experiment, ends(&member.file).find(is_its_own).unwrap_or(&member.file))
+        let is_unique = |end: &&str| others.iter().all(|other| suffixes(other).all(|theirs| theirs != *end));
+        format!("{}@{}", member.experiment, suffixes(&member.file).find(is_unique).unwrap_or(&member.file))
     };
     members.iter().enumerate().map(name).collect()
 }
 
 /// Returns the suffixes of a path. For `a/b/c`, these are `c`, `b/c` and `a/b/c`.
-fn ends(path: &str) -> impl Iterator<Item = &str> {
+fn suffixes(path: &str) -> impl Iterator<Item = &str> {
     path.rmatch_indices('/').map(|(slash, _)| &path[slash + 1..]).chain([path])
 }
 
