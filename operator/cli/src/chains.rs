@@ -1,4 +1,4 @@
-//! The one place that knows which kinds of chains there are.
+//! Selects the implementation of a testnet's chain. No other module knows which kinds of chains exist.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use netsplit_supervisor::programs::find_and_try;
 
 use crate::problem::Usage;
 
-/// The [`netsplit_chain_api::Catalog`] of this program.
+/// Returns the chain that a plan runs. This function is the program's [`netsplit_chain_api::Catalog`].
 pub fn of(plan: &TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError> {
     Ok(match plan.chain {
         netsplit_spec::Chain::Netsplit => Arc::new(Netsplit),
@@ -21,13 +21,15 @@ pub fn of(plan: &TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError> {
     })
 }
 
-/// The programs that a testnet runs on one machine. Fails for a mistake in a template or an expression.
+/// Returns the programs that a testnet runs on one machine. Fails if a template or an expression has an
+/// error.
 pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
     let plan = plan_testnet(testnet);
     of(&plan)?.programs(&plan)
 }
 
-/// Fails for what [`Declared::validate`] refuses. A stored testnet is not validated, so that it always resumes.
+/// Validates a declared chain with [`Declared::validate`]. Stored testnets are not validated, so that they
+/// can always be resumed.
 pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
     let plan = plan_testnet(testnet);
     match plan.chain {
@@ -36,7 +38,7 @@ pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
     }
 }
 
-/// A small testnet of a chain that comes without one.
+/// Returns a testnet of four validators, for checking a Chain whose file defines no testnet.
 pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
     let text = serde_json::json!({
         "apiVersion": netsplit_spec::API_VERSION,
@@ -56,7 +58,7 @@ pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
     }
 }
 
-/// One check a program: only that of the built-in chain must be there.
+/// Returns one `doctor` check for each program. Only the built-in chain's program is required.
 pub fn checks(config: &LocalConfig) -> Result<Vec<Check>> {
     let own = netsplit_builtin::program();
     let mut checks = vec![match find_and_try(&own, config) {

@@ -1,4 +1,5 @@
-//! Mistakes that the reader of files cannot see: in the expressions and programs of checks, and in upgrades.
+//! Finds the errors that parsing a file cannot detect: errors in the expressions and programs of checks, and
+//! in upgrades.
 
 use std::{
     io,
@@ -12,14 +13,15 @@ use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::S
 
 use crate::{cli::Place, problem::Usage};
 
-/// Whether there is anything for [`problems`] to look at.
+/// Returns whether the experiment has anything for [`problems`] to check.
 pub fn are_in(experiment: &Experiment) -> bool {
     let has_check =
         experiment.expect.iter().any(|one| matches!(one, Expectation::Query(_) | Expectation::Script(_)));
     has_check || experiment.upgrades().next().is_some()
 }
 
-/// For an experiment that is about to run: fails with all [`problems`] of both, or with a missing program.
+/// Checks an experiment that is about to run. Fails with all [`problems`] of the experiment and of the
+/// testnet's `loadScript`, or if the program of an upgrade is missing.
 pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Result<(), Usage> {
     let all = problems(experiment, testnet, place).into_iter().chain(of_load_script(testnet, place));
     let lines: Vec<String> = all.map(|problem| problem.to_string()).collect();
@@ -33,7 +35,7 @@ pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Resul
     Ok(())
 }
 
-/// Those of an experiment that is to run on this testnet, in this place.
+/// Returns the problems that an experiment would have on this testnet, in this place.
 pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
     let inspector = std::cell::LazyCell::new(|| {
         let plan = netsplit_plan::plan_testnet(testnet);
@@ -46,7 +48,7 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
         let mistake = match expectation {
             Expectation::Query(query) => {
                 let field = if query.holds.is_some() { "query.holds" } else { "query.equal" };
-                // A mistake in the chain is reported with its testnet.
+                // An error in the chain itself is reported when its testnet is checked.
                 let message =
                     inspector.as_ref().ok()?.check(query.holds.as_ref().or(query.equal.as_ref())?).err()?;
                 Mistake { field: field.to_owned(), message }
@@ -71,7 +73,7 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
     problems
 }
 
-/// That of a testnet's `loadScript`.
+/// Returns the problem with a testnet's `loadScript`, if it has one.
 pub fn of_load_script(testnet: &Testnet, place: Place) -> Option<Problem> {
     let mistake = of_script("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
     Some(mistake.at(&testnet.origin, &format!("Testnet/{}", testnet.name), "spec"))

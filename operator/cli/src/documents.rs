@@ -1,4 +1,4 @@
-//! Finding the testnet and the experiment that a command means, in files.
+//! Reads files, and finds the testnet or the experiment that a command refers to.
 
 use std::{
     ffi::OsStr,
@@ -15,25 +15,26 @@ use netsplit_spec::{
 
 use crate::problem::Usage;
 
-/// How a person names standard input.
+/// The path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
 
-/// What a file is called in messages.
+/// Returns the name of a file for use in messages.
 pub fn name(path: &Path) -> String {
     if path.as_os_str() == STANDARD_INPUT { "standard input".to_owned() } else { path.display().to_string() }
 }
 
-/// `-` is standard input, also beside a folder of that name.
+/// Returns whether the path is a directory. `-` always means standard input, even if a directory has that
+/// name.
 pub fn is_folder(path: &Path) -> bool {
     path.as_os_str() != STANDARD_INPUT && path.is_dir()
 }
 
-/// All documents of a file.
+/// Reads and parses all documents of a file.
 pub fn read(path: &Path, set: &Overrides) -> Result<Vec<Document>> {
     parse_at(&text(path)?, path, set)
 }
 
-/// The text of a file, in any known encoding; `-` is standard input.
+/// Reads the text of a file in any supported encoding. `-` means standard input.
 pub fn text(path: &Path) -> Result<String> {
     if path.as_os_str() == STANDARD_INPUT {
         return standard_input();
@@ -46,7 +47,8 @@ pub fn text(path: &Path) -> Result<String> {
     text.map_err(|why| Usage(format!("cannot read {}: {why}", path.display())).into())
 }
 
-/// It can be read once only: every `-` of a command line means the same text.
+/// Returns the text of standard input. It can be read only once, so the text is cached for every `-` on the
+/// command line.
 fn standard_input() -> Result<String> {
     static TEXT: OnceLock<String> = OnceLock::new();
     if let Some(text) = TEXT.get() {
@@ -64,12 +66,13 @@ fn standard_input() -> Result<String> {
     Ok(TEXT.get_or_init(|| text).clone())
 }
 
-/// All documents in the text of a file, with the contents of the files that they name; every problem at once.
+/// Parses all documents in a file's text, and loads the files that they refer to. The error lists all
+/// problems.
 pub fn parse_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>> {
     check_at(text, path, set).map_err(|problems| Usage(problems.to_string()).into())
 }
 
-/// The same, with the problems one by one.
+/// Does the same as [`parse_at`], but returns the problems individually.
 pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, netsplit_spec::Problems> {
     let mut documents =
         set.parse(text, &name(path), &named_files(text, path, set), &chains_beside(text, path, set)?)?;
@@ -93,8 +96,9 @@ pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document
     Ok(documents)
 }
 
-/// The chains that the text names and does not declare, from the files beside it. They come before the bundled
-/// ones. A file with mistakes that declares one is not passed over: another chain would run in its place.
+/// Loads from sibling files the Chains that the text refers to but does not define. They take precedence over
+/// the bundled chains. If the file that defines such a Chain has errors, they are reported, because skipping
+/// the file would run a different chain.
 fn chains_beside(
     text: &str,
     file: &Path,
@@ -102,7 +106,7 @@ fn chains_beside(
 ) -> Result<Vec<Arc<Declaration>>, netsplit_spec::Problems> {
     let mut found = Vec::new();
     for wanted in set.named_chains(text) {
-        // A folder that cannot be listed holds no chain, and the reader says that the chain is unknown.
+        // If the directory cannot be listed, no Chain is found, and the parser reports the chain as unknown.
         for path in neighbours(file, &wanted).unwrap_or_default() {
             let Ok(text) = self::text(&path) else { continue };
             if !netsplit_spec::declared_chains(&text).contains(&wanted) {
@@ -123,12 +127,12 @@ fn chains(documents: Vec<Document>) -> impl Iterator<Item = Arc<Declaration>> {
     })
 }
 
-/// The only chain of a file.
+/// Returns the only Chain of a file.
 pub fn chain(documents: Vec<Document>, file: &str) -> Result<Arc<Declaration>> {
     pick(chains(documents).map(|chain| (chain.name.clone(), chain)).collect(), "chain", file, None)
 }
 
-/// The files that documents name, from beside the file that they stand in.
+/// Reads the files that the documents refer to, relative to the directory of `path`.
 fn named_files(text: &str, path: &Path, set: &Overrides) -> Files {
     let mut bytes = 0;
     let file = |name: String| {
@@ -160,12 +164,12 @@ fn read_bounded(from: impl Read) -> Result<String, String> {
     decode(&bytes).map(String::from).map_err(|error| error.to_string())
 }
 
-/// The folder that holds a file.
+/// Returns the directory that contains a file.
 pub fn folder(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// The testnet of a file: the named one, or the only one.
+/// Returns the file's testnet with this name, or its only testnet if `name` is `None`.
 pub fn testnet(documents: Vec<Document>, file: &str, name: Option<&str>) -> Result<Testnet> {
     let all = documents.into_iter().filter_map(|document| match document {
         Document::Testnet(testnet) => Some((testnet.name.clone(), testnet)),
@@ -174,7 +178,7 @@ pub fn testnet(documents: Vec<Document>, file: &str, name: Option<&str>) -> Resu
     pick(all.collect(), "testnet", file, name)
 }
 
-/// The experiment of a file: the named one, or the only one.
+/// Returns the file's experiment with this name, or its only experiment if `name` is `None`.
 pub fn experiment(documents: Vec<Document>, file: &str, name: Option<&str>) -> Result<Experiment> {
     let all = documents.into_iter().filter_map(|document| match document {
         Document::Experiment(experiment) => Some((experiment.name.clone(), experiment)),
@@ -200,7 +204,7 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     Ok(all.swap_remove(place).1)
 }
 
-/// All that a folder holds, by name.
+/// Returns the entries of a directory, sorted by name.
 pub fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     let paths = std::fs::read_dir(dir).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> = paths.with_context(|| format!("cannot list {}", dir.display()))?;
@@ -208,19 +212,19 @@ pub fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// That of YAML or of JSON.
+/// Returns whether the path has the extension of a YAML or JSON file.
 pub fn has_known_extension(path: &Path) -> bool {
     let is_known =
         |extension: &OsStr| ["yaml", "yml", "json"].iter().any(|known| extension.eq_ignore_ascii_case(known));
     path.extension().is_some_and(is_known)
 }
 
-/// By its extension.
+/// Returns whether the path has the extension `json`.
 pub fn is_json(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"))
 }
 
-/// The YAML and JSON files in the folder of `file`, first those that are called `name`.
+/// Returns the YAML and JSON files in the directory of `file`. Files whose stem is `name` come first.
 fn neighbours(file: &Path, name: &str) -> Result<Vec<PathBuf>> {
     let mut paths = entries(folder(file))?;
     paths.retain(|path| has_known_extension(path) && path.is_file());
@@ -229,8 +233,10 @@ fn neighbours(file: &Path, name: &str) -> Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Looks for a testnet in the YAML and JSON files beside `file`, first in one that has its name. Files that do
-/// not parse are passed over, since they may be anything; but not one that seems to be meant.
+/// Looks for a testnet in the YAML and JSON files next to `file`, starting with the files that are named
+/// after it. Files that do not parse are skipped, because they may be unrelated. The exception is a file that
+/// appears to define the testnet, whose errors are returned if the file is named after the testnet or if no
+/// other file defines it.
 pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBuf, Testnet)>> {
     let mut broken = None;
     for path in neighbours(file, name)? {
@@ -256,7 +262,8 @@ pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBu
     broken.map_or(Ok(None), Err)
 }
 
-/// The file beside `file` that has the testnet's name, if it describes that testnet otherwise.
+/// Returns the sibling file that is named after the testnet, if its definition of the testnet differs from
+/// `used`.
 pub fn namesake(file: &Path, used: &Testnet, set: &Overrides) -> Option<PathBuf> {
     let path = folder(file).join(format!("{}.yaml", used.name));
     let other = testnet(read(&path, set).ok()?, "", Some(&used.name)).ok()?;

@@ -1,4 +1,4 @@
-//! The examples and their contracts, which are part of the program, and how they get into a folder.
+//! The examples and contracts that are embedded in the program, and the code that writes them to a directory.
 
 use std::{borrow::Cow, fs::OpenOptions, io::Write as _, os::unix::fs::OpenOptionsExt as _, path::Path};
 
@@ -6,15 +6,15 @@ use anyhow::{Context as _, Result};
 
 use crate::problem::Usage;
 
-/// Written beside the YAML files, which point editors to it.
+/// The name of the JSON Schema file. It is written next to the YAML files, which point editors to it.
 const SCHEMA_FILE: &str = "netsplit.schema.json";
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Example {
     pub file: &'static str,
-    /// One line, as in docs/guides/everyday-commands.md.
+    /// A one-line description, as in docs/guides/everyday-commands.md.
     pub about: &'static str,
-    /// The files that it is of no use without.
+    /// The other files that the example needs.
     pub needs: &'static [&'static str],
     bytes: &'static [u8],
 }
@@ -30,7 +30,7 @@ macro_rules! example {
     };
 }
 
-/// In the order in which a newcomer may read them.
+/// All examples, in a suitable reading order for a newcomer.
 #[rustfmt::skip]
 pub static ALL: &[Example] = &[
     example!("examples", "quickstart.yaml", "four validators and two full nodes, without an experiment"),
@@ -64,7 +64,7 @@ pub static ALL: &[Example] = &[
     example!("contracts/wasm", "auction.wasm", "a contract that takes bids and pays them back"),
 ];
 
-/// By its file's name, with or without the extension.
+/// Finds an example by its file name, with or without the extension.
 pub fn find(name: &str) -> Result<&'static Example, Usage> {
     ALL.iter().find(|example| example.file == name || example.name() == name).ok_or_else(|| {
         let mut names: Vec<String> = ALL.iter().map(|example| example.name().to_owned()).collect();
@@ -73,7 +73,7 @@ pub fn find(name: &str) -> Result<&'static Example, Usage> {
     })
 }
 
-/// What to say about a file that is missing.
+/// Returns a hint about how to create a missing file.
 pub fn advice(missing: &Path) -> String {
     match missing.file_name().and_then(|name| find(name.to_str()?).ok()) {
         Some(example) => format!("`netsplit examples {}` writes {}", example.name(), example.file),
@@ -90,7 +90,8 @@ impl Example {
         Path::new(self.file).extension().is_some_and(|own| own == extension)
     }
 
-    /// What is written. Editors take the schema of each document of a file from that document's own comment.
+    /// Returns the bytes to write. Each YAML document gets its own schema comment, because editors look for
+    /// one in each document.
     pub fn contents(&self) -> Cow<'static, [u8]> {
         if !self.has_extension("yaml") {
             return Cow::Borrowed(self.bytes);
@@ -101,7 +102,7 @@ impl Example {
     }
 }
 
-/// Writes the examples and their schema over what is there, and names each file.
+/// Writes the examples and their schema, overwriting existing files, and prints the path of each file.
 pub fn write(dir: &Path, examples: &[&Example]) -> Result<()> {
     std::fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let mut written = String::new();
@@ -118,17 +119,17 @@ pub fn write(dir: &Path, examples: &[&Example]) -> Result<()> {
     if examples.iter().any(|example| example.has_extension("yaml")) {
         write(SCHEMA_FILE, format!("{:#}\n", netsplit_spec::crd::json_schema()).as_bytes(), 0o666)?;
     }
-    // At the end, since a reader that has gone ends the command.
+    // Print only at the end, because a closed standard output makes the command exit.
     print!("{written}");
     Ok(())
 }
 
-/// The umask applies to `mode`.
+/// Creates or overwrites a file. The umask applies to `mode`.
 fn write_file(path: &Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?.write_all(bytes)
 }
 
-/// The refusal to write over a user's file.
+/// Returns the error for a file that already exists and would be overwritten.
 pub fn is_there(path: &Path) -> Usage {
     Usage(format!("{} is there already: use --force to overwrite it", path.display()))
 }

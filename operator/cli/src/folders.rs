@@ -1,4 +1,4 @@
-//! The files that are meant by the files and folders of a command line.
+//! Expands the files and directories on a command line into a list of files.
 
 use std::{
     collections::BTreeSet,
@@ -10,16 +10,17 @@ use netsplit_report::{self as report, suite};
 
 use crate::{documents, problem::Usage};
 
-/// What a list of paths comes to.
+/// The result of expanding a list of paths.
 #[derive(Default)]
 pub struct Expanded {
-    /// In the order of the paths, those of a folder by name; each once.
+    /// The files in the order of the paths, without duplicates. The files of a directory are sorted by name.
     pub files: Vec<PathBuf>,
-    /// Of folders that cannot be listed, or hold no file of netsplit's.
+    /// An error for each directory that cannot be listed or that contains no netsplit file.
     pub problems: Vec<Usage>,
 }
 
-/// A file that is named is always meant; of a folder, those directly in it that are for netsplit.
+/// Expands the paths. A file that is named explicitly is always included. A directory contributes the
+/// netsplit files that are directly in it.
 pub fn expand(paths: &[PathBuf]) -> Expanded {
     let mut expanded = Expanded::default();
     for path in paths {
@@ -32,7 +33,7 @@ pub fn expand(paths: &[PathBuf]) -> Expanded {
             Err(error) => expanded.problems.push(Usage(format!("{error:#}"))),
         }
     }
-    // A link counts as a file of its own: it has other neighbours than its target.
+    // A symbolic link counts as a separate file, because its sibling files differ from those of its target.
     let identity = |file: &PathBuf| {
         let folder = documents::folder(file).canonicalize();
         folder.ok().zip(file.file_name()).map_or_else(|| file.clone(), |(folder, name)| folder.join(name))
@@ -73,13 +74,14 @@ fn of_folder(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Editors keep their copies and locks under such names.
+/// Returns whether the file name starts with a dot, as the names of editors' backup and lock files do.
 fn is_hidden(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
-/// In doubt it is, so that a broken experiment is reported and not left out. But JSON is mostly what programs
-/// have written, netsplit among them.
+/// Returns whether a file contains netsplit documents. A file that cannot be parsed is assumed to, so that a
+/// broken experiment is reported instead of skipped. JSON is usually the output of a program, so a broken
+/// JSON file counts only if it mentions `apiVersion` and is not one of netsplit's reports.
 fn is_spec(path: &Path) -> bool {
     let is_report = path.file_name().is_some_and(|name| name == report::JSON || name == suite::JSON);
     let is_pipe = path.exists() && !path.is_file();

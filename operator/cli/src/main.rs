@@ -17,10 +17,10 @@
 //! * `output.rs` processes text on its way to the terminal.
 //! * `targets/cluster/doctor/machines.rs` tests UDP between two machines for `netsplit doctor`.
 
-// Their macros panic, and pass control characters on.
+// The standard library's print macros panic on write errors, and do not escape control characters.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-// First, since its macros serve the modules after it.
+// This module comes first, because the modules after it use its macros.
 #[macro_use]
 mod output;
 
@@ -72,10 +72,10 @@ fn main() -> ExitCode {
     }
 }
 
-/// Prints what the parser has to say in place of a command: help, the version, or a mistake.
+/// Prints the help, version or error that the parser returned instead of a command.
 fn print_answer(answer: &clap::Error) -> ExitCode {
     if answer.use_stderr() {
-        // It quotes the command line.
+        // The error quotes the command line, so it has to be escaped by our own macro.
         eprint!("{answer}");
         if let Err(error) = report_folder::withdraw_unparsed() {
             eprintln!("error: {error}");
@@ -123,7 +123,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     report_folder::withdraw(&command)?;
     shutdown::listen_as_first_process()?;
     match command {
-        // These need no target.
+        // These commands need no target.
         Command::Init(args) if args.contract => commands::init_contract::run(&args)?,
         Command::Init(args) => commands::init::run(&args)?,
         Command::Examples(args) => commands::examples::run(&args)?,
@@ -136,7 +136,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
         Command::Run(args) if args.dry_run => {
-            // It needs no cluster, so it asks none.
+            // A dry run does not need a cluster, so it does not contact one.
             let target = matches!(place.on, Place::Machine).then_some(&Local as &dyn Target);
             runtime()?.block_on(commands::dry_run::run(target, &args))?;
         }
@@ -152,7 +152,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
             return Err(Usage("--namespace is for --on kubernetes".to_owned()).into());
         }
         (Place::Machine, None) => {
-            // Checked here, since a supervisor could report a malformed value only in its log.
+            // Check the lease here, because the supervisor could report a malformed value only in its log.
             netsplit_supervisor::lease::here()?;
             Box::new(Local)
         }
@@ -231,11 +231,12 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
         .context("cannot start the async runtime")
 }
 
-/// The supervisor's log; `NETSPLIT_LOG` sets what it holds.
+/// Sends the log of the supervisor, operator or pod agent to standard error. `NETSPLIT_LOG` or `RUST_LOG`
+/// sets the filter.
 fn log_to_stderr() {
     let filter = ["NETSPLIT_LOG", "RUST_LOG"].iter().find_map(|name| EnvFilter::try_from_env(name).ok());
     let filter = filter.unwrap_or_else(|| EnvFilter::new("info"));
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false);
-    // A failed write would be reported to the same place, with a panic.
+    // Otherwise a failed write would be reported to standard error as well, which would panic.
     log.log_internal_errors(false).init();
 }

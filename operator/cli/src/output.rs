@@ -1,8 +1,8 @@
-//! The one way to standard output and standard error.
+//! The only way in which this crate writes to standard output and standard error.
 //!
-//! In this crate `print!`, `println!`, `eprint!` and `eprintln!` are the macros below; clippy refuses those of
-//! the standard library. These never panic, and they escape control characters: a file, a node's log or a
-//! token's name must not steer the terminal.
+//! In this crate, `print!`, `println!`, `eprint!` and `eprintln!` are the macros below, and clippy rejects
+//! those of the standard library. These macros never panic. They also escape control characters, so that a
+//! file, a node's log or a token's name cannot control the terminal.
 
 use std::{
     borrow::Cow,
@@ -29,34 +29,35 @@ macro_rules! eprintln {
     ($($text:tt)*) => { eprint!("{}\n", format_args!($($text)*)) };
 }
 
-/// The exit code that shells report for a command that a closed pipe has ended.
+/// The exit code that shells report for a command that was killed by SIGPIPE.
 const CLOSED: i32 = 141;
 
 static IS_INCOMPLETE: AtomicBool = AtomicBool::new(false);
 static OUTLIVES_READER: AtomicBool = AtomicBool::new(false);
 
-/// From now on a closed output is an error like a full one: the command has work that must not be lost.
+/// Makes a closed standard output an ordinary write error, like a full disk, instead of a reason to exit.
+/// Call this when the command has work that must not be lost.
 pub fn outlive_reader() {
     OUTLIVES_READER.store(true, Ordering::Relaxed);
 }
 
-/// Whether [`print`] has lost text, as to a full disk. The command went on, since it may have a testnet to
-/// take down, but it has not succeeded.
+/// Returns whether [`print()`] has lost output, for example because the disk is full. The command continues in
+/// that case, because it may have a testnet to take down, but it must not exit with code 0.
 pub fn is_incomplete() -> bool {
     IS_INCOMPLETE.load(Ordering::Relaxed)
 }
 
-/// What `print!` does.
+/// Implements `print!`.
 pub fn print(text: Arguments<'_>) {
     note(try_print(&text.to_string()));
 }
 
-/// For a caller that has something better to do about a failure than [`print`].
+/// Prints like [`print()`], but returns a failure for the caller to handle.
 pub fn try_print(text: &str) -> io::Result<()> {
     Verbatim::lock().write_now(&printable(text))
 }
 
-/// Keeps the result of a write to standard output; the first failure is reported.
+/// Records the result of a write to standard output, and reports the first failure.
 pub fn note(written: io::Result<()>) {
     if let Err(error) = end_if_closed(written)
         && !IS_INCOMPLETE.swap(true, Ordering::Relaxed)
@@ -65,17 +66,17 @@ pub fn note(written: io::Result<()>) {
     }
 }
 
-/// What `eprint!` does.
+/// Implements `eprint!`.
 pub fn eprint(text: Arguments<'_>) {
     to_standard_error(&printable(&text.to_string()));
 }
 
-/// Clears the last lines of the terminal behind standard output.
+/// Erases the last `count` lines of the terminal that standard output is connected to.
 pub fn erase_lines(count: usize) {
     note(Verbatim::lock().write_now(&format!("\x1b[{count}A\x1b[J")));
 }
 
-/// Replaces the current line of the terminal behind standard error.
+/// Replaces the current line of the terminal that standard error is connected to.
 pub fn replace_line(text: &str) {
     to_standard_error(&format!("\r{}\x1b[K", printable(text)));
 }
@@ -85,8 +86,8 @@ fn to_standard_error(text: &str) {
     io::stderr().write_all(text.as_bytes()).ok();
 }
 
-/// Escapes what steers a terminal, but for line feeds and tabs. The escapes are those of JSON, whose meaning
-/// they therefore keep.
+/// Escapes the characters that control a terminal, except for line feeds and tabs. It uses JSON's escape
+/// sequences, so JSON output keeps its meaning.
 pub fn printable(text: &str) -> Cow<'_, str> {
     if !text.contains(steers) {
         return Cow::Borrowed(text);
@@ -106,13 +107,14 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 fn steers(character: char) -> bool {
     match character {
         '\n' | '\t' => false,
-        // These make a terminal show text in another order.
+        // These bidirectional control characters make a terminal reorder text.
         '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => true,
         _ => character.is_control(),
     }
 }
 
-/// [`try_print`] as a writer, for text that is too long to hold. Each write must be whole characters.
+/// A writer that calls [`try_print`], for text that is too long to keep in memory. Each write must consist of
+/// complete characters.
 pub struct Text;
 
 impl Write for Text {
@@ -125,7 +127,8 @@ impl Write for Text {
     }
 }
 
-/// Standard output, with nothing escaped: for the program that `exec` runs, whose terminal it is.
+/// Standard output without any escaping, for output that must stay unchanged, such as that of the program
+/// that `exec` runs.
 pub struct Verbatim(StdoutLock<'static>);
 
 impl Verbatim {
@@ -149,9 +152,10 @@ impl Write for Verbatim {
     }
 }
 
-/// Ends in silence when the reader has gone, as in `netsplit status | head -1`.
+/// Exits silently if standard output has been closed, as in `netsplit status | head -1`.
 ///
-/// Not by SIGPIPE: it is sent for a closed socket, too, and a lost supervisor has to be reported.
+/// The default action of SIGPIPE cannot be used for this. The signal is also sent for a closed socket, and a
+/// lost connection to the supervisor has to be reported.
 fn end_if_closed<T>(written: io::Result<T>) -> io::Result<T> {
     let is_closed = written.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe);
     if is_closed && !OUTLIVES_READER.load(Ordering::Relaxed) {

@@ -1,15 +1,15 @@
-//! A `--set` that changes nothing is a mistake: the verdict would be about something else than was asked for.
+//! Rejects a `--set` that changes nothing, because the verdict would not be about what the user asked for.
 
 use netsplit_spec::{Origin, Override, Overrides, Testnet};
 
 use crate::problem::Usage;
 
-/// Those of a testnet, and of its chain if that was declared.
+/// Returns the origins of a testnet and, if it has one, of its Chain.
 pub fn origins(testnet: &Testnet) -> Vec<&Origin> {
     [&testnet.origin].into_iter().chain(testnet.declaration.as_ref().map(|chain| &chain.origin)).collect()
 }
 
-/// Refuses each override that has reached none of the documents that a command uses.
+/// Rejects each override that applies to none of the documents that a command uses.
 pub fn ensure_used(overrides: &Overrides, origins: &[&Origin]) -> Result<(), Usage> {
     let refusal = |one: &Override| {
         format!("{} {one} changes nothing: the files that are used hold no {}", one.option(), one.needs())
@@ -17,7 +17,7 @@ pub fn ensure_used(overrides: &Overrides, origins: &[&Origin]) -> Result<(), Usa
     refuse(overrides.missed(origins).into_iter().map(refusal).collect())
 }
 
-/// Refuses each override that is about a testnet which runs, and is taken as it is.
+/// Rejects each override that would have to change a running testnet that is used as it is.
 pub fn ensure_none_for(overrides: &Overrides, running: &str) -> Result<(), Usage> {
     let refusal = |one: &Override| {
         format!(

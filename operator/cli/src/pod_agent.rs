@@ -1,4 +1,4 @@
-//! The link agent of a pod, as its container starts it.
+//! The entry point of the link agent's container in a pod.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -52,7 +52,7 @@ pub struct PodAgentArgs {
     ip_family: Family,
 }
 
-/// Runs until the container is told to end. Cuts stay in the kernel until their leases expire.
+/// Runs the agent until the container receives SIGTERM. Cuts stay in the kernel until their leases expire.
 pub async fn run(args: PodAgentArgs) -> Result<()> {
     let interrupt = Interrupt::catch(&[Signal::Terminate])?;
     let PodAgentArgs {
@@ -96,7 +96,8 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
     }
 }
 
-/// Copies the program without which the node cannot start into the folder that the node's container mounts.
+/// Copies the shim, which the node needs in order to start, into the directory that the node's container
+/// mounts.
 pub fn install_shim(folder: &std::path::Path) -> Result<()> {
     let program = std::env::current_exe().context("cannot find this program")?.with_file_name(SHIM_PROGRAM);
     agent::install_shim(&program, folder).with_context(|| {

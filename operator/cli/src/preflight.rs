@@ -1,5 +1,5 @@
-//! Checks, before anything starts, that a testnet can start on this machine. The backend checks what the
-//! kernel must allow.
+//! Checks that a testnet can start on this machine, before anything is started. The backend checks the
+//! required kernel features separately.
 
 use std::path::Path;
 
@@ -15,15 +15,17 @@ use netsplit_supervisor::programs;
 
 use crate::problem::Usage;
 
-/// What a node writes before its first block is final: its database, its log of votes, its configuration.
+/// The disk space that a node needs before its first block is final, for its database, vote log and
+/// configuration.
 const NODE_BYTES: u64 = 4 << 20;
 
-/// Every problem at once.
+/// Runs all checks, and returns an error that lists every problem.
 pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     let dir = TestnetDir::of(&testnet.name).map_err(|error| refused(testnet, &[format!("{error:#}")]))?;
     let state = dir.root.parent().unwrap_or(&dir.root);
     let nodes = netsplit_spec::node_names(testnet).len();
-    // Made first, so that a missing folder belongs to the owner of the folder around it.
+    // Create the state directory before checking it, so that a new one gets the owner of its parent
+    // directory.
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
     let script = crate::checks::of_load_script(testnet, crate::cli::Place::Machine)
         .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
@@ -47,8 +49,8 @@ fn program(testnet: &Testnet, state: &Path) -> Result<()> {
     })
 }
 
-/// Adds the file and line, or the option, that names the program. A program that a bundled chain names has no such
-/// source, and neither has one whose path comes from an environment variable.
+/// Adds to an error the file and line, or the option, that names the program. There is no such source if a
+/// bundled chain names the program, or if its path comes from an environment variable.
 fn with_source(testnet: &Testnet, program: &Program, error: anyhow::Error) -> anyhow::Error {
     let is_set = |variable: &String| std::env::var_os(variable).is_some_and(|path| !path.is_empty());
     if program.variable.as_ref().is_some_and(is_set) {
@@ -71,7 +73,7 @@ fn with_source(testnet: &Testnet, program: &Program, error: anyhow::Error) -> an
     }
 }
 
-/// Passes if the free space is unknown.
+/// Checks that there is enough disk space for the nodes. Passes if the free space is unknown.
 fn room(state: &Path, nodes: usize) -> Result<()> {
     let wanted = NODE_BYTES * nodes as u64;
     let free = disk::free(state).unwrap_or(u64::MAX);

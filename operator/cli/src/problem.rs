@@ -1,5 +1,4 @@
-//! Errors on their way to a person, and what they mean to a script: the one place that decides with which
-//! code a command that did not succeed ends.
+//! Classifies errors. This is the only module that decides which exit code an error results in.
 
 use std::fmt;
 
@@ -7,7 +6,7 @@ use netsplit_backend::Refusal;
 pub use netsplit_host::Usage;
 use netsplit_plan::experiment::ExitCode;
 
-/// The chain was tested and failed: exit code 1.
+/// The error for a chain that was tested and failed. It results in exit code 1.
 #[derive(Debug)]
 pub struct ChainFailed(pub String);
 
@@ -19,7 +18,8 @@ impl fmt::Display for ChainFailed {
 
 impl std::error::Error for ChainFailed {}
 
-/// Any other error is netsplit's own or the machine's, and proves nothing about the chain.
+/// Returns the exit code for an error. An error that is neither a usage error nor [`ChainFailed`] comes from
+/// netsplit or the machine, and proves nothing about the chain.
 pub fn exit_code(error: &anyhow::Error) -> ExitCode {
     if is_usage(error) {
         ExitCode::Usage
@@ -30,7 +30,7 @@ pub fn exit_code(error: &anyhow::Error) -> ExitCode {
     }
 }
 
-/// Whether it was found before anything was started, so that there is nothing to clean up.
+/// Returns whether the error was found before anything was started, so that there is nothing to clean up.
 pub fn is_usage(error: &anyhow::Error) -> bool {
     use netsplit_builtin::wallet::{Error, keys::KeyError};
     error.chain().any(|cause| {
@@ -44,7 +44,8 @@ pub fn is_usage(error: &anyhow::Error) -> bool {
     })
 }
 
-/// The supervisor's message; the gRPC code only separates usage errors from others.
+/// Converts a gRPC status into an error with the supervisor's message. The status code only distinguishes
+/// usage errors from other errors.
 #[allow(clippy::needless_pass_by_value, reason = "the shape that map_err calls")]
 pub fn from_status(status: tonic::Status) -> anyhow::Error {
     if supervisor_is_gone(&status) {
@@ -56,7 +57,7 @@ pub fn from_status(status: tonic::Status) -> anyhow::Error {
     }
 }
 
-/// The connection broke: the supervisor has ended or is ending.
+/// Returns whether the connection was lost, which means that the supervisor has exited or is exiting.
 pub fn supervisor_is_gone(status: &tonic::Status) -> bool {
     status.code() == tonic::Code::Unavailable || std::error::Error::source(status).is_some()
 }

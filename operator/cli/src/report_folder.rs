@@ -1,5 +1,5 @@
-//! Withdraws the earlier report from a command's report folder before the command can be refused. Otherwise a
-//! pipeline would publish an old Passed as the result of a run that never started.
+//! Withdraws the earlier report from a command's report directory before the command can be rejected.
+//! Otherwise a CI job would publish an old Passed verdict as the result of a run that never started.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -32,7 +32,8 @@ pub fn withdraw_unparsed() -> Result<(), Usage> {
     folders_in(&words).iter().try_for_each(|folder| netsplit_report::withdraw(folder))
 }
 
-/// Finds the report folders in a command line with errors. The parser cannot, since it stops at the first error.
+/// Finds the report directories in a command line that has errors. The parser cannot do this, because it
+/// stops at the first error.
 fn folders_in(words: &[OsString]) -> Vec<PathBuf> {
     let cli = Cli::command();
     let mut words = words.iter().map(OsString::as_os_str).take_while(|word| *word != "--");

@@ -1,8 +1,9 @@
-//! The one listener for the signals that end a command. Those that end a supervisor or the operator are in
-//! [`netsplit_engine::Shutdown`].
+//! The only listener for the signals that interrupt a command. The supervisor and the operator use
+//! [`netsplit_engine::Shutdown`] instead.
 //!
-//! A handler stays installed when its reader is gone, and a reader hears nothing from before it was made. So
-//! no other module listens for SIGINT or SIGTERM, and each signal has one of two results:
+//! A signal handler stays installed after its listener is dropped, and a new listener misses the signals that
+//! arrived before it was created. No other module may therefore listen for SIGINT or SIGTERM. Each signal has
+//! one of two results:
 //!
 //! - While the command holds an [`Interrupt`] for it, the signal is kept until the command reads it.
 //! - At any other time it ends the process, as if nothing had caught it.
@@ -24,10 +25,11 @@ use tokio::{
     sync::watch,
 };
 
-/// Two signals within this time are one: some programs forward a Ctrl-C to processes that already got it.
+/// Two signals within this time count as one, because some programs forward Ctrl-C to processes that have
+/// already received it.
 const SAME: Duration = Duration::from_millis(500);
 
-/// Signals belong to the process, so this does too.
+/// The signal state, which is global because signals are sent to the whole process.
 static STATE: LazyLock<watch::Sender<State>> = LazyLock::new(watch::Sender::default);
 
 /// A signal that asks a command to end.
@@ -40,7 +42,7 @@ pub enum Signal {
 }
 
 impl Signal {
-    /// Its name in messages.
+    /// Returns the signal's name for use in messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::CtrlC => "Ctrl-C",
@@ -48,8 +50,9 @@ impl Signal {
         }
     }
 
-    /// Ends the process as if nothing had caught the signal. An exit code would not do: a shell goes on with
-    /// its script after a command that exits, and stops after one that Ctrl-C has killed.
+    /// Terminates the process as if the signal had not been caught. An exit code is not enough, because a
+    /// shell script continues after a command that exits, but stops after a command that was killed by
+    /// Ctrl-C.
     pub fn end_process(self) -> ! {
         #[allow(unsafe_code, reason = "tokio cannot remove its handler; the default action runs no code")]
         let restored = unsafe { system::signal(self.number(), SigHandler::SigDfl) };
@@ -60,7 +63,7 @@ impl Signal {
         std::process::exit(self.exit_code())
     }
 
-    /// What shells report for a command that the signal has ended.
+    /// Returns the exit code that shells report for a command that was killed by this signal.
     fn exit_code(self) -> i32 {
         128 + self.number() as i32
     }
@@ -73,24 +76,25 @@ impl Signal {
     }
 }
 
-/// The error of work that a signal has cut short.
+/// The error for work that a signal has interrupted.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("interrupted")]
 pub struct Interrupted(pub Signal);
 
-/// A command's promise to end in order when a signal asks for it. A second Ctrl-C ends the process at once;
-/// a second SIGTERM does not, since pipelines send one after a Ctrl-C while the end is under way.
+/// A guard with which a command catches signals in order to shut down gracefully. A second Ctrl-C exits
+/// immediately. A second SIGTERM does not, because CI systems send SIGTERM after Ctrl-C while the shutdown is
+/// still in progress.
 ///
-/// Dropping it with a signal that was never read ends the process by that signal. So make it before whatever
-/// has to be cleaned up, which is then dropped first.
+/// If the guard is dropped while a signal is unread, that signal terminates the process. Create the guard
+/// before anything that needs cleanup, so that those values are dropped first.
 #[derive(Debug)]
 pub struct Interrupt {
-    /// The command has read the signal, or ends without one.
+    /// Whether the command has read the signal, or is about to exit anyway.
     is_ending: AtomicBool,
 }
 
 impl Interrupt {
-    /// Keeps these signals from now on. A command holds one `Interrupt`, and lends it to all its phases.
+    /// Starts catching these signals. A command creates one `Interrupt`, and lends it to all of its phases.
     pub fn catch(signals: &'static [Signal]) -> Result<Self> {
         listen()?;
         ensure!(STATE.borrow().caught.is_empty(), "a command catches its signals once");
@@ -98,7 +102,7 @@ impl Interrupt {
         Ok(Self { is_ending: AtomicBool::new(false) })
     }
 
-    /// Waits for the first signal, or returns at once if it has come.
+    /// Waits for the first signal, or returns immediately if it has already arrived.
     pub async fn asked(&self) -> Signal {
         let mut states = STATE.subscribe();
         loop {
@@ -111,7 +115,7 @@ impl Interrupt {
         }
     }
 
-    /// Whether a signal has come.
+    /// Returns whether a signal has arrived.
     pub fn is_asked(&self) -> bool {
         let is_asked = STATE.borrow().first.is_some();
         if is_asked {
@@ -120,7 +124,8 @@ impl Interrupt {
         is_asked
     }
 
-    /// Does the work unless a signal comes first, which drops it. After a signal no work begins.
+    /// Runs `work`, and cancels it if a signal arrives first. If a signal has already arrived, the work is
+    /// not started.
     pub async fn unless_asked<T>(&self, work: impl Future<Output = T>) -> Result<T, Interrupted> {
         tokio::select! {
             biased;
@@ -129,8 +134,8 @@ impl Interrupt {
         }
     }
 
-    /// Says that only the command's end is left. A first signal asks for no more than that, so it changes
-    /// neither the last messages nor the exit code.
+    /// Declares that the command is already shutting down. A first signal only requests a shutdown, so it
+    /// then changes neither the final messages nor the exit code.
     pub fn ends_anyway(&self) {
         self.is_ending.store(true, Ordering::Relaxed);
     }
@@ -141,7 +146,7 @@ impl Drop for Interrupt {
         if *self.is_ending.get_mut() {
             return;
         }
-        // One step, so that the listener keeps no signal between the look and the change.
+        // Read and reset the state atomically, so that no signal is recorded in between and then lost.
         let before = STATE.send_replace(State::default());
         if let Some(unread) = before.first {
             unread.signal.end_process();
@@ -149,13 +154,13 @@ impl Drop for Interrupt {
     }
 }
 
-/// Process 1 of a container gets only those signals that it catches, so it listens from its start. Any other
-/// process leaves them to the kernel until its command catches them.
+/// Starts the listener immediately if this is process 1 of a container, which receives only the signals that
+/// it catches. Any other process keeps the default actions until its command catches the signals.
 pub fn listen_as_first_process() -> Result<()> {
     if std::process::id() == 1 { listen() } else { Ok(()) }
 }
 
-/// What the listener and the command share.
+/// The state that the listener and the command share.
 #[derive(Debug, Default)]
 struct State {
     /// The signals that the command has promised to read.
@@ -173,9 +178,9 @@ struct Heard {
 #[derive(Debug, PartialEq, Eq)]
 enum Reaction {
     LeaveToCommand,
-    /// No part of the command would read it.
+    /// Terminate the process with the signal, because the command does not catch it.
     EndBySignal,
-    /// The user does not wait for the orderly end.
+    /// Exit immediately, because the user does not want to wait for the graceful shutdown.
     ExitAtOnce,
 }
 
@@ -190,13 +195,14 @@ impl State {
     }
 }
 
-/// Starts the listener unless it runs; returns when its handlers are installed.
+/// Starts the listener unless it is already running, and returns once its handlers are installed.
 fn listen() -> Result<()> {
     static STARTED: OnceLock<Result<()>> = OnceLock::new();
     STARTED.get_or_init(Listener::start).as_ref().copied().map_err(|error| anyhow!("{error:#}"))
 }
 
-/// It has a thread and a runtime of its own, since the handlers outlive the command's runtime.
+/// The signal listener. It has its own thread and runtime, because the handlers outlive the command's
+/// runtime.
 struct Listener {
     ctrl_c: unix::Signal,
     terminate: unix::Signal,
@@ -229,7 +235,7 @@ impl Listener {
         Ok(Self { ctrl_c, terminate, runtime })
     }
 
-    /// Ends with the process.
+    /// Handles signals until the process exits.
     fn run(mut self) -> ! {
         loop {
             let signal = self.runtime.block_on(async {

@@ -1,4 +1,4 @@
-//! The end of a log.
+//! Reads the end of a log file.
 
 use std::{
     fs::File,
@@ -6,7 +6,8 @@ use std::{
     path::Path,
 };
 
-/// At most `most` bytes of the end of a log, from the start of a line. `before` is its rotated part, if any.
+/// Returns at most `most` bytes from the end of a log, starting at the beginning of a line. `before` is the
+/// log's rotated file, which does not have to exist.
 pub fn read(before: &Path, log: &Path, most: u64) -> io::Result<Vec<u8>> {
     let mut last = end_of(log, most)?;
     let room = most.saturating_sub(last.len() as u64);
@@ -32,7 +33,7 @@ fn end_of(path: &Path, most: u64) -> io::Result<Vec<u8>> {
     let from = file.metadata()?.len().saturating_sub(most);
     file.seek(SeekFrom::Start(from))?;
     let mut bytes = Vec::new();
-    // It may be written to meanwhile.
+    // Limit the read, because the file may still be growing.
     file.take(most).read_to_end(&mut bytes)?;
     Ok(bytes)
 }

@@ -1,4 +1,4 @@
-//! Human units on the command line.
+//! Parsers for command-line values that have units.
 
 use std::str::FromStr;
 
@@ -14,7 +14,7 @@ impl FromStr for Duration {
     }
 }
 
-/// A rate such as `500/s`, in events a second.
+/// A rate in events per second, such as `500/s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate(pub u64);
 
@@ -26,7 +26,7 @@ impl FromStr for Rate {
     }
 }
 
-/// Bits a second, such as `10mbit`.
+/// A bandwidth in bits per second, such as `10mbit`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bits(pub u64);
 
@@ -38,7 +38,7 @@ impl FromStr for Bits {
     }
 }
 
-/// A share such as `2%`.
+/// A percentage such as `2%`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share(pub netsplit_spec::Share);
 

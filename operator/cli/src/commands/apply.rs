@@ -11,8 +11,8 @@ use crate::{
     targets::{Found, Target},
 };
 
-/// Applies a file to a running testnet and prints the differences; returns whether there were any. Fails with
-/// the command to use if a running testnet cannot take them.
+/// Applies a file to a running testnet, prints the differences, and returns whether there were any. If they
+/// cannot be applied while the testnet runs, the error names the command to use instead.
 pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bool> {
     let differences = changes::between(&found.handle.current_spec().await?, wanted);
     if differences.is_empty() {
@@ -23,22 +23,24 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
     Ok(true)
 }
 
-/// Returns the running testnet of an experiment, if a user has started it. The given files are applied to it
-/// first, since the verdict is about them. A signal waits for such a change, which may restart the testnet.
+/// Returns an experiment's testnet if a user has already started it. A testnet definition from `-f` or from
+/// the experiment's own file is applied first, because the verdict must be about that definition. A signal
+/// does not interrupt this change, which may restart the testnet.
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
     let found = interrupt.unless_asked(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
     let given = request.given()?;
     request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
     if !request.overrides.is_empty() {
-        // A supervisor gets the experiment as it was changed, and could name no line of its file.
+        // Validate here: the supervisor receives the experiment with the overrides applied, so its errors
+        // could not name a line of the file.
         let current = found.handle.current_spec().await?;
         request.validate(given.as_ref().map_or(&current, |given| &given.testnet))?;
     }
     settled(target, found, request, given.as_ref()).await
 }
 
-/// Does the same as [`for_run`], for a testnet that ran when a suite was checked.
+/// Does the same as [`for_run`], for a testnet that was running when its suite was checked.
 pub async fn again(
     target: &dyn Target,
     request: &Request,
@@ -64,9 +66,10 @@ async fn settled(
     Ok(Some(found))
 }
 
-/// Returns the running testnet that [`for_run`] would take as it is; nothing is changed.
+/// Returns the spec of the running testnet if [`for_run`] would use it unchanged. Changes nothing.
 pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Option<Testnet>> {
-    // Without a directory for testnets none runs, and a dry run needs none.
+    // Ignore errors: if the state directory is unusable then no testnet is running, and a dry run does not
+    // need one.
     let Ok(Some(found)) = started_by_user(target, request.testnet()).await else {
         return Ok(None);
     };
@@ -79,12 +82,13 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
     found.handle.current_spec().await.map(Some)
 }
 
-/// Returns the testnet of that name, if it runs and does not end with another run.
+/// Returns the testnet with this name if it is running and does not belong to another `netsplit run`.
 pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<Found>> {
     Ok(target.get(name).await?.filter(|found| found.is_alive() && !found.belongs_to_run))
 }
 
-/// That file was not given, and there may be several: its differences are only printed.
+/// Prints how a sibling file's definition of the testnet differs from the running testnet. The differences
+/// are not applied, because the user did not name that file and there may be several.
 async fn note_file_beside(request: &Request, found: &Found) -> Result<()> {
     match documents::beside(&request.path, found.name(), &request.overrides) {
         Ok(None) => {}
@@ -103,7 +107,8 @@ async fn note_file_beside(request: &Request, found: &Found) -> Result<()> {
     Ok(())
 }
 
-/// Returns the running testnet once the file is applied, which may have restarted it.
+/// Applies the file and returns the running testnet. The testnet is looked up again after a change, which may
+/// have restarted it.
 async fn changed(target: &dyn Target, found: Found, file: &str, wanted: &Testnet) -> Result<Option<Found>> {
     if with_file(&found, file, wanted).await? { target.get(found.name()).await } else { Ok(Some(found)) }
 }

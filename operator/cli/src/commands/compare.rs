@@ -1,4 +1,4 @@
-//! `netsplit compare`: two reports side by side.
+//! `netsplit compare`: compares two reports.
 
 use anyhow::{Context as _, Result};
 use netsplit_plan::experiment::ExitCode;
@@ -14,7 +14,7 @@ pub fn run(args: &CompareArgs) -> Result<ExitCode> {
         (Err(error), _) | (_, Err(error)) => return Err(error.into()),
     };
     if !args.gate.is_empty() {
-        // A closed output must not cost the gate's answer.
+        // The gate's exit code must not be lost if standard output is closed.
         output::outlive_reader();
     }
     if args.json {

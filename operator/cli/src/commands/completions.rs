@@ -1,4 +1,4 @@
-//! `netsplit completions`: the script with which a shell completes commands and options.
+//! `netsplit completions`: prints a tab completion script for a shell.
 
 use clap::{Command, CommandFactory as _};
 
@@ -11,7 +11,7 @@ pub fn run(args: &CompletionsArgs) {
         .version(env!("CARGO_PKG_VERSION"))
         .args(all.get_arguments().cloned())
         .subcommands(all.get_subcommands().filter(|command| !command.is_hide_set()).cloned());
-    // It panics if it cannot write.
+    // Generate into a buffer, because the generator panics if a write fails.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut shown, "netsplit", &mut script);
     print!("{}", String::from_utf8_lossy(&script));

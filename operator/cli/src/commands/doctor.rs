@@ -1,4 +1,4 @@
-//! `netsplit doctor`.
+//! `netsplit doctor`: checks whether testnets can run on the target.
 
 use anyhow::Result;
 use netsplit_backend_local::{Check, CheckStatus};
@@ -27,6 +27,6 @@ pub async fn run(target: &dyn Target, args: &JsonArgs) -> Result<ExitCode> {
         let verdict = if failed { "testnets cannot run yet" } else { "testnets can run" };
         println!("{verdict} {}", target.place());
     }
-    // The exit code of a `run` that fails these checks.
+    // Use the exit code that `netsplit run` has when these checks fail.
     Ok(if failed { ExitCode::Usage } else { ExitCode::Passed })
 }

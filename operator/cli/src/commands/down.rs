@@ -1,4 +1,4 @@
-//! `netsplit down`: removes a testnet. With `--keep-data` it is `netsplit stop`.
+//! `netsplit down`: removes a testnet. With `--keep-data`, it does the same as `netsplit stop`.
 
 use anyhow::Result;
 
@@ -26,7 +26,7 @@ pub async fn run(target: &dyn Target, args: &DownArgs) -> Result<()> {
         match target.take_down(&name, args.keep_data).await {
             Ok(()) if args.keep_data => println!("{}", stop::text(&name)),
             Ok(()) => println!("{name} is down"),
-            // One failure does not keep the other testnets up.
+            // Continue after a failure, so that the other testnets are still taken down.
             Err(error) => {
                 if let Some(before) = failed.replace(error) {
                     eprintln!("error: {before:#}");

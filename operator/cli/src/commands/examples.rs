@@ -1,4 +1,4 @@
-//! `netsplit examples`: lists them, or writes some.
+//! `netsplit examples`: lists the examples, or writes some of them to a directory.
 
 use anyhow::Result;
 use netsplit_engine::table;
@@ -29,7 +29,8 @@ pub fn run(args: &ExamplesArgs) -> Result<()> {
         } else if is_named && !std::fs::read(&path).is_ok_and(|there| there == *example.contents()) {
             return Err(examples::is_there(&path).into());
         } else {
-            // A testnet that the user has edited serves the new experiment as it is.
+            // Keep the existing file. If the user has edited a testnet, the new experiment runs on the edited
+            // version.
             kept.push(path);
         }
     }

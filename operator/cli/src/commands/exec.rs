@@ -1,4 +1,4 @@
-//! `netsplit exec`: a command in a node's network.
+//! `netsplit exec`: runs a command in a node's network namespace.
 
 use std::process::ExitCode;
 
@@ -16,7 +16,7 @@ pub async fn run(target: &dyn Target, args: &ExecArgs) -> Result<ExitCode> {
     found.handle.exec(&args.node, &args.command).await
 }
 
-/// An unknown node is a usage error.
+/// Returns a usage error if the testnet has no node with this name.
 fn has_node(found: &Found, node: &str) -> Result<(), Usage> {
     let names: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
     if names.iter().any(|name| name == node) {

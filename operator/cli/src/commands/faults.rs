@@ -1,4 +1,4 @@
-//! `netsplit split`, `cut`, `link`, `pause`, `kill` and `heal`: faults by hand.
+//! `netsplit split`, `cut`, `link`, `pause`, `kill` and `heal`: inject and heal manual faults.
 
 use anyhow::Result;
 use netsplit_proto::control::{AddFaultRequest, HealRequest, Quality, Selector, selector::Side};
@@ -101,7 +101,8 @@ pub async fn heal(target: &dyn Target, args: &HealArgs) -> Result<()> {
     Ok(())
 }
 
-/// The fault to heal, whatever it does and for how long; `None` for all.
+/// Returns the selector of the fault to heal, or `None` to heal all manual faults. The selector ignores the
+/// fault's effect and duration.
 fn meant(args: &HealArgs) -> Result<Option<Selector>, Usage> {
     let wrong = |sentence: &str| Err(Usage(sentence.to_owned()));
     let has_options = args.one_way || args.duration.is_some() || !links(args.quality).is_empty();

@@ -1,4 +1,4 @@
-//! `netsplit init`: the testnet and the experiment that everybody starts from.
+//! `netsplit init`: writes a testnet and an experiment to start from.
 
 use anyhow::Result;
 use netsplit_host::shell::quoted;

@@ -1,4 +1,5 @@
-//! `netsplit init --contract`: a crate for a contract, with its own copy of the library.
+//! `netsplit init --contract`: writes a crate for a smart contract, with its own copy of the contract
+//! library.
 
 use std::path::Path;
 
@@ -7,7 +8,7 @@ use netsplit_host::shell::quoted;
 
 use crate::{cli::InitArgs, examples, problem::Usage};
 
-/// Stands for the crate's name in the template.
+/// The placeholder for the crate's name in the template.
 const NAME: &str = "CONTRACT_NAME";
 
 struct File {
@@ -48,7 +49,7 @@ pub fn run(args: &InitArgs) -> Result<()> {
     println!("wrote the crate {name}; the contract is {}", args.dir.join("src/lib.rs").display());
     println!("once: rustup target add wasm32-unknown-unknown");
     println!("next: cd {} && cargo build --release", quoted(&args.dir.to_string_lossy()));
-    // Cargo writes an underscore for a hyphen.
+    // Cargo replaces hyphens with underscores in the name of the output file.
     println!(
         "then: netsplit wallet deploy target/wasm32-unknown-unknown/release/{}.wasm 0",
         name.replace('-', "_")
@@ -56,7 +57,7 @@ pub fn run(args: &InitArgs) -> Result<()> {
     Ok(())
 }
 
-/// The folder's name, if Cargo takes it.
+/// Returns the directory's name, or an error if it cannot be used as the crate's name.
 fn crate_name(dir: &Path) -> Result<String> {
     let whole =
         std::path::absolute(dir).with_context(|| format!("cannot find the folder {}", dir.display()))?;

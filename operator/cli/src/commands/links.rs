@@ -1,4 +1,4 @@
-//! `netsplit links`.
+//! `netsplit links`: shows the configured and the measured quality of each link.
 
 use anyhow::Result;
 use netsplit_engine::table;
@@ -75,7 +75,7 @@ fn row(link: &Link) -> Vec<String> {
     ]
 }
 
-/// What probes measured besides latency and loss; none if nothing.
+/// Describes what the probes measured besides latency and loss. Returns `None` if there is nothing to show.
 fn other_measures(seen: &Measured) -> Option<String> {
     let share = |count: u64, what: &str| {
         (count > 0).then(|| format!("{:.1} % {what}", count as f64 / seen.received.max(1) as f64 * 100.0))
@@ -89,7 +89,7 @@ fn other_measures(seen: &Measured) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-/// A link as scripts read it. Keys are stable: add, never rename.
+/// Returns a link as JSON. Scripts rely on the keys, so do not rename them.
 fn json(link: &Link) -> Value {
     let measured = link.measured.as_ref().map(|seen| {
         json!({
@@ -106,7 +106,7 @@ fn json(link: &Link) -> Value {
     })
 }
 
-/// In the words of the YAML.
+/// Returns a link's quality as JSON, with the same field names and units as in the YAML.
 fn quality_json(quality: &Quality) -> Value {
     let links = quality::from_proto(quality);
     let share = |share: Option<Share>| share.map(|share| share.to_string());

@@ -1,4 +1,4 @@
-//! `netsplit list`: one line a testnet, running or not.
+//! `netsplit list`: prints one line for each testnet, whether it is running or not.
 
 use anyhow::Result;
 use netsplit_engine::table;
@@ -8,12 +8,14 @@ use serde_json::json;
 
 use crate::{cli::JsonArgs, targets::Target};
 
-/// The keys are those of `--json`: add, never rename. Only a testnet that runs has figures.
+/// One testnet in the list. Only a running testnet has counts. The field names are the keys of `--json`, so
+/// do not rename them.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Listed {
     name: String,
-    /// As in `status`; `stopped` if it can be resumed; `ended` if only its logs are left.
+    /// The state as `status` shows it, `stopped` if the testnet can be resumed, or `ended` if only its logs
+    /// are left.
     state: String,
     nodes: Option<usize>,
     running_nodes: Option<usize>,

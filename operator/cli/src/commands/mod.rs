@@ -1,4 +1,4 @@
-//! One file a command.
+//! The implementations of the commands, with one module for each command, and the helpers that they share.
 
 mod apply;
 pub mod chain;

@@ -19,12 +19,14 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
     Ok(())
 }
 
-/// All addresses. A testnet is of use without its page, so a problem is one line and no error.
+/// Returns all addresses for `up` to print. A testnet is usable without its page, so a failure becomes a line
+/// of text rather than an error.
 pub async fn for_up(handle: &dyn Handle) -> String {
     handle.page().await.map_or_else(|error| format!("no live page: {error:#}\n"), |page| text(&page))
 }
 
-/// Without the token, since a run's output often goes into a pipeline's log.
+/// Returns the page's address for `run` to print. The token is omitted, because a run's output often ends up
+/// in a CI log.
 pub async fn for_run(handle: &dyn Handle) -> String {
     match handle.page().await {
         Ok(Page { url, forward: Some(command), .. }) => format!("live page: {url}, after `{command}`"),

@@ -11,8 +11,8 @@ use crate::units;
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
     pub limit: Duration,
-    /// The limit counts from the last new head, because a chain with epochs finalizes its first block only after
-    /// many others. A limit that the user has set counts from the start.
+    /// Whether the limit restarts at each new head. The default limit does, because a chain with epochs
+    /// finalizes its first block only after many others. A limit that the user has set counts from the start.
     follows_head: bool,
 }
 
@@ -39,9 +39,10 @@ impl Deadline {
     pub fn see(&mut self, state: &State, now: Instant) {
         let head = state.nodes.iter().map(|node| node.height).max().unwrap_or(0);
         let awaits_first_step = state.nodes.iter().all(|node| node.final_height <= state.resumed_height);
-        // Further ahead, finality is stuck and not just waiting for the end of an epoch.
+        // If the head is further ahead than this, finality is stuck rather than waiting for the end of an
+        // epoch.
         let is_in_reach = head.saturating_sub(state.resumed_height) <= MAX_UNFINAL_BLOCKS;
-        // The first height that nodes report is no advance.
+        // The first height that the nodes report does not count as an advance.
         let has_advanced = self.head > 0 && head > self.head;
         if self.patience.follows_head && has_advanced && awaits_first_step && is_in_reach {
             self.at = now + self.patience.limit;
@@ -58,7 +59,8 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_mins(1);
 
-    /// The deadline in seconds, after one state a second with these heads and final heights of one node.
+    /// Returns the deadline in seconds after one node has reported these pairs of head and final height, at
+    /// one pair per second.
     fn deadline(given: Option<Duration>, heights: &[(u64, u64)]) -> u64 {
         let start = Instant::now();
         let mut deadline = Patience::new(given.map(units::Duration), LIMIT).begin(start);

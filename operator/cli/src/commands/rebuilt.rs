@@ -1,4 +1,4 @@
-//! Programs and scripts that have changed while their nodes run.
+//! Detects programs and scripts that have changed on disk since their nodes started.
 
 use std::{
     collections::BTreeSet,
@@ -15,10 +15,11 @@ use netsplit_supervisor::{programs, upgrades};
 
 use crate::{problem::Usage, targets::Found};
 
-/// After a new build, a verdict about the running nodes would be taken for one about that build.
+/// Fails if a program or script has changed since the nodes started. The user would otherwise mistake a
+/// verdict about the running nodes for a verdict about the new build.
 pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -> Result<()> {
     let nodes = &found.state.nodes;
-    // Without expectations nothing is judged.
+    // An experiment without expectations does not judge the nodes.
     if experiment.expect.is_empty() || nodes.iter().flat_map(files_of).next().is_none() {
         return Ok(());
     }
@@ -40,13 +41,15 @@ pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -
     Ok(())
 }
 
-/// The paths of a node's programs and scripts on this machine, with the digests that they had at its start.
+/// Returns the paths of a node's local programs and scripts, with the digests that they had when the node
+/// started.
 fn files_of(node: &Node) -> impl Iterator<Item = (&String, &String)> {
     let is_local = node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
     is_local.then_some((&node.program, &node.digest)).into_iter().chain(&node.files)
 }
 
-/// A file is meant to be old on a node that is upgraded, and on one that runs beside a node that gets its new build.
+/// Returns the files that must be unchanged, with their digests. A file is expected to be outdated on a node
+/// that the experiment upgrades, and also on the other nodes if an upgrade starts the file's new build.
 fn files_to_check<'a>(nodes: &'a [Node], upgraded: &Upgraded) -> BTreeSet<(&'a String, &'a String)> {
     let (restarted, kept): (Vec<&Node>, Vec<&Node>) =
         nodes.iter().partition(|node| upgraded.nodes.contains(&node.name));
@@ -57,11 +60,11 @@ fn files_to_check<'a>(nodes: &'a [Node], upgraded: &Upgraded) -> BTreeSet<(&'a S
     kept.into_iter().flat_map(files_of).filter(|(file, _)| !is_started_anew(file)).collect()
 }
 
-/// What the upgrades of an experiment are about.
+/// The nodes and programs that an experiment's upgrades affect.
 #[derive(Default)]
 struct Upgraded {
     nodes: BTreeSet<String>,
-    /// The files that those nodes start.
+    /// The programs that the upgraded nodes will start.
     programs: BTreeSet<PathBuf>,
 }
 
@@ -69,7 +72,8 @@ impl Upgraded {
     fn by(experiment: &Experiment, testnet: &Testnet) -> Result<Self> {
         let plan = plan_testnet(testnet);
         let mut upgraded = Self::default();
-        // Without a program, an upgrade leads to that of the node's group; `None` is the chain's.
+        // An upgrade that names no program uses the program of the node's group. `None` stands for the
+        // chain's own program.
         let mut default_programs = BTreeSet::new();
         for fault in upgrades::validate(experiment, testnet)?.faults {
             let FaultKind::Upgrade { upgrade, to, .. } = fault.kind else { continue };

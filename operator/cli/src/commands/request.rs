@@ -1,4 +1,4 @@
-//! The experiments that a command line asks for, and where their testnets are described.
+//! Finds the experiments that a command line selects, and the definitions of their testnets.
 
 use std::path::{Path, PathBuf};
 
@@ -13,15 +13,15 @@ use crate::{
     targets::RequestedExperiment,
 };
 
-/// One experiment, with all that says on which testnet it runs.
+/// One experiment, with everything that is needed to find its testnet.
 pub struct Request {
     pub asked: RequestedExperiment,
-    /// Of its file.
+    /// The path of the experiment's file.
     pub path: PathBuf,
     pub overrides: Overrides,
-    /// The file of `-f`.
+    /// The file that was passed with `-f`.
     testnet_file: Option<PathBuf>,
-    /// The testnet that it names, if its own file has that.
+    /// The experiment's testnet, if the experiment's own file defines it.
     own: Option<Testnet>,
 }
 
@@ -32,25 +32,26 @@ pub struct Described {
     pub testnet: Testnet,
 }
 
-/// A testnet that was looked for, and what a user should know about where it was found.
+/// The result of looking for a testnet, with an optional note that says where it was found.
 pub struct Located {
     pub testnet: Testnet,
     pub note: Option<String>,
 }
 
-/// What `run` is to do.
+/// The experiments that `netsplit run` was asked to run.
 pub enum Selection {
-    /// One file with one experiment, or with `--name`; once.
+    /// A single run, because the command line names one file, and either that file has one experiment or
+    /// `--name` selects one.
     One(Box<Request>),
     Suite(Files),
 }
 
-/// What the files of a suite hold.
+/// The contents of a suite's files.
 #[derive(Default)]
 pub struct Files {
     pub requests: Vec<Request>,
     pub testnets: Vec<Named>,
-    /// Of the files that could not be read.
+    /// The errors from finding and reading the files.
     pub problems: Vec<String>,
 }
 
@@ -58,11 +59,12 @@ pub struct Files {
 pub struct Named {
     pub path: PathBuf,
     pub testnet: Testnet,
-    /// Its file holds no experiment, so it is meant for those of others.
+    /// Whether the testnet's file contains no experiment, in which case the testnet is intended for the
+    /// experiments of other files.
     pub is_shared: bool,
 }
 
-/// A file that was read. A pipe can be read only once.
+/// A file with its text and its documents. Both are kept because a pipe can be read only once.
 struct File<'a> {
     path: &'a Path,
     text: String,
@@ -105,7 +107,8 @@ pub fn one(args: &ExperimentArgs, overrides: &Overrides) -> Result<Request> {
     file.request(experiment, args.file.as_deref())
 }
 
-/// An experiment that no file holds as it is; `file` is what messages call its source.
+/// Wraps an experiment that was generated or modified, and so has no file. `file` is the name of its source
+/// in messages.
 pub fn made(experiment: Experiment, file: &str) -> Result<RequestedExperiment> {
     Ok(RequestedExperiment { document: document_of(&experiment)?, experiment, file: file.to_owned() })
 }
@@ -122,7 +125,8 @@ impl Files {
         Ok(())
     }
 
-    /// Those of `--name`. To find none is a problem, unless a broken file may be the reason.
+    /// Keeps only the experiments that `--name` selects. Records a problem if none is left, unless an invalid
+    /// file may be the reason.
     fn keep_wanted(&mut self, args: &RunArgs) {
         let names: Vec<String> = self.requests.iter().map(|one| one.asked.experiment.name.clone()).collect();
         self.requests.retain(|one| args.name.as_ref().is_none_or(|name| *name == one.asked.experiment.name));
@@ -163,7 +167,7 @@ impl<'a> File<'a> {
 
     fn request(&self, experiment: Experiment, testnet_file: Option<&Path>) -> Result<Request> {
         let overrides = self.overrides.clone();
-        // A supervisor reads this text, and knows nothing of overrides.
+        // The supervisor parses this text and does not know about overrides, so they must already be applied.
         let document = if overrides.is_empty() { self.text.clone() } else { document_of(&experiment)? };
         Ok(Request {
             own: self.testnets().find(|testnet| testnet.name == experiment.testnet).cloned(),
@@ -183,12 +187,12 @@ fn document_of(experiment: &Experiment) -> Result<String> {
 }
 
 impl Request {
-    /// The name of its testnet.
+    /// Returns the name of the experiment's testnet.
     pub fn testnet(&self) -> &str {
         &self.asked.experiment.testnet
     }
 
-    /// The testnet in the file of `-f`, or else in the experiment's own.
+    /// Returns the testnet from the file passed with `-f`, or otherwise from the experiment's own file.
     pub fn given(&self) -> Result<Option<Described>> {
         let Some(path) = &self.testnet_file else {
             return Ok(self.own.clone().map(|testnet| Described { file: self.asked.file.clone(), testnet }));
@@ -199,8 +203,8 @@ impl Request {
         Ok(Some(Described { file, testnet }))
     }
 
-    /// The testnet that is [given](Self::given), else that of a file beside the experiment's, else that of
-    /// another file that was `named`.
+    /// Finds the experiment's testnet. Prefers the [given](Self::given) testnet, then one in a sibling file
+    /// of the experiment, and then one of the `named` testnets.
     pub fn locate(&self, named: &[Named]) -> Result<Located> {
         let name = self.testnet();
         if let Some(Described { file, testnet }) = self.given()? {
@@ -217,7 +221,7 @@ impl Request {
         let named: Vec<&Named> = named.iter().filter(|one| one.testnet.name == name).collect();
         let first_named = || named.first().map(|one| (one.path.clone(), one.testnet.clone()));
         let beside = documents::beside(&self.path, name, &self.overrides)?;
-        // Folders of one suite may each have their own testnet of one name.
+        // Different directories of a suite may each define their own testnet with the same name.
         let is_settled = beside.as_ref().is_some_and(|(_, it)| named.iter().any(|one| one.testnet == *it));
         let may_be_meant = |one: &&&Named| !is_settled && (one.is_shared || beside.is_none());
         let rivals: Vec<&&Named> = named.iter().filter(may_be_meant).collect();
@@ -240,7 +244,7 @@ impl Request {
         Ok(Located { testnet, note: Some(format!("testnet {name} from {}", path.display())) })
     }
 
-    /// The testnet that a run of this experiment alone starts.
+    /// Returns the testnet to start when this experiment is run outside a suite.
     pub fn find_testnet(&self) -> Result<Testnet> {
         let Located { testnet, note } = self.locate(&[])?;
         if let Some(note) = note {
@@ -250,7 +254,8 @@ impl Request {
         Ok(testnet)
     }
 
-    /// For a run of this experiment alone. `None` is a testnet that runs, and is taken as it is.
+    /// Checks that every override has an effect when this experiment is run outside a suite. `None` means
+    /// that a running testnet is used unchanged.
     pub fn ensure_overrides_used(&self, testnet: Option<&Testnet>) -> Result<(), Usage> {
         if testnet.is_none() {
             overrides::ensure_none_for(&self.overrides, self.testnet())?;
@@ -260,7 +265,7 @@ impl Request {
         overrides::ensure_used(&self.overrides, &origins)
     }
 
-    /// Reports each mistake of the experiment on this testnet, with its line.
+    /// Validates the experiment against this testnet. The error lists each problem with its line.
     pub fn validate(&self, testnet: &Testnet) -> Result<netsplit_spec::ValidExperiment, Usage> {
         netsplit_spec::validate(&self.asked.experiment, testnet)
             .map_err(|problems| Usage(problems.to_string()))

@@ -1,4 +1,4 @@
-//! `netsplit restart`: one node, with its data.
+//! `netsplit restart`: restarts one node with its data.
 
 use anyhow::Result;
 use netsplit_proto::control::RestartRequest;

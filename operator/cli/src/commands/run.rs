@@ -1,5 +1,6 @@
-//! `netsplit run`: an experiment, its timeline, its verdict. From the launch of its testnet on, every run
-//! ends with a verdict and a report. A command that runs many experiments makes a [`Run`] for each.
+//! `netsplit run`: runs an experiment, and prints its timeline and verdict. Once its testnet is being
+//! launched, every run ends with a verdict and a report. A command that runs many experiments creates a
+//! [`Run`] for each.
 
 use std::{
     path::{Path, PathBuf},
@@ -34,10 +35,10 @@ use crate::{
     units,
 };
 
-/// Longest wait for the verdict of an interrupted run, which heals first. Together with the end of the nodes
-/// it is less than the ten seconds that pipelines and containers leave.
+/// How long to wait for the verdict of an interrupted run, which first heals its faults. This time and the
+/// nodes' shutdown together fit into the ten seconds that CI systems and container runtimes allow.
 const END_DEADLINE: Duration = Duration::from_secs(4);
-/// Longest wait for the testnet's last state.
+/// How long to wait for the testnet's final state.
 const LOOK_DEADLINE: Duration = Duration::from_secs(2);
 
 pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
@@ -69,60 +70,63 @@ async fn alone(target: &dyn Target, args: &RunArgs, request: &Request) -> Result
     }
 }
 
-/// How one run is made and shown.
+/// The options for executing and printing one run.
 #[derive(Clone, Copy)]
 pub(super) struct Options<'a> {
-    /// The folder of its report, which is cleared of an earlier one.
+    /// The directory for the report. Any earlier report is removed from it.
     pub report: Option<&'a Path>,
-    /// Its report then has no JUnit file of its own.
+    /// Whether the run is one of many, in which case its report has no JUnit file of its own.
     pub is_in_suite: bool,
-    /// For the testnet's first final block.
+    /// How long to wait for the testnet's first final block.
     pub timeout: Option<units::Duration>,
-    /// A testnet that it starts stays up.
+    /// Whether a testnet that the run starts is left running afterwards.
     pub keep: bool,
     pub output: Output,
 }
 
-/// Where timeline and verdict go.
+/// Where the timeline and the verdict are printed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Output {
-    /// Both to standard output.
+    /// Both are printed to standard output.
     Text,
-    /// The verdict to standard output as JSON, the timeline to standard error.
+    /// The verdict is printed to standard output as JSON, and the timeline to standard error.
     Json,
-    /// Both to standard error.
+    /// Both are printed to standard error.
     Aside,
-    /// Nowhere, for a command that prints a line for each of its runs. Errors still go to standard error.
+    /// Neither is printed, because the command prints its own line for each run. Errors still go to standard
+    /// error.
     Quiet,
 }
 
 /// A run that has its verdict.
 pub(super) struct Finished {
     pub outcome: RunOutcome,
-    /// Its report is in the folder that was asked for.
+    /// Whether the report was written to the requested directory.
     pub has_report: bool,
 }
 
-/// One experiment, once. It fails only for what is refused before its start; all else is a verdict.
+/// One execution of an experiment. It returns an error only if the run is rejected before it starts. Every
+/// other outcome becomes a verdict.
 pub(super) struct Run<'a> {
     target: &'a dyn Target,
     options: Options<'a>,
     asked: &'a RequestedExperiment,
-    /// The name of the testnet that it runs on: another one if its own is in use.
+    /// The name under which the testnet runs. It differs from the configured name if that one is in use.
     name: String,
     interrupt: &'a Interrupt,
     story: Story,
-    /// The testnet is up: a later error breaks off the run.
+    /// Whether the testnet has started. A later error is reported as `RunBrokeOff` rather than
+    /// `TestnetNotStarted`.
     is_up: bool,
-    /// What it runs on, once that is known; for the report.
+    /// The testnet's spec for the report, once it is known.
     testnet: Option<Testnet>,
 }
 
 /// How a run ended without an error.
 enum Ended {
-    /// With a verdict.
+    /// The run produced a verdict.
     Judged(Box<RunOutcome>),
-    /// By a signal, without a verdict.
+    /// A signal ended the run before it had a verdict. The text is the reason.
     Early(String),
 }
 
@@ -131,7 +135,7 @@ impl Ended {
         Self::Early(format!("ended by {} before the testnet was up", signal.name()))
     }
 
-    /// A signal aborts the run; any other error stays one.
+    /// Converts an interruption into an aborted run, and passes any other error on.
     fn before_launch(error: anyhow::Error) -> Result<Self> {
         error.downcast().map(|Interrupted(signal)| Self::before_up(signal))
     }
@@ -159,7 +163,7 @@ impl<'a> Run<'a> {
 
     /// Starts the testnet, runs the experiment, writes the report, and takes the testnet down.
     pub async fn on_new(mut self, testnet: &Testnet) -> Result<Finished> {
-        // Reports a mistake in the file before anything starts.
+        // Report errors in the file before anything starts.
         netsplit_spec::validate(&self.asked.experiment, testnet)
             .map_err(|problems| Usage(problems.to_string()))?;
         checks::ensure(&self.asked.experiment, testnet, self.target.kind())?;
@@ -169,7 +173,7 @@ impl<'a> Run<'a> {
         self.tell(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
         let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
             Ok(launched) => launched,
-            // A testnet of that name may belong to another user: its logs are not read.
+            // Do not read any logs, because a testnet with that name may belong to another user.
             Err(error) => return self.conclude(Ended::before_launch(error), &[]).await,
         };
         self.name.clone_from(&launched.name);
@@ -182,7 +186,7 @@ impl<'a> Run<'a> {
                 self.target.command()
             ));
         } else if let Err(error) = launched.handle.end().await {
-            // The verdict stands.
+            // A failed cleanup does not change the verdict.
             say(&format!("error: cannot take down {}: {error:#}", launched.name));
         }
         finished
@@ -197,7 +201,7 @@ impl<'a> Run<'a> {
         let nodes: Vec<String> = found.state.nodes.iter().map(|node| node.name.clone()).collect();
         self.prepare(&nodes)?;
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
-        // After an upgrade that is not what the testnet's file names.
+        // Show which software the nodes run, because after an upgrade it differs from the testnet's file.
         eprint!("{}", super::status::software(&found.state.nodes).trim_start());
         if self.options.report.is_some() {
             match found.handle.current_spec().await {
@@ -238,7 +242,8 @@ impl<'a> Run<'a> {
             Ok(address) => self.tell(&address),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }
-        // A signal waits for this: an experiment that was made without our knowing could not be aborted.
+        // A signal does not interrupt this call, because an experiment that was created without our knowledge
+        // could not be aborted.
         let mut events = handle.run(self.asked, begins_with_testnet).await?;
         let Self { story, options, interrupt, .. } = self;
         let judged = tokio::select! {
@@ -261,8 +266,8 @@ impl<'a> Run<'a> {
         ended
     }
 
-    /// Asks the run to heal and to give its verdict. Without an answer, the verdict is made from the events
-    /// so far.
+    /// Asks the run to heal its faults and return its verdict. If no verdict arrives in time, the outcome is
+    /// built from the events so far.
     async fn end_early(
         &mut self,
         handle: &dyn Handle,
@@ -356,14 +361,14 @@ impl<'a> Run<'a> {
         report::write_elsewhere(outcome, about, logs)
     }
 
-    /// The outcome of a run whose testnet gave no verdict.
+    /// Builds the outcome of a run for which the testnet returned no verdict.
     fn without_verdict(&self, phase: Phase, why: Problem, testnet: Option<&State>) -> RunOutcome {
         let mut outcome = self.story.end(phase, why.text, testnet);
         outcome.verdict.reason_codes = vec![why.reason];
         outcome
     }
 
-    /// The testnet's state, if it still answers.
+    /// Returns the testnet's state if it still responds.
     async fn look(&self) -> Option<State> {
         let found = self.target.get(&self.name);
         let found = tokio::time::timeout(LOOK_DEADLINE, found).await.ok()?;
@@ -415,12 +420,13 @@ pub(super) fn print_verdict(text: &str) {
     }
 }
 
-/// The same for a command that ends with JSON or with a summary.
+/// Prints a command's final JSON or summary with [`print_verdict`].
 pub(super) fn print_result(is_json: bool, json: &serde_json::Value, summary: &str) {
     print_verdict(&if is_json { format!("{json:#}") } else { format!("\n{}", summary.trim_end()) });
 }
 
-/// A full or closed standard output must not cost the verdict, so the caller gets the error.
+/// Prints a line to standard output. Errors are returned to the caller, so that a full or closed output does
+/// not lose the verdict.
 fn print(line: &str) -> std::io::Result<()> {
     output::try_print(&format!("{line}\n"))
 }

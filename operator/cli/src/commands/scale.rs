@@ -1,4 +1,4 @@
-//! `netsplit scale`.
+//! `netsplit scale`: changes the number of nodes in the groups of a running testnet.
 
 use std::time::{Duration, Instant};
 
@@ -87,7 +87,8 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
     Ok(testnet)
 }
 
-/// A new node would be on no side of a partition, and so bridge it.
+/// Fails while an experiment or a fault is active. A new node would be on no side of a partition, and would
+/// therefore bridge it.
 fn ensure_at_rest(found: &Found) -> Result<(), Usage> {
     let name = found.name();
     if found.belongs_to_run || !found.state.experiment.is_empty() {

@@ -1,13 +1,15 @@
-//! Text that is redrawn in place: after a wrapped line or a scroll the next drawing would be misplaced.
+//! Fits text to the terminal so that it can be redrawn in place. If a line wrapped or the screen scrolled,
+//! the next drawing would be misplaced.
 
 use std::os::fd::AsFd;
 
 use terminal_size::terminal_size_of;
 
-/// Cuts each line off at the width. Of too many lines the first and the last stay, and one counts the others.
+/// Truncates each line to the width. If there are too many lines, keeps the first lines and the last one, and
+/// replaces the others with their count.
 pub fn fit(text: &str, (width, height): (usize, usize)) -> String {
     let mut lines: Vec<String> = text.lines().map(|line| line.chars().take(width).collect()).collect();
-    // The cursor stands on a line of its own.
+    // The cursor needs a line of its own.
     let room = height.saturating_sub(1).max(2);
     if lines.len() > room {
         let left_out = lines.len() - room + 1;
@@ -18,7 +20,7 @@ pub fn fit(text: &str, (width, height): (usize, usize)) -> String {
     lines.iter().flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Columns and rows; none if the terminal does not report them.
+/// Returns the terminal's columns and rows, or `None` if it does not report them.
 pub fn size(of: impl AsFd) -> Option<(usize, usize)> {
     let (width, height) = terminal_size_of(of)?;
     (width.0 > 0 && height.0 > 0).then_some((width.0.into(), height.0.into()))

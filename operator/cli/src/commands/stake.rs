@@ -1,4 +1,4 @@
-//! `netsplit stake`.
+//! `netsplit stake`: shows or changes the stakes in a testnet that uses `dpos` consensus.
 
 use std::time::Duration;
 

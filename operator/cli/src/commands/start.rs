@@ -16,7 +16,7 @@ use crate::{
     units,
 };
 
-/// A problem's text may change with each attempt.
+/// The minimum time between two printed problems, because a problem's text may change with each attempt.
 const BETWEEN_PROBLEMS: Duration = Duration::from_secs(3);
 
 /// Resumes a stopped testnet.
@@ -33,12 +33,13 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
     up::bring_up(target, launch, Patience::new(args.timeout, target.patience()), true).await
 }
 
-/// How long a new testnet may take until its first final block.
+/// Returns how long a new testnet may take to finalize its first block.
 pub fn patience(target: &dyn Target, testnet: &Testnet, given: Option<units::Duration>) -> Patience {
     Patience::new(given, target.patience() + testnet.first_final())
 }
 
-/// Names a rate of the links at which sessions take longer to open than nodes wait; empty for any other.
+/// Returns a hint if a link's rate is so low that sessions may time out while they open. Otherwise returns an
+/// empty string.
 fn narrow_links(testnet: &Testnet) -> String {
     const NARROW_BITS: u64 = 100_000;
     let rates = testnet.links.iter().flat_map(|base| {
@@ -52,13 +53,13 @@ fn narrow_links(testnet: &Testnet) -> String {
     )
 }
 
-/// Waits until every node holds a final block, a new one where it had some already. Shows progress on
-/// standard error.
+/// Waits until every node has a final block, or a new final block if the testnet was resumed. Shows progress
+/// on standard error.
 pub async fn first_final(launched: &mut Launched, patience: Patience) -> Result<State> {
     wait_for_first_final(launched, patience, false).await
 }
 
-/// The same, and `is_quiet` shows no progress.
+/// Does the same as [`first_final`], but shows no progress if `is_quiet` is set.
 pub async fn wait_for_first_final(
     launched: &mut Launched,
     patience: Patience,
@@ -76,7 +77,7 @@ pub async fn wait_for_first_final(
         let Ok(next) = next else {
             spinner.finish_and_clear();
             let why = if problem.is_empty() { problem } else { format!("{problem}\n") };
-            // Only a hint depends on it.
+            // The spec is only needed for a hint, so an error is ignored.
             let testnet = launched.handle.current_spec().await.ok();
             bail!(
                 "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{}",
@@ -118,7 +119,8 @@ pub async fn wait_for_first_final(
     }
 }
 
-/// A node of this machine that ended by itself stays down. One in a pod, without a process id here, does not.
+/// Returns an error message if a local node has exited, because such a node stays down. A node in a pod,
+/// whose `pid` is 0 here, is restarted by Kubernetes.
 fn early_exit(node: &Node) -> Option<String> {
     let has_ended = ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word));
     if node.pid == 0 || !has_ended {

@@ -1,4 +1,4 @@
-//! `netsplit status`.
+//! `netsplit status`: shows a testnet's nodes and active faults.
 
 use anyhow::Result;
 use netsplit_engine::{software::short_digest, table, unix_ms};
@@ -12,7 +12,7 @@ use crate::{
 };
 
 const UNKNOWN: &str = "?";
-/// Only nodes on a cluster are ever unknown.
+/// The footnote for unknown values, which only occur on Kubernetes.
 const WHY_UNKNOWN: &str =
     "?: not known. The API server asks each node on TCP port 26602, if you may use `pods/proxy`\n";
 
@@ -116,7 +116,8 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
     out
 }
 
-/// One row for the nodes that run the same; nothing before that is known of any.
+/// Returns a table with one row for each set of nodes that run the same software. Returns an empty string if
+/// no node's software is known yet.
 pub(super) fn software(nodes: &[Node]) -> String {
     let mut groups: Vec<([&str; 3], Vec<String>)> = Vec::new();
     for node in nodes.iter().filter(|node| !node.digest.is_empty()) {
@@ -139,7 +140,7 @@ pub(super) fn software(nodes: &[Node]) -> String {
     }
 }
 
-/// A figure of a node, unless the node could not be asked.
+/// Returns `figure`, or `None` if the node could not be queried.
 fn known<T>(node: &Node, figure: T) -> Option<T> {
     (!node.is_unknown).then_some(figure)
 }
@@ -159,7 +160,7 @@ fn fault_row(fault: &Fault) -> Vec<String> {
     ]
 }
 
-/// The status as scripts read it. Keys are stable: add, never rename.
+/// Returns the status as JSON. Scripts rely on the keys, so do not rename them.
 pub fn json(testnet: &Testnet) -> Value {
     let node = |node: &Node| {
         json!({

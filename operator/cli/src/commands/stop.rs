@@ -1,4 +1,4 @@
-//! `netsplit stop`: ends a testnet's processes and keeps its data.
+//! `netsplit stop`: stops a testnet's processes and keeps its data.
 
 use anyhow::{Result, bail};
 

@@ -1,4 +1,5 @@
-//! The recorded events of a run, for its verdict if it was ended early or broke off.
+//! Records the events of a run, so that an outcome can be built if the run is interrupted or stops with an
+//! error.
 
 use netsplit_engine::{
     outcome::{FaultOutcome, NodeOutcome, RunOutcome, Series},
@@ -13,7 +14,7 @@ use serde_json::Value;
 pub struct Story {
     experiment: String,
     testnet: String,
-    /// When the run began; until then, when it was requested.
+    /// The time at which the run began. Until it begins, this is the time at which it was requested.
     started_ms: u64,
     timeline: Vec<TimelineEvent>,
 }
@@ -31,7 +32,8 @@ impl Story {
     pub fn see(&mut self, event: &ExperimentEvent) {
         // A kind that only a newer supervisor knows becomes a note.
         let kind = serde_json::from_value(Value::from(event.kind.as_str())).unwrap_or(TimelineKind::Note);
-        // On a cluster, notes say what the run waits for before it begins.
+        // On Kubernetes, the first events are notes about what the run is waiting for. The run begins with
+        // the first event that is not a note.
         if kind != TimelineKind::Note
             && self.timeline.iter().all(|earlier| earlier.kind == TimelineKind::Note)
         {
@@ -40,7 +42,8 @@ impl Story {
         self.timeline.push(TimelineEvent { at_ms: event.at_ms, kind, text: event.text.clone() });
     }
 
-    /// The outcome of a run that ended without a verdict, with the testnet's last state if it is known.
+    /// Builds the outcome of a run that ended without a verdict, using the testnet's last state if it is
+    /// known.
     pub fn end(&self, phase: Phase, reason: String, testnet: Option<&State>) -> RunOutcome {
         let lasted_ms = unix_ms().saturating_sub(self.started_ms);
         let mut timeline = self.timeline.clone();

@@ -1,4 +1,4 @@
-//! `netsplit sweep`: one experiment with many values of one field, each on a new testnet.
+//! `netsplit sweep`: runs one experiment with different values of one field, each time on a new testnet.
 
 use anyhow::{Context as _, Result};
 use netsplit_explore::{Trial, sweep::Sweep};
@@ -41,7 +41,7 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
         if sweeper.runs.is_empty() {
             return Err(error);
         }
-        // The runs so far stand.
+        // The runs so far remain valid, so they are still reported.
         eprintln!("error: {error:#}");
     }
     let view = sweeper.view();
@@ -54,7 +54,7 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
     Ok(if sweeper.sweep.is_conclusive() { ExitCode::Passed } else { ExitCode::Invalid })
 }
 
-/// The files with one value in the field.
+/// The experiment and its testnet, with the varied field set to one value.
 struct Variant {
     request: Request,
     testnet: Testnet,
@@ -87,7 +87,7 @@ impl Sweeper<'_> {
     async fn run_all(&mut self, interrupt: &Interrupt) -> Result<()> {
         let args = self.args;
         while let Some(value) = self.sweep.next() {
-            // A pipeline may kill the command at any time.
+            // Write the report before every run, because a CI system may kill the command at any time.
             args.report.as_deref().map(|dir| self.view().write(dir)).transpose()?;
             let Variant { request, testnet } = Variant::at(args, value)?;
             let folder = args.report.as_deref().map(|dir| report::folder_of(dir, self.runs.len() + 1));

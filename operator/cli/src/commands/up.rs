@@ -1,4 +1,4 @@
-//! `netsplit up`.
+//! `netsplit up`: starts a testnet, or applies a file to a running one.
 
 use std::{io::IsTerminal as _, time::Duration};
 
@@ -17,7 +17,7 @@ use crate::{
     targets::{Found, Launched, Target, runs_already},
 };
 
-/// How often a foreground testnet without a terminal prints a line.
+/// How often a foreground testnet prints its status if the output is not a terminal.
 const REPORT_EVERY: Duration = Duration::from_secs(10);
 
 pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
@@ -60,8 +60,8 @@ async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testne
     Ok(())
 }
 
-/// Launches a testnet and waits for its first final block; then leaves it alone if it is `detached`, else
-/// shows it until Ctrl-C.
+/// Launches a testnet and waits for its first final block. Then returns if `detached` is set, and otherwise
+/// shows the testnet until Ctrl-C.
 pub async fn bring_up(
     target: &dyn Target,
     launch: impl AsyncFnOnce(&Interrupt) -> Result<Launched>,
@@ -72,7 +72,7 @@ pub async fn bring_up(
     let mut launched = match launch(&interrupt).await {
         Ok(launched) => launched,
         Err(error) => match error.downcast_ref() {
-            // Nothing was started, so there is nothing to end or to tell.
+            // Nothing was started, so there is nothing to clean up or report.
             Some(Interrupted(signal)) => signal.end_process(),
             None => return Err(error),
         },
@@ -95,7 +95,7 @@ pub async fn bring_up(
     };
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
-    // After Ctrl-C the command ends without the addresses.
+    // After Ctrl-C, the command exits without printing the addresses.
     if let Ok(addresses) = interrupt.unless_asked(page::for_up(&*launched.handle)).await {
         println!("{addresses}");
     }
@@ -114,8 +114,8 @@ pub async fn bring_up(
     watched
 }
 
-/// The next command to suggest. The experiment of `netsplit init` is for testnet `quickstart`, and would
-/// start it beside any other.
+/// Returns the commands to suggest next. The experiment from `netsplit init` is suggested only for the
+/// testnet `quickstart`, because it would start `quickstart` in addition to any other testnet.
 fn next(command: &str, testnet: &str, takes_load: bool) -> String {
     let commands = match testnet {
         "quickstart" => format!("{command} run split-brain.yaml, or {command} down"),
@@ -142,7 +142,7 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
         tokio::select! {
             state = launched.states.try_next() => {
                 let Some(state) = state? else {
-                    // Another command, `stop` or `down`, has ended it.
+                    // Another command, `stop` or `down`, has stopped the testnet.
                     anyhow::ensure!(is_stopping, "the testnet went away:\n{}", launched.handle.diagnosis().await);
                     return Ok(());
                 };

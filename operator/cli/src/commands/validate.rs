@@ -1,4 +1,4 @@
-//! `netsplit validate`: every mistake in files, without a testnet and without starting one.
+//! `netsplit validate`: reports all errors in files, without using or starting a testnet.
 
 use std::path::{Path, PathBuf};
 
@@ -13,11 +13,11 @@ use crate::{
     problem::Usage,
 };
 
-/// What was found in one file. The keys are those of `--json`: add, never rename.
+/// The result for one file. The field names are the keys of `--json`, so do not rename them.
 #[derive(Serialize)]
 struct Checked {
     file: String,
-    /// `Testnet/quickstart`; none if the file cannot be read.
+    /// The file's documents, such as `Testnet/quickstart`. The list is empty if the file cannot be read.
     documents: Vec<String>,
     problems: Vec<Problem>,
 }
@@ -105,7 +105,8 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             }
             Document::Chain(chain) => {
                 checked.documents.push(format!("Chain/{}", chain.name));
-                // Its templates may need the nodes of its own testnet.
+                // Use a default testnet only if no given testnet uses the Chain, because its templates may
+                // depend on the nodes of its own testnet.
                 let uses_chain =
                     |one: &&Document| matches!(one, Document::Testnet(it) if it.chain.as_str() == chain.name);
                 if !given.iter().any(uses_chain) {
@@ -117,7 +118,8 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             }
             Document::Experiment(experiment) => {
                 checked.documents.push(format!("Experiment/{}", experiment.name));
-                // Reading has checked it against a testnet of its own file, within the file's limits.
+                // If the testnet is in the same file, parsing has already validated the experiment against
+                // it, within the limits for one file.
                 let own_testnet = own.iter().find_map(|one| match one {
                     Document::Testnet(it) if it.name == experiment.testnet => Some(it),
                     _ => None,
@@ -132,13 +134,14 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
     checked
 }
 
-/// The first mistake in a template or an expression of the testnet's chain.
+/// Returns the first error in a template or an expression of the testnet's chain.
 fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
     let checked = crate::chains::validate(testnet).and_then(|()| crate::chains::programs(testnet));
     checked.err().map(|mistake| mistake.to_string())
 }
 
-/// What any cluster refuses of a testnet that one machine takes.
+/// Returns why a testnet that is valid on one machine cannot run on any Kubernetes cluster, or `None` if it
+/// can.
 pub fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
         return Some(
@@ -151,8 +154,8 @@ pub fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
     crate::chains::of(&netsplit_plan::plan_testnet(testnet)).ok()?.pods().err()
 }
 
-/// The testnet is the one that `run` would find beside the file, else the first of its name among the `known`
-/// documents.
+/// Validates an experiment against its testnet. Uses the testnet that `run` would find in a sibling file, or
+/// otherwise the first testnet with that name among the `known` documents.
 fn against_its_testnet<'a>(
     path: &Path,
     experiment: &Experiment,

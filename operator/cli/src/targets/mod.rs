@@ -1,5 +1,5 @@
-//! Where testnets run. Each command is written once, against [`Target`] and [`Handle`], with the types of the
-//! control protocol. This machine and Kubernetes implement the two.
+//! The places where testnets run. Each command is written once against [`Target`] and [`Handle`], using the
+//! types of the control protocol. Both traits are implemented for this machine and for Kubernetes.
 
 mod cluster;
 mod local;
@@ -28,53 +28,57 @@ use crate::{problem::Usage, shutdown::Interrupt};
 
 pub use self::{cluster::Kubernetes, local::Local};
 
-/// States or events as they happen. Dropping the stream ends what it reports, if only the caller needs that.
+/// A stream of states or events. Dropping the stream stops the activity that it reports on, if only the
+/// caller needed that activity.
 pub type Updates<T> = BoxStream<'static, Result<T>>;
 
 /// A place that runs testnets: this machine, or a namespace of a cluster.
 #[async_trait(?Send)]
 pub trait Target {
-    /// The place as the end of a sentence, such as `here`.
+    /// Returns the place as a phrase that can end a sentence, such as `here`.
     fn place(&self) -> String;
 
-    /// Which of the two it is.
+    /// Returns whether this target is the machine or Kubernetes.
     fn kind(&self) -> crate::cli::Place;
 
-    /// How a command about this place begins, for advice: the same name may be another testnet elsewhere.
+    /// Returns the start of a command line for this target, for use in hints. It includes the options that
+    /// select the target, because the same name may refer to a different testnet elsewhere.
     fn command(&self) -> String {
         "netsplit".to_owned()
     }
 
-    /// Longest wait for a testnet's first final block, unless said otherwise.
+    /// Returns the default timeout for a testnet's first final block.
     fn patience(&self) -> Duration;
 
-    /// Whether testnets can run here, and what to do if not.
+    /// Checks whether testnets can run here. Each failed check says what to do.
     async fn doctor(&self) -> Result<Vec<Check>>;
 
-    /// The testnet of that name, if it runs; also one that has failed and can still report why.
+    /// Returns the testnet with this name if it is running, or if it has failed and can still report why.
     async fn get(&self, name: &str) -> Result<Option<Found>>;
 
-    /// All testnets that run.
+    /// Returns all running testnets.
     async fn all(&self) -> Result<Vec<Found>>;
 
-    /// The names of all that [`Self::take_down`] would find, running or not.
+    /// Returns the names of all testnets that [`Self::take_down`] would find, whether they are running or
+    /// not.
     async fn names(&self) -> Result<Vec<String>>;
 
-    /// The names of those that were stopped, and can go on.
+    /// Returns the names of the stopped testnets that can be resumed.
     async fn stopped(&self) -> Result<Vec<String>>;
 
-    /// Refuses what [`Self::launch`] would refuse of this testnet, and starts nothing.
+    /// Fails if [`Self::launch`] would reject this testnet. Starts nothing.
     async fn check(&self, testnet: &Testnet) -> Result<()>;
 
-    /// Starts a testnet for one run; under another name, which is printed, if its own is in use. With `own`
-    /// it ends when the returned states are dropped, if the target supports that.
+    /// Starts a testnet for one run. If its name is in use, the target may choose another name, which it
+    /// prints. If `own` is set and the target supports it, the testnet stops when the returned states are
+    /// dropped.
     ///
-    /// A signal fails it with [`Interrupted`](crate::shutdown::Interrupted) only while nothing is started. A
-    /// later one is left to the caller, who gets the testnet and can end it. The same holds for
-    /// [`Self::up`] and [`Self::resume`].
+    /// A signal causes an [`Interrupted`](crate::shutdown::Interrupted) error only while nothing has been
+    /// started. A later signal is left to the caller, which receives the testnet and can stop it. The same
+    /// applies to [`Self::up`] and [`Self::resume`].
     async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched>;
 
-    /// Starts a testnet for its user. A stopped one resumes with its data, unless `fresh`.
+    /// Starts a testnet for `netsplit up`. A stopped testnet resumes with its data, unless `fresh` is set.
     async fn up(
         &self,
         testnet: &Testnet,
@@ -84,67 +88,70 @@ pub trait Target {
         interrupt: &Interrupt,
     ) -> Result<Launched>;
 
-    /// Refuses options that cannot work here, before anything is started or removed.
+    /// Rejects options that cannot work here, before anything is started or removed.
     fn check_observe(&self, observe: Observe) -> Result<()>;
 
     /// Resumes a stopped testnet.
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched>;
 
-    /// Cleans up after a testnet that did not start; returns where to look for the reason, unless that is a
-    /// user's signal.
+    /// Cleans up after a testnet that did not start, and returns a hint for the user. Unless a signal
+    /// interrupted the start, the hint says where to look for the reason.
     async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<String>;
 
-    /// Stops a testnet, and removes its data unless `keep_data`. It may not exist.
+    /// Stops a testnet, and removes its data unless `keep_data` is set. The testnet does not have to exist.
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()>;
 
-    /// The nodes that have a log; none if there is no such testnet.
+    /// Returns the nodes that have a log. The list is empty if there is no such testnet.
     async fn logged(&self, testnet: &str) -> Result<Logged>;
 
-    /// A node's log, or only its last `lines`; then [`LogEntry::UpToDate`], then what is added.
+    /// Returns a node's log, or only its last `lines`, followed by [`LogEntry::UpToDate`] and then by new
+    /// lines as they are written.
     fn log(&self, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry>;
 
-    /// At most `most` bytes of the end of a node's log.
+    /// Returns at most `most` bytes from the end of a node's log.
     async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>>;
 }
 
 /// An existing testnet.
 #[async_trait(?Send)]
 pub trait Handle {
-    /// Why the testnet does not start, as far as the target reports it.
+    /// Explains why the testnet does not start, as far as the target knows.
     async fn diagnosis(&self) -> String;
 
-    /// Ends the testnet that this command has started, and no other of the same name. Its data is removed,
-    /// unless it was there before or `stop` was called.
+    /// Stops the testnet that this command started, and never another one with the same name. Its data is
+    /// removed, unless the data existed before or `stop` was called.
     async fn end(&self) -> Result<()>;
 
-    /// The spec that was applied last.
+    /// Returns the most recently applied spec.
     async fn current_spec(&self) -> Result<Testnet>;
 
-    /// The options that it was started with.
+    /// Returns the metrics options that the testnet was started with.
     fn observed(&self) -> Result<Observe> {
         Ok(Observe::default())
     }
 
     async fn page(&self) -> Result<Page>;
 
-    /// Reaches a node's API, which listens on `port` in the testnet.
+    /// Returns a connector for a node's API, which listens on `port` inside the testnet.
     fn connector(&self, node: &Node, port: u16) -> Connector;
 
-    /// Applies these differences of a file. If they cannot be applied, changes nothing and fails with the
-    /// command to use.
+    /// Applies these differences between a file and the running testnet. If they cannot be applied, changes
+    /// nothing and returns an error that names the command to use instead.
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()>;
 
-    /// Applies a spec with other counts. Returns when its nodes run; the caller sets the deadline.
+    /// Applies a spec with different node counts, and returns once its nodes are running. The caller is
+    /// responsible for the timeout.
     async fn scale(&self, wanted: &Testnet) -> Result<()>;
 
-    /// Runs an experiment to its verdict, which is the last event. `begins_with_testnet`: the testnet was started for it.
+    /// Runs an experiment and returns its events, the last of which is the verdict. `begins_with_testnet`
+    /// says whether the testnet was started for this run.
     async fn run(
         &self,
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
     ) -> Result<Updates<ExperimentEvent>>;
 
-    /// Requests the run's end; returns whether its events will still end with a verdict.
+    /// Asks the run to end early. Returns whether its events will still end with a verdict.
     async fn end_run(&self, _reason: &str) -> Result<bool> {
         Ok(false)
     }
@@ -155,38 +162,39 @@ pub trait Handle {
     /// Applies a fault, and returns when it is proven.
     async fn add_fault(&self, request: AddFaultRequest) -> Result<Fault>;
 
-    /// The directed links: what is configured and what was measured.
+    /// Returns the configured and the measured quality of the directed links.
     async fn links(&self) -> Result<Links>;
 
-    /// Ends faults made by hand, and returns when their links are seen open.
+    /// Heals manual faults, and returns once their links are confirmed to be open.
     async fn heal(&self, request: HealRequest) -> Result<Vec<Fault>>;
 
     async fn load(&self, request: RunLoadRequest) -> Result<Updates<LoadProgress>>;
 
     async fn restart(&self, request: RestartRequest) -> Result<()>;
 
-    /// Runs a command on the caller's own terminal; gives its exit code.
+    /// Runs a command for a node, attached to the caller's terminal, and returns its exit code.
     async fn exec(&self, node: &str, command: &[String]) -> Result<ExitCode>;
 }
 
-/// Where a testnet can be watched. The keys are those of `netsplit page --json`: add, never rename.
+/// The addresses at which a testnet can be watched. The field names are the keys of `netsplit page --json`,
+/// so do not rename them.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Page {
     pub url: String,
-    /// Allows changes; `None` if the caller may not read it.
+    /// The token that authorizes changes, or `None` if the caller may not read it.
     pub token: Option<String>,
     /// The testnet's id in the page's API.
     pub testnet: String,
     /// The command that makes `url` reachable.
     pub forward: Option<String>,
-    /// For `file_sd_configs`.
+    /// The path of the file for Prometheus's `file_sd_configs`.
     pub targets_file: Option<String>,
     pub prometheus: Option<String>,
     pub grafana: Option<String>,
-    /// Starts that Grafana.
+    /// The command that starts Grafana at the address in `grafana`.
     pub grafana_command: Option<String>,
-    /// Reaches the page's server without `forward`.
+    /// A connector that reaches the page's server without running `forward`.
     #[serde(skip)]
     pub connect: Connector,
 }
@@ -207,11 +215,12 @@ impl Page {
     }
 }
 
-/// The directed links of a testnet: all of them, or the worst of very many.
+/// The directed links of a testnet. If there are very many, only the worst ones are listed.
 #[derive(Debug, Default)]
 pub struct Links {
     pub total: u64,
-    /// Links that are not cut and have latency, loss or a rate configured, or had shortly before.
+    /// The number of links that are not cut, and that have, or recently had, a latency, loss or rate
+    /// configured.
     pub measured: u64,
     pub as_asked: u64,
     pub cut: u64,
@@ -231,10 +240,11 @@ impl Links {
     }
 }
 
-/// A testnet that runs, as it was found.
+/// A running testnet, with its state at the time it was found.
 pub struct Found {
     pub state: State,
-    /// It ends with the `run` that has started it, so no other command may rely on it.
+    /// Whether the testnet stops with the `netsplit run` that started it, in which case no other command may
+    /// rely on it.
     pub belongs_to_run: bool,
     pub handle: Box<dyn Handle>,
 }
@@ -244,7 +254,7 @@ impl Found {
         &self.state.name
     }
 
-    /// Neither failed nor on its way down.
+    /// Returns whether the testnet has neither failed nor begun to shut down.
     pub fn is_alive(&self) -> bool {
         !matches!(self.state.state.as_str(), "failed" | "stopping")
     }
@@ -252,12 +262,12 @@ impl Found {
 
 /// A testnet that this command has started.
 pub struct Launched {
-    /// The name under which it runs.
+    /// The name under which the testnet runs.
     pub name: String,
-    /// It resumes with kept data.
+    /// Whether the testnet resumes with existing data.
     pub resumes: bool,
     pub handle: Box<dyn Handle>,
-    /// States as they change.
+    /// A stream of the testnet's states as they change.
     pub states: Updates<State>,
     pub since: Instant,
 }
@@ -270,24 +280,25 @@ pub struct RequestedExperiment {
     pub file: String,
 }
 
-/// What selectors of logs are resolved by.
+/// The information that is needed to resolve the node selectors of `netsplit logs`.
 #[derive(Debug, Default)]
 pub struct Logged {
     pub nodes: Vec<String>,
-    /// `None` if it cannot be read. Logs are needed most when something is broken, so that is no error.
+    /// The testnet's spec, or `None` if it cannot be read. That is not an error, because logs are needed most
+    /// when something is broken.
     pub spec: Option<Testnet>,
 }
 
-/// What reading a log gives.
+/// An item in the stream of a log.
 #[derive(Debug)]
 pub enum LogEntry {
-    /// Without its line feed.
+    /// One line, without its line feed.
     Line { at: Timestamp, text: String },
-    /// All that was written so far is read.
+    /// A marker which says that all lines written so far have been read.
     UpToDate,
 }
 
-/// The testnet that is meant: the named one, else the only one that runs.
+/// Returns the testnet with this name, or the only running testnet if `name` is `None`.
 pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
     let place = target.place();
     if let Some(name) = name {
@@ -318,7 +329,7 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
     Err(Usage(wrong).into())
 }
 
-/// The error of a command that would start a testnet a second time.
+/// Returns the error message for a command that would start a testnet a second time.
 pub fn runs_already(command: &str, name: &str) -> String {
     format!(
         "testnet `{name}` runs already: `{command} status -t {name}` shows it, `{command} down -t {name}` deletes it with its data"

@@ -1,7 +1,7 @@
-//! Types the commands of the docs, each page in an empty folder of its own.
+//! Tests the commands in the docs. Each page gets its own empty directory.
 //!
-//! What needs no testnet is run. An experiment gets a dry run, and the file of `up` is validated. Any other
-//! command must pass the parser, and the examples that it names must be there.
+//! Commands that need no testnet are run. An experiment gets a dry run, and the file of `up` is validated.
+//! Any other command must be accepted by the parser, and the examples that it names must exist.
 //!
 //! Only indented code blocks are typed. The generated reference of the command line puts its usage lines and
 //! examples into fenced blocks, and `src/cli/reference.rs` checks that the examples parse.
@@ -24,11 +24,12 @@ fn files(folder: &str, extensions: &[&str]) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The arguments of `netsplit` in a line of shell: also after a variable, and in `$(...)` or `<(...)`.
+/// Returns the arguments of `netsplit` in a shell line. The command may follow a variable assignment, or be
+/// inside `$(...)` or `<(...)`.
 fn arguments(line: &str) -> Option<Vec<String>> {
     let (before, command) = line.split_once("netsplit ")?;
     let is_command = before.is_empty() || before.ends_with('(') || before.starts_with("NETSPLIT_");
-    // In the examples, two spaces are all that sets off a remark.
+    // In the examples, a remark is separated from the command only by two spaces.
     let end = ["  ", " #", " |", " >", " &&", ")"].iter().filter_map(|end| command.find(end)).min();
     let words = is_command.then(|| shlex::split(&command[..end.unwrap_or(command.len())]).unwrap())?;
     // A variable holds an id that an earlier command has printed.
@@ -42,7 +43,7 @@ fn take(words: &mut Vec<String>, option: &str) {
     }
 }
 
-/// Returns whether the line was a command of netsplit.
+/// Tests one line of the docs, and returns whether it was a `netsplit` command.
 fn type_in(folder: &Folder, line: &str) -> bool {
     if let Some(script) = line.strip_prefix("./").and_then(|rest| rest.split_once(".sh")) {
         let script = fs::metadata(folder.path().join(format!("{}.sh", script.0))).expect(line);
@@ -59,13 +60,14 @@ fn type_in(folder: &Folder, line: &str) -> bool {
         folder.ok(&words);
         return true;
     }
-    // Its reports do not exist, which it finds after the parser.
+    // The reports do not exist, and the command notices that only after its arguments have been parsed.
     if words[0] == "compare" {
         let parsed = folder.netsplit(&words).output().unwrap();
         assert!(String::from_utf8_lossy(&parsed.stderr).starts_with("error: cannot read "), "{line}");
         return true;
     }
-    // This is refused after the parser, and before anything else is done.
+    // `--namespace` without `--on kubernetes` is rejected after parsing, but before the command does
+    // anything.
     let parsed = folder.netsplit(["--namespace", "docs"]).args(&words).output().unwrap();
     assert_eq!(
         String::from_utf8_lossy(&parsed.stderr),

@@ -1,12 +1,12 @@
-//! Files at the limits of the spec, and small ones that would expand beyond them: each is previewed or refused
-//! within 256 MiB and 5 s of processor time.
+//! Tests files at the limits of the spec, and small files that would expand beyond those limits. Each must be
+//! previewed or rejected within 256 MiB of memory and 5 s of CPU time.
 
 use std::{fs, process::Command};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// 1,000 nodes.
+/// The groups of a testnet with 1,000 nodes.
 const NODES: &str = "nodes: [{name: v, role: validator, count: 100, regions: &r [n1, n2, n3]}, \
      {name: a, role: full, count: 200, regions: *r}, {name: b, role: full, count: 200, regions: *r}, \
      {name: c, role: full, count: 200, regions: *r}, {name: d, role: full, count: 200, regions: *r}, \
@@ -31,12 +31,12 @@ fn times(count: usize, between: &str, one: impl Fn(usize) -> String) -> String {
     (0..count).map(one).collect::<Vec<_>>().join(between)
 }
 
-/// This many testnets, and an experiment on the first.
+/// Returns `count` testnets, and an experiment on the first one.
 fn testnets(count: usize, fields: &str) -> String {
     times(count, "", |n| testnet(&format!("t{n}"), fields)) + &experiment("e0", KILL)
 }
 
-/// The testnet of 1,000 nodes with a latency, and this many experiments.
+/// Returns the testnet of 1,000 nodes with a latency, and `count` experiments on it.
 fn experiments(count: usize, faults: &str) -> String {
     testnet("t0", &format!("{NODES}, links: {{latency: 20ms}}"))
         + &times(count, "", |n| experiment(&format!("e{n}"), faults))
@@ -54,7 +54,8 @@ impl Folder {
         self
     }
 
-    /// What is printed, or why the file is refused. Processor time does not depend on other tests.
+    /// Returns the output of a dry run, or the error if the file is rejected. The limit is on CPU time, which
+    /// does not depend on other tests.
     fn dry_run(&self, text: &str, flags: &[&str]) -> Result<String, String> {
         fs::write(self.0.path().join("f.yaml"), text).unwrap();
         let ended = Command::new("sh")

@@ -1,4 +1,5 @@
-//! What commands print. Renew it: `INSTA_UPDATE=always cargo test --workspace --test integration output::`
+//! Snapshot tests of what commands print. To update the snapshots, run
+//! `INSTA_UPDATE=always cargo test --workspace --test integration output::`.
 
 mod stopped;
 
@@ -10,7 +11,7 @@ use std::{
 
 use crate::common::Folder;
 
-/// Commands in a folder that holds the examples and the files of `tests/output`, and what they printed.
+/// A transcript of commands that run in a directory with the examples and the files of `tests/output`.
 struct Session {
     folder: Folder,
     printed: String,
@@ -72,7 +73,7 @@ fn help() {
     let help = session.run("netsplit help");
     let commands =
         help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    // A line that goes on is indented further.
+    // The continuation of a wrapped description is indented further, and so yields an empty name.
     for command in commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         if !command.is_empty() {
             session.run(&format!("netsplit help {command}"));
@@ -225,7 +226,7 @@ fn wrong_files() {
         "netsplit run several.yaml --name cras",
         "netsplit run several.yaml --name nowhere --dry-run",
         "netsplit run several.yaml --name nowhere -f quickstart.yaml --dry-run",
-        // The program is missing, so neither starts.
+        // The program is missing, so neither command starts a testnet.
         "NETSPLIT_COMETBFT=missing netsplit up -f cometbft.yaml",
         "NETSPLIT_COMETBFT=missing netsplit run cometbft.yaml --report quickstart.yaml/report",
     ] {
@@ -250,7 +251,7 @@ fn validate() {
 }
 
 impl Session {
-    /// Writes a file, and the folders around it.
+    /// Writes a file, and creates its parent directories.
     fn write(&self, path: &str, text: &str) {
         let path = self.folder.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();

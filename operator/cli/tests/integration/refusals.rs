@@ -1,4 +1,4 @@
-//! What a refused command leaves behind, and which source its error names.
+//! Tests what a rejected command leaves behind, and which source its error names.
 
 use std::fs;
 

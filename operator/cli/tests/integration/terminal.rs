@@ -1,4 +1,4 @@
-//! Outputs that take nothing, and text that would steer a terminal.
+//! Tests outputs that are full or closed, and text that contains terminal control characters.
 
 use std::fs::{self, File};
 

@@ -1,4 +1,5 @@
-//! `netsplit chain check`: starts a chain's nodes, shows what netsplit runs, asks and reads, and names what is wrong.
+//! `netsplit chain check`: starts a chain's nodes, shows each command, request and value that netsplit uses,
+//! and reports the problems.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -33,15 +34,16 @@ use crate::{
     targets::{Launched, Target},
 };
 
-/// The blocks that are read from each node.
+/// The number of blocks to read from each node.
 const BLOCKS: usize = 3;
-/// For `afterStart` and `connect`, and for the answer to `produce`.
+/// The time, in addition to one block time, that is allowed for `afterStart`, `connect` and the response to
+/// `produce`.
 const HOOKS: Duration = Duration::from_secs(1);
-/// Of the log of a node that does not start.
+/// The number of log lines to show for a node that does not start.
 const LOG_LINES: usize = 15;
 const LOG_BYTES: u64 = 16 << 10;
 
-/// What was seen. The keys are those of `--json`: add, never rename.
+/// The results of the check. The field names are the keys of `--json`, so do not rename them.
 #[derive(Default, Serialize)]
 struct Findings {
     commands: Vec<CommandRun>,
@@ -76,7 +78,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let declaration = testnet.declaration.clone().ok_or_else(|| {
         Usage(format!("testnet `{}` runs the built-in chain: there is no Chain to check", testnet.name))
     })?;
-    // Its transactions would hide whether the one of the check arrives.
+    // Disable the load, whose transactions would hide whether the check's own transaction arrives.
     testnet.load = None;
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
@@ -108,7 +110,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     Ok(())
 }
 
-/// The file's own testnet, else a small one of its chain.
+/// Returns the testnet that the file defines, or a small default testnet for its Chain.
 fn testnet_of(file: &Path) -> Result<Testnet> {
     if let Some(chain) = file.to_str().and_then(bundled::find).filter(|_| !file.is_file()) {
         return chains::trial(&chain.declaration());
@@ -121,8 +123,9 @@ fn testnet_of(file: &Path) -> Result<Testnet> {
     chains::trial(&documents::chain(read, &name)?)
 }
 
-/// Keeps one step of each field, in the order of their first evaluation: the newest of the node that was first,
-/// unless another node has failed.
+/// Records one step for each field, in the order in which the fields were first evaluated. The recorded step
+/// is the latest one of the node that evaluated the field first, unless it succeeded and another node's step
+/// failed.
 fn note(steps: &mut Vec<Step>, step: Step) {
     match steps.iter_mut().find(|known| known.field == step.field) {
         Some(known) if known.node == step.node || known.outcome.is_ok() && step.outcome.is_err() => {
@@ -184,7 +187,8 @@ impl Trial<'_> {
         Arc::new(move |node, port| Arc::clone(&connectors[&(node.to_owned(), port)]))
     }
 
-    /// As they are rendered for the nodes' addresses. A pod has a name in place of its address.
+    /// Records the setup and node commands, as rendered for the nodes' addresses. Records nothing for pods
+    /// that have a name instead of an IP address.
     fn note_commands(&mut self, state: &State) -> Result<()> {
         let folder = TestnetDir::of(&state.name)?;
         let host =
@@ -203,7 +207,7 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Notes the first failure of each field. Returns whether all nodes have answered.
+    /// Records the first failure of each field. Returns whether all nodes responded without an error.
     fn note_failures<'e>(&mut self, errors: impl Iterator<Item = &'e ClientError>) -> bool {
         let mut by_field = BTreeMap::new();
         for error in errors {
@@ -245,19 +249,22 @@ impl Trial<'_> {
         self.note_failures(answers.iter().filter_map(|answer| answer.as_ref().err()))
     }
 
-    /// The testnet makes these calls unseen, so they are made once more from here; all but `prepare`.
+    /// Repeats the chain's lifecycle calls, except for `prepare`. The testnet has already made them, but its
+    /// calls cannot be traced from this process.
     async fn try_hooks(&mut self, network: &Network, state: &State) -> Result<()> {
         let Some(hooks) = self.chain.extras(&self.plan, network)?.hooks else { return Ok(()) };
         let process =
             |node: &Node| Some(Process { address: node.address.parse().ok()?, restarts: node.restarts });
         let (_kept, processes) = watch::channel(state.nodes.iter().map(process).collect());
-        // It returns at once if there are no such calls, and otherwise never.
+        // The future returns immediately if the chain has no lifecycle calls, and otherwise runs until the
+        // timeout.
         timeout(self.plan.block_time + HOOKS, Arc::clone(&hooks).run(processes, false)).await.ok();
         self.found.problems.extend(hooks.complaints().into_iter().map(|complaint| complaint.text));
         Ok(())
     }
 
-    /// The ports and the end of the log of one node that has no block, one that has ended if there is any.
+    /// Records the open ports and the end of the log of the node that is furthest behind. A node that is not
+    /// running is preferred.
     async fn explain_start(&mut self, testnet: &str, state: &State) -> Result<()> {
         let Some(node) = state.nodes.iter().min_by_key(|node| (node.state == "running", node.final_height))
         else {
@@ -338,7 +345,7 @@ impl Trial<'_> {
         let query = BlocksQuery { from: StartAt::Next, transaction_ids: true, state_roots: false };
         let mut blocks = followed.last().context("there is no node")?.blocks(query).await?;
         let id = sender.send(0).await?;
-        // Fails if its id is the same.
+        // This call fails if the second transaction has the same ID as the first.
         sender.send(1).await?;
         let arrives = async {
             while let Some(block) = blocks.try_next().await? {

@@ -1,8 +1,8 @@
-//! The TCP ports that are open in the network of a process of this machine.
+//! Lists the listening TCP sockets in the network namespace of a local process.
 
 use std::net::{IpAddr, SocketAddr};
 
-/// Sorted. Empty if the process has ended.
+/// Returns the listening addresses in sorted order, or an empty list if the process has exited.
 pub fn of(pid: u32) -> Vec<SocketAddr> {
     let table = |name| std::fs::read_to_string(format!("/proc/{pid}/net/{name}")).unwrap_or_default();
     let tables = table("tcp") + &table("tcp6");

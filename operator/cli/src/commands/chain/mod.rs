@@ -1,4 +1,4 @@
-//! `netsplit chain`: the chains that come with the program, and a trial of one's own.
+//! `netsplit chain`: lists and prints the bundled chains, and checks a user's own Chain.
 
 mod check;
 mod listeners;

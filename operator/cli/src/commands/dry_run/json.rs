@@ -1,6 +1,7 @@
-//! A dry run for programs. Keys are stable: add, never rename.
+//! Writes a dry run as JSON. Scripts rely on the keys, so do not rename them.
 //!
-//! It can have a million rows. They are written one by one, from pieces that `serde_json` has written once.
+//! The output can have a million rows. They are therefore written one at a time, from fragments that
+//! `serde_json` serializes only once.
 
 use std::io::{self, Write};
 
@@ -10,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::Preview;
 
-/// With more rows of `links` and `others` in all phases together, these name groups of nodes: `grouped`.
+/// The maximum number of `links` and `others` rows in all phases together. Above it, each row names groups of
+/// nodes, and the output has the key `grouped`.
 const MOST_ROWS: usize = 1_000_000;
 const ROW_START: &str = "\n        {";
 const FIELD_START: &str = "\n          ";
@@ -41,7 +43,8 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
     writeln!(out, "{end}],\n  \"testnet\": {}\n}}", json!(preview.valid.testnet))
 }
 
-/// The links without a fault, between all nodes or between regions.
+/// Returns the quality of the links without any fault, either between all nodes or between each pair of
+/// regions.
 fn base_links(preview: &Preview<'_>) -> Value {
     let row = |from: String, to: String, asked: Links| {
         (!asked.is_empty()).then(|| json!({ "from": from, "to": to, "asked": asked }))
@@ -58,7 +61,7 @@ fn base_links(preview: &Preview<'_>) -> Value {
         .collect()
 }
 
-/// `line_start` is a line's end and the indentation of the value.
+/// Pretty-prints a value. `line_start` is a line feed followed by the value's indentation.
 fn indented(value: &Value, line_start: &str) -> String {
     format!("{value:#}").replace('\n', line_start)
 }
@@ -66,9 +69,9 @@ fn indented(value: &Value, line_start: &str) -> String {
 struct Writer<'a> {
     preview: &'a Preview<'a>,
     is_grouped: bool,
-    /// Their names, as JSON.
+    /// The names of the nodes, serialized as JSON.
     nodes: Vec<String>,
-    /// For each two zones, the last link that was written, and its JSON.
+    /// A cache of the last link quality that was written for each pair of zones, with its JSON.
     asked: Vec<Option<(Links, String)>>,
 }
 
@@ -116,7 +119,7 @@ impl Writer<'_> {
         write!(out, "\n      \"toMs\": {}", stretch.to_ms)
     }
 
-    /// Every directed link that does anything; those that are cut come first.
+    /// Writes a row for each directed link that is cut or shaped. The cut links come first.
     fn links(&mut self, rows: &mut Rows<'_>, stretch: &Stretch) -> io::Result<()> {
         let base = &self.preview.base;
         if stretch.links.rules().any(|rule| rule.does == LinkDoes::Cut) {
@@ -140,7 +143,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// What one fault does by itself.
+    /// Writes the rows for the effect of one fault, without regard to other faults.
     fn rule(&self, rows: &mut Rows<'_>, rule: &LinkRule) -> io::Result<()> {
         let names = &self.preview.names;
         let ends = match &rule.ends {
@@ -168,7 +171,7 @@ impl Writer<'_> {
     }
 }
 
-/// A list of objects in a phase, which further keys follow.
+/// A writer for a list of objects in a phase. It ends the list with a comma, because more keys follow.
 struct Rows<'w> {
     out: &'w mut dyn Write,
     is_empty: bool,
@@ -181,7 +184,7 @@ impl<'w> Rows<'w> {
         Ok(Self { out, is_empty: true, row: String::new() })
     }
 
-    /// Keys, each with its value as JSON.
+    /// Writes one object. Each field is a key and a value that is already serialized as JSON.
     fn add(&mut self, fields: &[(&str, &str)]) -> io::Result<()> {
         self.row.clear();
         if !std::mem::take(&mut self.is_empty) {

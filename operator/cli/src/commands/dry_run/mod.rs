@@ -1,4 +1,4 @@
-//! `netsplit run --dry-run`: what an experiment would do, and when. Nothing is started, nothing is touched.
+//! `netsplit run --dry-run`: prints what an experiment would do, and when. It starts and changes nothing.
 
 mod json;
 mod names;
@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{cli::RunArgs, output, targets::Target};
 
-/// A run as it is planned.
+/// The planned course of a run.
 struct Preview<'a> {
     valid: &'a ValidExperiment,
     base: Base,
@@ -26,7 +26,7 @@ struct Preview<'a> {
     names: Names<'a>,
 }
 
-/// Without a target, only files say what the testnet is.
+/// Prints the dry run. Without a target, running testnets are ignored and the testnet comes from files only.
 pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
     match request::select(args)? {
         Selection::One(request) => {
@@ -45,7 +45,8 @@ pub async fn run(target: Option<&dyn Target>, args: &RunArgs) -> Result<()> {
     }
 }
 
-/// Each experiment once, as it is shown alone. In JSON they are the list `experiments`.
+/// Prints each experiment of a suite once, in the same form as a single experiment. In JSON, they form the
+/// list `experiments`.
 fn show_suite(jobs: &[Job], json: bool) -> Result<()> {
     for (place, job) in jobs.iter().enumerate() {
         match (json, place) {
@@ -73,7 +74,7 @@ fn show(request: &Request, testnet: &Testnet, json: bool) -> Result<()> {
     let stretches = preview(&valid, &base);
     let preview = Preview { valid: &valid, base, stretches, names: Names::of(testnet, &valid.nodes) };
     let written = if json {
-        // Up to 200 MB, and none of it text that was not checked: nothing needs escaping.
+        // The output can reach 200 MB. All of its text has been validated, so it does not need escaping.
         let mut out = BufWriter::new(output::Verbatim::lock());
         json::write(&mut out, &preview).and_then(|()| out.flush())
     } else {
@@ -84,7 +85,7 @@ fn show(request: &Request, testnet: &Testnet, json: bool) -> Result<()> {
 }
 
 impl Preview<'_> {
-    /// Phases as the state machine calls them, by the clock alone.
+    /// Returns the state machine's name for the phase of a stretch, based only on the planned times.
     fn phase(&self, stretch: &Stretch) -> &'static str {
         let healed_ms = self.valid.faults.iter().map(|fault| fault.heals_at().as_millis() as u64).max();
         if stretch.to_ms <= self.valid.baseline.as_millis() as u64 {

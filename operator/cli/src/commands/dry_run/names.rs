@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use netsplit_spec::{NodeIndex, Testnet};
 
-/// The most parts of one name; the other nodes are counted.
+/// The maximum number of parts in the name of a set. The remaining nodes are only counted.
 const PARTS: usize = 12;
 
 pub struct Names<'a> {
     nodes: &'a [String],
-    /// By node.
+    /// The group of each node.
     groups: Vec<Group<'a>>,
-    /// By node, an index into `regions`.
+    /// The region of each node, as an index into `regions`.
     region_of: Vec<Option<usize>>,
-    /// In the order of their first nodes.
+    /// The regions, in the order of their first nodes.
     pub regions: Vec<Region<'a>>,
 }
 
@@ -26,7 +26,7 @@ struct Group<'a> {
 
 pub struct Region<'a> {
     name: &'a str,
-    /// Ascending, and at least one.
+    /// The region's nodes in ascending order. There is at least one.
     pub nodes: Vec<NodeIndex>,
 }
 
@@ -36,14 +36,14 @@ impl Region<'_> {
     }
 }
 
-/// The name of some nodes of a set.
+/// One part of a set's name, with the number of nodes that it covers.
 struct Part {
     text: String,
     nodes: usize,
 }
 
 impl<'a> Names<'a> {
-    /// `nodes` are the names of the testnet's nodes.
+    /// Indexes the testnet's groups and regions. `nodes` contains the names of its nodes.
     pub fn of(testnet: &'a Testnet, nodes: &'a [String]) -> Self {
         let mut names = Self { nodes, groups: Vec::new(), region_of: Vec::new(), regions: Vec::new() };
         let mut places: BTreeMap<&str, usize> = BTreeMap::new();
@@ -65,7 +65,8 @@ impl<'a> Names<'a> {
         names
     }
 
-    /// `validator, full-0..full-9, late-3`, or `region:eu` if that is shorter. `nodes` are ascending.
+    /// Returns a name for a set of nodes, such as `validator, full-0..full-9, late-3`, or `region:eu` if that
+    /// has fewer parts. `nodes` must be in ascending order.
     pub fn set(&self, nodes: &[NodeIndex]) -> String {
         let ranges = self.by_ranges(nodes);
         if nodes.len() == self.nodes.len() && ranges.len() > 1 {
@@ -81,7 +82,8 @@ impl<'a> Names<'a> {
         }
     }
 
-    /// The sides of a partition. Many single nodes are named together.
+    /// Returns a description of a partition's sides. If many sides consist of a single node, those sides are
+    /// named together.
     pub fn sides(&self, sides: &[Vec<NodeIndex>]) -> String {
         let mut single: Vec<NodeIndex> =
             sides.iter().filter(|side| side.len() == 1).flatten().copied().collect();
@@ -98,7 +100,7 @@ impl<'a> Names<'a> {
         parts.join(" | ")
     }
 
-    /// Ends soon after more parts than are listed.
+    /// Names the nodes by groups and ranges. Stops early once there are more parts than will be listed.
     fn by_ranges(&self, nodes: &[NodeIndex]) -> Vec<Part> {
         let mut parts = Vec::new();
         for range in nodes.chunk_by(|a, b| a + 1 == *b && self.groups[*a].last != *a).take(PARTS + 1) {
@@ -117,7 +119,7 @@ impl<'a> Names<'a> {
         parts
     }
 
-    /// `None` unless the nodes are all those of some regions.
+    /// Names the nodes by regions. Returns `None` unless the set consists of whole regions.
     fn by_regions(&self, nodes: &[NodeIndex]) -> Option<Vec<Part>> {
         let mut is_among = vec![false; self.regions.len()];
         for node in nodes {

@@ -1,4 +1,4 @@
-//! A dry run for people: nodes and links in groups, so that its length does not grow with the testnet.
+//! Writes a dry run as text. Nodes and links are grouped, so that the output does not grow with the testnet.
 
 use std::{
     collections::BTreeMap,
@@ -11,9 +11,10 @@ use netsplit_spec::{Links, ValidFault, format_duration};
 
 use super::{Preview, names::Region};
 
-/// The most lines that say what the faults of one stretch do together.
+/// The maximum number of lines for the combined effect of the faults in one stretch.
 const MOST_LINES: usize = 40;
-/// Of more regions, each gets one line instead of one for each other region.
+/// The maximum number of regions for which each pair gets its own line. Above it, one line summarizes a
+/// region's links to all other regions.
 const MOST_REGIONS: usize = 14;
 
 pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
@@ -74,7 +75,8 @@ fn between_regions(preview: &Preview<'_>) -> Vec<String> {
     lines
 }
 
-/// `latency 3ms to 120ms`, with the other fields if all links agree in them.
+/// Returns a summary such as `latency 3ms to 120ms`, followed by the other fields if they are equal on all
+/// links.
 fn span(links: &[Links]) -> String {
     let latencies = || links.iter().map(|link| link.latency.unwrap_or_default());
     let least = format_duration(latencies().min().unwrap_or_default());
@@ -91,7 +93,7 @@ fn span(links: &[Links]) -> String {
     format!("latency {least} to {most}{rest}")
 }
 
-/// What the faults of the stretch do together; `None` if that takes too many lines.
+/// Describes the combined effect of a stretch's faults. Returns `None` if that takes too many lines.
 fn together(preview: &Preview<'_>, stretch: &Stretch) -> Option<Vec<String>> {
     let names = &preview.names;
     let groups = stretch.links.groups()?;
@@ -146,7 +148,8 @@ fn links(
     format!("{} {arrow} {}: {does}", preview.names.set(from), preview.names.set(to))
 }
 
-/// Each fault that begins with the stretch, so that none is described a hundred times.
+/// Describes each fault separately. Only the faults that begin with this stretch are included, so that a long
+/// fault is not described a hundred times.
 fn each_by_itself(preview: &Preview<'_>, stretch: &Stretch) -> Vec<String> {
     let beginning =
         preview.valid.faults.iter().filter(|fault| fault.at.as_millis() as u64 == stretch.from_ms);

@@ -1,4 +1,4 @@
-//! A file's way to a node.
+//! `netsplit files add`: uploads a file to nodes.
 
 use std::{
     fs,
@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{HeldFile, explained, is_standard, progress::Progress};
 use crate::problem::Usage;
 
-/// What is added.
+/// The file to upload.
 pub struct Source {
     name: String,
     size: u64,
@@ -23,7 +23,8 @@ pub struct Source {
 }
 
 impl Source {
-    /// Standard input is first read to its end, since a node needs the size in advance.
+    /// Opens the file. Standard input is first copied to a temporary file, because a node needs the size in
+    /// advance.
     pub fn open(path: &Path) -> Result<Self> {
         if is_standard(path) {
             let mut bytes = tempfile::tempfile().context("cannot make a temporary file: set TMPDIR")?;
@@ -41,7 +42,7 @@ impl Source {
         })
     }
 
-    /// Copies it to each of the nodes.
+    /// Uploads the file to each of the nodes.
     pub async fn add<'a>(&self, nodes: &'a [Files]) -> Result<Vec<HeldFile<'a>>> {
         let mut held = Vec::new();
         let mut progress = Progress::new();

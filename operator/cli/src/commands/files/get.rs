@@ -1,4 +1,4 @@
-//! A file's way from node to node, and back to the user.
+//! `netsplit files get`: makes nodes download a file from their peers, and optionally saves a copy.
 
 use std::{
     fs::{self, Permissions},
@@ -24,27 +24,28 @@ use crate::{
 };
 
 const POLL: Duration = Duration::from_millis(200);
-/// A node that was not named is left out when it has been silent for so long.
+/// The time after which an unresponsive node is skipped, unless the user named it.
 const SILENCE: Duration = Duration::from_secs(1);
-/// The node of a copy may die, or find a damaged piece and fetch it again.
+/// The number of attempts to copy the file from a node. The node may crash during a copy, or find a damaged
+/// piece and download it again.
 const COPIES_TRIED: u32 = 10;
 
-/// Nodes that fetch one file.
+/// The download of one file by several nodes.
 pub struct Download<'a> {
     pub nodes: &'a [Files],
     pub id: String,
     /// Whether to wait for nodes that do not answer.
     pub needs_all: bool,
-    /// How long nothing may arrive.
+    /// How long to wait while no data arrives.
     pub patience: Duration,
 }
 
-/// What a node has last said.
+/// The progress that a node last reported.
 struct Report<'a> {
     node: &'a Files,
     file: File,
     at: Instant,
-    /// Why it has not answered since.
+    /// The error of the latest request, if the node has not responded since this report.
     silence: Option<ClientError>,
 }
 
@@ -62,7 +63,8 @@ impl Report<'_> {
 }
 
 impl<'a> Download<'a> {
-    /// Returns the nodes that have it whole, when `output` has it, too.
+    /// Waits for the download, copies the file to `output` if there is one, and returns the nodes that have
+    /// the complete file.
     pub async fn run(&self, output: Option<&Path>) -> Result<Vec<HeldFile<'a>>> {
         if let Some(path) = output {
             check_output(path)?;
@@ -144,9 +146,9 @@ impl<'a> Download<'a> {
             .collect())
     }
 
-    /// The file appears whole and verified, or not at all.
+    /// Saves a copy to `path`. The file appears there only once it is complete and verified.
     async fn save(&self, held: &[HeldFile<'a>], path: &Path, progress: &mut Progress) -> Result<()> {
-        // Caught first, so that Ctrl-C leaves no partial copy.
+        // Catch Ctrl-C before creating the temporary file, so that no partial copy is left behind.
         let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
         let mut copy = beside(path)?;
         interrupt.unless_asked(self.copy(held, copy.as_file_mut(), progress)).await??;
@@ -189,7 +191,7 @@ impl<'a> Download<'a> {
     }
 }
 
-/// Refuses before the download what would fail after it.
+/// Checks that the output can be written, so that the command fails before the download rather than after it.
 fn check_output(path: &Path) -> Result<()> {
     if is_standard(path) {
         ensure!(

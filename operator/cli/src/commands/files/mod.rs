@@ -1,4 +1,4 @@
-//! `netsplit files`.
+//! `netsplit files`: shares files between the nodes of the built-in chain.
 
 mod add;
 mod args;
@@ -24,7 +24,7 @@ use crate::{
     targets::{self, Target},
 };
 
-/// The keys are those of `--json`: add, never rename.
+/// A file on one node. The field names are the keys of `--json`, so do not rename them.
 #[derive(Serialize)]
 struct HeldFile<'a> {
     node: &'a str,
@@ -32,7 +32,7 @@ struct HeldFile<'a> {
     file: File,
 }
 
-/// Whether the path means standard input or output.
+/// Returns whether the path stands for standard input or output.
 fn is_standard(path: &Path) -> bool {
     path == Path::new("-")
 }
@@ -97,19 +97,20 @@ pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
     Ok(())
 }
 
-/// What a node refuses is the user's to change.
+/// Converts a client error. A request that a node rejects is a usage error, because the user has to change
+/// it.
 fn explained(error: ClientError) -> anyhow::Error {
     if matches!(error, ClientError::Refused { .. }) { Usage(error.to_string()).into() } else { error.into() }
 }
 
-/// As a list of one.
+/// Returns the first node that responds, as a slice of length one.
 async fn first_that_answers(nodes: &[Files]) -> Result<&[Files]> {
     let place = ask_all(nodes, Files::list).await.iter().position(Result::is_ok);
     let place = place.context("no node answers: see `netsplit status`")?;
     Ok(&nodes[place..=place])
 }
 
-/// Names the nodes that do not answer, and leaves them out.
+/// Returns the files of all nodes. Prints a warning for each node that does not respond, and skips it.
 async fn list(nodes: &[Files]) -> Vec<HeldFile<'_>> {
     let mut all = Vec::new();
     for (client, listed) in nodes.iter().zip(ask_all(nodes, Files::list).await) {

@@ -1,4 +1,4 @@
-//! How far a transfer is.
+//! Shows the progress of a file transfer.
 
 use std::time::Instant;
 
@@ -6,7 +6,7 @@ use indicatif::ProgressBar;
 
 use crate::{commands::start, output};
 
-/// One line in a terminal; elsewhere a new one every two seconds.
+/// A progress display. It updates one line in a terminal, and otherwise prints a new line every two seconds.
 pub struct Progress {
     spinner: ProgressBar,
     last_line: Instant,
@@ -25,7 +25,7 @@ impl Progress {
         self.spinner.set_message(output::printable(text).into_owned());
     }
 
-    /// A line that stays.
+    /// Prints a warning that later progress does not overwrite.
     pub fn warn(&self, text: &str) {
         self.spinner.suspend(|| eprintln!("warning: {text}"));
     }

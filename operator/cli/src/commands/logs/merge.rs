@@ -1,4 +1,4 @@
-//! Puts the lines of several logs in the order of their times. The lines of one log keep their own order.
+//! Merges several logs by timestamp. The lines of each log keep their order.
 
 use std::{cmp::Reverse, collections::BinaryHeap, pin::pin, time::Duration};
 
@@ -9,18 +9,18 @@ use tokio::time::{Instant, interval};
 
 use crate::targets::{LogEntry, Updates};
 
-/// How long a new line waits for earlier ones of other logs.
+/// How long a new line is buffered, so that earlier lines from other logs can be printed before it.
 const REORDER_DELAY: Duration = Duration::from_millis(500);
 const RELEASE_EVERY: Duration = Duration::from_millis(100);
-/// With more lines waiting, all are released at once.
+/// The maximum number of buffered lines. When it is reached, all of them are released immediately.
 const MAX_BUFFERED: usize = 10_000;
 
-/// Takes what is merged. Logs are named by their index.
+/// The receiver of the merged lines. Logs are identified by their index.
 pub trait Sink {
-    /// The log of this node has the next index.
+    /// Registers the log of a new node, which gets the next index.
     fn add(&mut self, node: String);
     fn line(&mut self, log: usize, line: &str) -> Result<()>;
-    /// The log has ended with this error.
+    /// Reports that a log ended with an error.
     fn failure(&mut self, log: usize, error: anyhow::Error) -> Result<()>;
     fn flush(&mut self) -> Result<()>;
 }
@@ -31,7 +31,7 @@ pub struct Added {
     pub log: Updates<LogEntry>,
 }
 
-/// Ordered by its fields, from the first.
+/// A log line. The derived ordering compares the fields in the order of their declaration.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Line {
     at: Timestamp,
@@ -45,7 +45,7 @@ struct BufferedLine {
 }
 
 pub struct Merge {
-    /// `None` for one that has ended.
+    /// The logs. An entry is `None` once its log has ended.
     logs: Vec<Option<Updates<LogEntry>>>,
 }
 
@@ -54,10 +54,10 @@ impl Merge {
         Self { logs: logs.into_iter().map(Some).collect() }
     }
 
-    /// What is written already, in exact order. It holds one line of each log at a time.
+    /// Merges the lines that were already written, in exact order. Keeps only one line of each log in memory.
     pub async fn past(&mut self, sink: &mut impl Sink) -> Result<()> {
         let mut next = BinaryHeap::new();
-        // Together, since each may be a request to a cluster.
+        // Read the first lines concurrently, because each read may be a request to a cluster.
         let first = join_all(self.logs.iter_mut().map(read)).await;
         for (log, entry) in first.into_iter().enumerate() {
             next.extend(self.take(log, entry, sink)?.map(Reverse));
@@ -86,7 +86,8 @@ impl Merge {
         Ok(None)
     }
 
-    /// What is added, until `end` or the end of all logs. A line that is later than [`REORDER_DELAY`] is out of order.
+    /// Merges new lines until `end` completes or all logs have ended. A line that arrives more than
+    /// [`REORDER_DELAY`] late may be out of order.
     pub async fn follow(
         self,
         sink: &mut impl Sink,
@@ -134,9 +135,10 @@ async fn read(log: &mut Option<Updates<LogEntry>>) -> Option<Result<LogEntry>> {
     log.as_mut()?.next().await
 }
 
-/// Passes on the lines that have waited so long, and all that were written before them.
+/// Passes to the sink the lines that have been buffered for at least `waited`, and all lines with earlier
+/// timestamps.
 fn release(buffered: &mut Vec<BufferedLine>, waited: Duration, sink: &mut impl Sink) -> Result<()> {
-    // Stable: lines of one time stay as they came.
+    // The sort is stable, so lines of one log with the same timestamp keep their order.
     buffered.sort_by_key(|one| (one.line.at, one.line.log));
     let due = buffered.iter().rposition(|one| one.since.elapsed() >= waited).map_or(0, |last| last + 1);
     for BufferedLine { line, .. } in buffered.drain(..due) {
@@ -174,7 +176,8 @@ mod tests {
         LogEntry::Line { at: Timestamp::from_second(second).unwrap(), text: second.to_string() }
     }
 
-    /// Has the line of one second, gets that of another after a delay, and then stays silent.
+    /// Returns a log that contains a line with the timestamp `past`, gains a line with the timestamp `added`
+    /// after `delay`, and then stays open.
     fn log(past: i64, delay: Duration, added: i64) -> Updates<LogEntry> {
         let added = stream::once(async move {
             sleep(delay).await;

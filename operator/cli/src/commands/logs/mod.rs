@@ -1,4 +1,4 @@
-//! `netsplit logs`: of one node as it is, of several merged by time.
+//! `netsplit logs`: prints the log of one node, or the logs of several nodes merged by time.
 
 mod merge;
 
@@ -16,9 +16,9 @@ use crate::{
     targets::{self, Logged, Target},
 };
 
-/// Output is written in pieces of about so many bytes.
+/// The approximate number of bytes that are buffered before they are written.
 const PIECE: usize = 64 << 10;
-/// How often a followed testnet is asked for new nodes.
+/// How often `--follow` checks the testnet for new nodes.
 const NEW_NODES_EVERY: Duration = Duration::from_secs(2);
 
 pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
@@ -28,7 +28,8 @@ pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
     let logged = target.logged(&testnet).await?;
     let nodes = select(&testnet, &logged, &selectors)?;
     let mut merge = Merge::new(nodes.iter().map(|node| target.log(&testnet, node, args.lines)).collect());
-    // By the selectors, not by the number of nodes: a script's format must not change with a group's size.
+    // The format depends on the selectors rather than on the number of nodes, so that a script's input does
+    // not change with the size of a group.
     let is_one_by_name = nodes.len() == 1 && nodes == selectors;
     let width = nodes.iter().map(String::len).max().filter(|_| !is_one_by_name);
     let mut printer = Printer { nodes, width, text: String::new(), failures: 0 };
@@ -43,7 +44,7 @@ pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
     Ok(())
 }
 
-/// The testnet meant: running or not.
+/// Returns the name of the testnet that the command refers to, which does not have to be running.
 async fn testnet(target: &dyn Target, name: Option<&str>) -> Result<String> {
     if let Some(name) = name {
         return Ok(name.to_owned());
@@ -55,7 +56,8 @@ async fn testnet(target: &dyn Target, name: Option<&str>) -> Result<String> {
     targets::find(target, None).await.map(|found| found.state.name)
 }
 
-/// The nodes of the selectors; without any, all. A node's name needs no spec: its log outlives a `scale`.
+/// Returns the nodes that match the selectors, or all nodes if there are no selectors. Node names are
+/// resolved without the spec, because a node's log remains after `scale` has removed the node.
 fn select(testnet: &str, logged: &Logged, selectors: &[String]) -> Result<Vec<String>> {
     ensure!(!logged.nodes.is_empty(), "testnet `{testnet}` has left no logs");
     let is_node = |selector: &&String| logged.nodes.contains(selector);
@@ -74,7 +76,7 @@ fn select(testnet: &str, logged: &Logged, selectors: &[String]) -> Result<Vec<St
     Ok(nodes.into_iter().collect())
 }
 
-/// The whole logs of the selected nodes that are not `known`, as they appear.
+/// Returns a stream that yields the complete log of each selected node that appears and is not in `known`.
 fn added<'a>(
     target: &'a dyn Target,
     testnet: &'a str,
@@ -83,7 +85,8 @@ fn added<'a>(
 ) -> impl Stream<Item = Added> {
     let rounds = stream::unfold(known, move |mut known| async move {
         tokio::time::sleep(NEW_NODES_EVERY).await;
-        // A testnet that is gone has no new node; its logs tell of that themselves.
+        // Ignore errors: a testnet that is gone has no new nodes, and its open logs report the problem
+        // themselves.
         let logged = target.logged(testnet).await.unwrap_or_default();
         let mut new = Vec::new();
         for node in select(testnet, &logged, selectors).unwrap_or_default() {
@@ -100,9 +103,9 @@ fn added<'a>(
 
 struct Printer {
     nodes: Vec<String>,
-    /// Of the node's name before each line; none for lines without it.
+    /// The width of the node name before each line, or `None` if lines have no such prefix.
     width: Option<usize>,
-    /// Not written yet.
+    /// The output that has not been written yet.
     text: String,
     failures: usize,
 }

@@ -1,4 +1,4 @@
-//! Runs what a [`Search`] asks for, each on a new testnet, and keeps the files of its findings.
+//! Runs the jobs of a [`Search`], each on a new testnet, and saves the files of its findings.
 
 use std::{
     collections::BTreeSet,
@@ -27,20 +27,20 @@ pub struct Driver<'a> {
     pub target: &'a dyn Target,
     pub args: &'a SearchArgs,
     pub title: String,
-    /// What messages call the source of its experiments.
+    /// The name of the experiments' source in messages.
     pub file: String,
     pub testnet: Testnet,
-    /// Absent if an experiment was given.
+    /// The generator of random experiments, or `None` when a user's experiment is being shrunk.
     pub generator: Option<&'a Generator>,
     pub seed: Option<u64>,
     pub limits: Limits,
     pub folder: Folder,
 }
 
-/// A job whose testnet is gone.
+/// A job that has finished, and whose testnet has been taken down.
 struct Done {
     job: Job,
-    /// Where its report is.
+    /// The slot that the job ran in, which determines the directory of its report.
     slot: usize,
     lasted: Duration,
     finished: Result<Finished>,
@@ -64,7 +64,7 @@ impl Driver<'_> {
             if search.counts.runs() == 0 {
                 return Err(error);
             }
-            // What was found stands.
+            // The findings so far remain valid, so they are still reported.
             eprintln!("error: {error:#}");
         }
         eprintln!("\nreport: {}", self.folder.page().display());
@@ -72,7 +72,8 @@ impl Driver<'_> {
         Ok(search.exit_code())
     }
 
-    /// After a signal or an error no run begins, and those under way end in order.
+    /// Runs jobs until the search is over. After a signal or an error, starts no new run, and lets the
+    /// current runs shut down gracefully.
     async fn run_all(&self, search: &mut Search, interrupt: &Interrupt) -> Result<()> {
         let mut running = FuturesUnordered::new();
         let mut free: BTreeSet<usize> = (1..=self.limits.jobs).collect();
@@ -142,11 +143,11 @@ impl Driver<'_> {
         for event in events {
             eprintln!("        {}", self.apply(search, &event, slot)?);
         }
-        // A pipeline may kill the command at any time.
+        // Save after every run, because a CI system may kill the command at any time.
         self.folder.write(&self.view(search))
     }
 
-    /// Returns the event in words.
+    /// Updates the saved files for an event, and returns a description of the event.
     fn apply(&self, search: &Search, event: &Event, slot: usize) -> Result<String> {
         Ok(match *event {
             Event::Found(number) => {
@@ -181,21 +182,22 @@ impl Driver<'_> {
     }
 }
 
-/// With the same seed, and a name of its own: other runs and the user's testnet may be up beside it.
+/// Returns a copy of the testnet with the same seed and a random suffix on its name, because other runs and
+/// the user's own testnet may be running at the same time.
 fn renamed(testnet: Testnet) -> Testnet {
     let suffix = format!("-{:05x}", rand::random_range(0..1_u32 << 20));
     let name = testnet.name.clone();
     let mut renamed = Testnet { name: format!("{name}{suffix}"), seed: Some(testnet.seed()), ..testnet };
     if netsplit_spec::validate_testnet(&renamed).is_err() {
-        // The name has become too long. It is ASCII.
+        // The name has become too long. It is ASCII, so it can be truncated at any byte.
         renamed.name = format!("{}{suffix}", &name[..name.len().saturating_sub(suffix.len()).max(1)]);
     }
     renamed
 }
 
-/// What a job is, in one line.
+/// Returns a one-line description of a job.
 fn label(job: &Job) -> String {
-    /// Further faults are counted.
+    /// The maximum number of faults to list. If there are more, only their number is shown.
     const NAMED: usize = 3;
     let name = &job.case.experiment.name;
     match &job.purpose {

@@ -1,4 +1,4 @@
-//! `netsplit explore` and `netsplit shrink`: from the command line to a [`Search`].
+//! `netsplit explore` and `netsplit shrink`: build a [`Search`] from the command line, and run it.
 
 mod driver;
 
@@ -25,7 +25,8 @@ const MOST_LOAD: u64 = 1_000_000;
 pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
     anyhow::ensure!(!args.lasts.0.is_zero(), Usage("--for is 0: write a time such as 10m".to_owned()));
     let Subject { testnet, settings, generator, experiments } = Subject::read(args)?;
-    // Their mistakes have a line in the user's file, unlike those of a generated experiment.
+    // Check the user's experiments here, because their errors can name a line of the file. Errors in a
+    // generated experiment cannot.
     for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
         checks::ensure(experiment, &testnet, target.kind())?;
     }
@@ -73,7 +74,8 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     let title = format!("shrink {}", experiment.name);
     let search = match resumed(&folder)? {
         Some(search) if !search.is_over() => search,
-        // The nodes' program may have been mended since, so the finding is neither told again nor replaced.
+        // The nodes' program may have been fixed since then, so the earlier finding is neither reported again
+        // nor overwritten.
         Some(search) if !search.findings.is_empty() => {
             let place = folder.path().display();
             let text =
@@ -96,7 +98,8 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     driver.run(search).await
 }
 
-/// Prints a file that `netsplit run` takes as a suite. Its storms have the load of all other runs.
+/// Prints the first experiments as a file that `netsplit run` accepts as a suite. Storms have the same load
+/// as the other runs, because no load has been measured for them.
 pub fn dry_run(args: &ExploreArgs) -> Result<()> {
     let Subject { testnet, generator, .. } = Subject::read(args)?;
     let cases: Vec<Case> =
@@ -107,7 +110,8 @@ pub fn dry_run(args: &ExploreArgs) -> Result<()> {
     Ok(())
 }
 
-/// The search that the folder holds. Another one is refused: its findings would be lost.
+/// Returns the search that is saved in the directory, if there is one. Fails if it is a different search,
+/// whose findings would be lost.
 fn resumed(folder: &Folder) -> Result<Option<Search>, Usage> {
     match folder.earlier()? {
         Earlier::None => Ok(None),
@@ -119,12 +123,12 @@ fn resumed(folder: &Folder) -> Result<Option<Search>, Usage> {
     }
 }
 
-/// What `explore` is asked to search.
+/// The testnet and the settings that `explore` searches with.
 struct Subject {
     testnet: Testnet,
     settings: Settings,
     generator: Generator,
-    /// Those of the file that run on the testnet.
+    /// The experiments in the file that run on this testnet.
     experiments: Vec<Experiment>,
 }
 

@@ -1,4 +1,5 @@
-//! `netsplit run` of several experiments, or of one several times: one after the other, to one verdict.
+//! Runs a suite, which consists of several experiments or of repeats of one. The runs are sequential, and
+//! their verdicts are combined into one.
 
 pub mod plan;
 
@@ -40,9 +41,9 @@ pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Ex
     Ok(runner.conclude())
 }
 
-/// The jobs, if none has a problem.
+/// Checks the whole suite, and returns its jobs if there is no problem.
 async fn checked(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Vec<Job>> {
-    // A suite that is refused creates no folder.
+    // Check only a report directory that exists, so that a rejected suite does not create one.
     let folder = args.report.as_deref().filter(|dir| dir.exists()).map_or(Ok(()), suite::check);
     if !files.requests.is_empty() {
         let count = files.requests.len();
@@ -73,7 +74,8 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// No run keeps the next one from its turn; only a signal does.
+    /// Executes all runs in order. A run that fails or returns an error does not stop the suite. Only a
+    /// signal does.
     async fn run_all(&mut self, jobs: &[Job]) {
         let turns = self.suite.turns();
         for (done, turn) in turns.iter().enumerate() {
@@ -99,7 +101,7 @@ impl Runner<'_> {
                 eprintln!("error: {error:#}");
                 self.suite.skip(*turn, &format!("{error:#}"));
             }
-            // A pipeline may kill the command at any time.
+            // Write the report after every run, because a CI system may kill the command at any time.
             self.write_report();
         }
     }
@@ -127,7 +129,8 @@ impl Runner<'_> {
         self.suite.record(turn, &outcome, &about, has_report)
     }
 
-    /// Returns the folder if the report is in it. The verdict stands without one.
+    /// Writes the suite's report, and returns its directory on success. A failure is printed and does not
+    /// change the verdict.
     fn write_report(&self) -> Option<&Path> {
         let dir = self.args.report.as_deref()?;
         let written = self.suite.write(dir);

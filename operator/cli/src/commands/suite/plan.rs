@@ -1,4 +1,4 @@
-//! Finds the testnet of each experiment of a suite, and every problem, before the first one starts.
+//! Finds the testnet of each experiment in a suite, and collects all problems before the first run starts.
 
 use anyhow::Result;
 use netsplit_engine::changes::{self, Takes};
@@ -16,27 +16,29 @@ use crate::{
     targets::{Found, Target},
 };
 
-/// An experiment that fits its testnet.
+/// An experiment of the suite, with the testnet that it runs on.
 pub struct Job {
     pub request: Request,
     pub testnet: Testnet,
     pub ground: Ground,
-    /// For when it begins.
+    /// The notes to print when the job starts.
     pub notes: Vec<String>,
 }
 
-/// What an experiment runs on. It is settled beforehand: one experiment must not find the testnet of another.
+/// Whether an experiment runs on a new testnet or on a running one. This is decided in advance, so that an
+/// experiment never picks up a testnet that another experiment started.
 pub enum Ground {
     New,
-    /// A user has started it. The file that describes it, if one was given, is applied first.
+    /// A testnet that a user has started. If a file defines it, that file is applied first.
     Running(Option<Box<Described>>),
 }
 
-/// Problems in the order in which they were found, each once: many experiments may share one testnet.
+/// The problems of a suite, in the order in which they were found. Duplicates are omitted, because many
+/// experiments may share one testnet.
 pub struct Problems(Vec<String>);
 
 impl Problems {
-    /// Keeps the error of a check.
+    /// Records the error of a check, or returns its value if it succeeded.
     pub fn note<T>(&mut self, checked: Result<T, impl Into<anyhow::Error>>) -> Option<T> {
         let error: anyhow::Error = match checked {
             Ok(value) => return Some(value),
@@ -49,7 +51,7 @@ impl Problems {
         None
     }
 
-    /// Fails with all of them, if there is one.
+    /// Returns an error that lists all problems, if there are any.
     pub fn refuse(&self) -> Result<(), Usage> {
         match self.0.as_slice() {
             [] => Ok(()),
@@ -59,29 +61,31 @@ impl Problems {
     }
 }
 
-/// A suite as far as files and running testnets tell.
+/// A suite, as resolved from its files and the running testnets.
 pub struct Plan {
-    /// Without those that have a problem.
+    /// The jobs. An experiment whose testnet could not be determined has no job.
     pub jobs: Vec<Job>,
     pub problems: Problems,
 }
 
 impl Plan {
-    /// Without a target, no testnet is taken to run.
+    /// Plans the suite. Without a target, assumes that no testnet is running.
     pub async fn of(target: Option<&dyn Target>, args: &RunArgs, files: Files) -> Self {
         let mut problems = Problems(files.problems);
         problems.0.dedup();
         let mut jobs = Vec::new();
         for request in files.requests {
             let running = match target {
-                // Without a directory for testnets none runs, and a dry run needs none.
+                // Ignore errors: if the state directory is unusable then no testnet is running, and a dry run
+                // does not need one.
                 Some(target) if args.dry_run => {
                     apply::started_by_user(target, request.testnet()).await.ok().flatten()
                 }
                 Some(target) => {
                     match problems.note(apply::started_by_user(target, request.testnet()).await) {
                         Some(running) => running,
-                        // A cluster that does not answer would keep each further experiment waiting.
+                        // Stop here, because an unresponsive cluster would make every further lookup wait
+                        // too.
                         None => break,
                     }
                 }
@@ -106,9 +110,9 @@ impl Plan {
         Self { jobs, problems }
     }
 
-    /// Adds what the target would refuse at a start, such as a missing program.
+    /// Adds the problems for which the target would reject a launch, such as a missing program.
     pub async fn check(&mut self, target: &dyn Target, args: &RunArgs) {
-        // An experiment that does not fit its testnet has been reported.
+        // Skip the experiments that are invalid for their testnet, which have already been reported.
         for job in self.jobs.iter().filter(|job| job.request.validate(&job.testnet).is_ok()) {
             self.problems.note(checks::ensure(&job.request.asked.experiment, &job.testnet, target.kind()));
         }
@@ -164,7 +168,8 @@ impl Job {
         [vec![&self.request.asked.experiment.origin], overrides::origins(&self.testnet)].concat()
     }
 
-    /// An override may be for some experiments of a suite only, so each of the others gets a note.
+    /// Adds a note for each override that has no effect on this job. That is not an error, because an
+    /// override may apply to only some experiments of a suite.
     fn note_missed_overrides(&mut self) {
         let missed = self.request.overrides.missed(&self.origins());
         let notes =

@@ -1,4 +1,4 @@
-//! The screen of `top`.
+//! Draws the screen of `netsplit top`.
 
 use netsplit_live_view::snapshot::{NodeState, Tone};
 use ratatui::{
@@ -15,7 +15,7 @@ const KEYS: &str = "sort: (n)ode (s)tate (h)eight (p)eers (c)pu (m)em  / filter 
 
 pub fn all(frame: &mut Frame, view: &mut View) {
     let (shown, troubles) = (view.shown(), view.troubles());
-    // Many nodes leave a quarter of the screen to each panel.
+    // Limit the table of nodes, so that each panel can have a quarter of the screen.
     let height = frame.area().height;
     let troubles_height = (troubles.len() as u16 + 1).min(height / 4);
     let table_height = (shown.len() as u16 + 1).min(height.saturating_sub(2 + troubles_height + height / 4));
@@ -85,7 +85,8 @@ fn panel(frame: &mut Frame, area: Rect, title: &str, lines: Vec<(Tone, String)>)
     );
 }
 
-/// The terminal's own palette, which fits a light background as well as a dark one.
+/// Returns the style of a tone. It uses the terminal's own palette, which suits both light and dark
+/// backgrounds.
 fn style(tone: Tone) -> Style {
     match tone {
         Tone::Plain => Style::new(),
@@ -103,7 +104,7 @@ mod tests {
     use super::*;
     use crate::cli::Sort;
 
-    /// Of 30 nodes, each is lower and busier than the one before.
+    /// Returns a view of 30 nodes, each with a lower height and a higher CPU use than the previous one.
     fn view() -> View {
         let snapshot = Snapshot {
             layout: (0..30).map(|n| Place { name: format!("q-{n}"), ..Place::default() }).collect(),

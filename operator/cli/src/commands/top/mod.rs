@@ -1,4 +1,4 @@
-//! `netsplit top`: the snapshots of the live page, in a terminal.
+//! `netsplit top`: shows the live page's snapshots in a terminal.
 
 mod draw;
 mod view;
@@ -32,9 +32,9 @@ use crate::{
 
 const REFRESH: Duration = Duration::from_millis(500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Processor use needs two samples. Output that is printed once waits this long for them.
+/// How long one-off output waits for the CPU use, which takes two samples to compute.
 const USAGE_DEADLINE: Duration = Duration::from_secs(4);
-/// Keys that may wait while the screen is drawn.
+/// The number of key presses that can be queued while the screen is drawn.
 const PENDING_KEYS: usize = 64;
 
 pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
@@ -44,7 +44,7 @@ pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
     if args.json || !io::stdout().is_terminal() || !io::stdin().is_terminal() {
         return print_once(&page, view, args.json).await;
     }
-    // Caught first, so that no signal leaves the terminal raw.
+    // Catch signals first, so that none of them leaves the terminal in raw mode.
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut terminal = ratatui::try_init().context("cannot set up the terminal")?;
     let ended = show(&mut terminal, &*handle, page, view, &interrupt).await;
@@ -88,12 +88,12 @@ async fn show(
     interrupt: &Interrupt,
 ) -> Result<()> {
     let (keys, mut typed) = mpsc::channel(PENDING_KEYS);
-    // It ends with the process.
+    // This thread runs until the process exits.
     std::thread::spawn(move || while keys.blocking_send(event::read()).is_ok() {});
     let mut snapshots = pin!(stream::unfold(page, |page| async move {
         sleep(REFRESH).await;
         let fetched = fetch(&page).await;
-        // Another operator may lead by now.
+        // After a failure, look up the page again, because another operator may have become the leader.
         let moved = if fetched.is_err() { timeout(REFRESH, handle.page()).await.ok() } else { None };
         Some((fetched, moved.and_then(Result::ok).unwrap_or(page)))
     }));

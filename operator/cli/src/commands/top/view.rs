@@ -1,4 +1,4 @@
-//! What `top` shows, and what keys do to it. Pure.
+//! The state that `netsplit top` shows, and its handling of keys. This module does no I/O.
 
 use std::ops::ControlFlow;
 
@@ -7,7 +7,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use crate::cli::Sort;
 
-/// A title that starts with `>` is aligned to the right.
+/// The title and sort key of each column. A column whose title starts with `>` is right-aligned.
 pub const COLUMNS: [(&str, Option<Sort>); 8] = [
     ("NODE", Some(Sort::Node)),
     ("ROLE", None),
@@ -23,14 +23,14 @@ const PAGE_ROWS: usize = 10;
 #[derive(Debug)]
 pub struct View {
     pub snapshot: Snapshot,
-    /// Why the snapshot is outdated.
+    /// The error of the latest fetch. If it is set, the snapshot is outdated.
     problem: Option<String>,
     pub sort: Sort,
     pub is_reversed: bool,
     pub filter: String,
-    /// Keys go into the filter.
+    /// Whether typed characters are appended to the filter.
     pub is_typing: bool,
-    /// Rows that are scrolled out at the top; drawing limits it.
+    /// The number of rows that are scrolled off the top. Drawing clamps it to the valid range.
     pub scroll: usize,
 }
 
@@ -75,7 +75,7 @@ impl View {
         (self.sort, self.scroll) = (sort, 0);
     }
 
-    /// The nodes that match the filter, the worst first.
+    /// Returns the nodes that match the filter, with the worst first unless the order is reversed.
     pub fn shown(&self) -> Vec<usize> {
         let Snapshot { layout, nodes, usage, chain, .. } = &self.snapshot;
         let wanted = self.filter.to_lowercase();
@@ -102,7 +102,7 @@ impl View {
         shown
     }
 
-    /// One for each of [`COLUMNS`].
+    /// Returns a node's cells, one for each of the [`COLUMNS`].
     pub fn cells(&self, index: usize) -> Vec<String> {
         let Snapshot { layout, nodes, usage, chain, .. } = &self.snapshot;
         let (place, node, used) = (&layout[index], &nodes[index], usage[index]);
@@ -130,7 +130,7 @@ impl View {
         }
     }
 
-    /// What follows the health in the first line.
+    /// Returns the text that follows the health in the first line.
     pub fn summary(&self) -> String {
         let Snapshot { name, chain, nodes, experiment, .. } = &self.snapshot;
         if let Some(problem) = &self.problem {
@@ -145,7 +145,7 @@ impl View {
         format!("  {name}{}  {up}/{} up{}", block.unwrap_or_default(), nodes.len(), run.unwrap_or_default())
     }
 
-    /// Faults in force, and links that are not as configured.
+    /// Returns a line for each active fault, and for each link that does not behave as configured.
     pub fn troubles(&self) -> Vec<(Tone, String)> {
         let Snapshot { faults, links, .. } = &self.snapshot;
         let faults = faults.iter().map(|fault| (Tone::Fault, format!("{}: {}", fault.state, fault.title)));

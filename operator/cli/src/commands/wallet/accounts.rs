@@ -1,4 +1,4 @@
-//! Accounts by their names, and the passphrase.
+//! Looks up and creates the wallet's named accounts, and reads the passphrase.
 
 use std::{env, io::IsTerminal as _, path::PathBuf};
 

@@ -1,4 +1,4 @@
-//! From words to what is signed.
+//! Converts the arguments of a wallet command into the action to sign.
 
 use std::{
     fs::File,

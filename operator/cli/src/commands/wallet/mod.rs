@@ -1,4 +1,4 @@
-//! `netsplit wallet`.
+//! `netsplit wallet`: uses accounts, tokens, contracts, the market and swaps on the built-in chain.
 
 mod accounts;
 mod actions;
@@ -77,7 +77,7 @@ pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
     }
 }
 
-/// Through the testnet's honest full nodes.
+/// Connects to the ledger through the testnet's honest full nodes. `pinned` selects one of them.
 pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> Result<Ledger> {
     ensure!(
         plan.chain == netsplit_spec::Chain::Netsplit,
@@ -107,7 +107,8 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
     .await?)
 }
 
-/// Waits for a transaction. What the work tells goes to standard error, above the spinner.
+/// Shows a spinner while `work` waits for a transaction. The lines that `work` reports are printed to
+/// standard error, above the spinner.
 pub async fn telling<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
     let spinner = start::spinner().with_message("waiting for its block");
     let done = work(&|line| spinner.suspend(|| eprintln!("{line}"))).await;
@@ -126,13 +127,13 @@ impl WalletArgs {
     }
 }
 
-/// Of one testnet.
+/// The wallet's connection to one testnet.
 struct User<'a> {
     target: &'a dyn Target,
     args: &'a WalletArgs,
     accounts: &'a Accounts,
     plan: TestnetPlan,
-    /// How long its first final block takes.
+    /// The extra time that the testnet's chain needs for its first final block.
     first_final: Duration,
     ledger: Ledger,
 }
@@ -165,7 +166,7 @@ impl User<'_> {
         Ok(())
     }
 
-    /// The first refund of a maker's lock brings no money back.
+    /// Warns if a refund only gave notice. The first refund of a maker's lock does not return the funds.
     async fn say_if_only_noticed(&self, id: &Hash) -> Result<()> {
         if let LockState::Noticed { refund_at } = self.ledger.lock_record(id).await?.state {
             eprintln!(

@@ -1,4 +1,4 @@
-//! What a chain holds, for the terminal.
+//! Formats blocks, transactions and the other objects of the ledger for the terminal.
 
 use k8s_openapi::jiff::Timestamp;
 use netsplit_builtin::wallet::{Found, Pending};

@@ -1,4 +1,4 @@
-//! Requests to the API server, and its errors in words for people.
+//! Makes requests to the Kubernetes API server, and turns its errors into messages for users.
 
 use std::{fmt::Debug, sync::Arc, time::Duration};
 
@@ -27,42 +27,43 @@ use super::{node_faults::node_faults, operator};
 use crate::problem::Usage;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longest wait until a deleted object is gone: pods have their grace period.
+/// How long to wait for a deleted object to disappear, which includes the grace period of pods.
 const GONE_DEADLINE: Duration = Duration::from_mins(2);
-/// And for a pod that was started again.
+/// How long to wait for a restarted pod to run again.
 const BACK_DEADLINE: Duration = Duration::from_mins(2);
-/// A deleted testnet's pods get this many seconds if they would have more than the usual ones.
+/// The grace period that a deleted testnet's pods get if their own is longer than the usual one.
 const LAST_GRACE_SECONDS: u32 = 5;
 const USUAL_GRACE_SECONDS: i64 = 10;
 const POLL: Duration = Duration::from_millis(200);
 
-/// One namespace. Cheap to clone.
+/// A client for one namespace. It is cheap to clone.
 #[derive(Clone)]
 pub struct Cluster {
     pub client: Client,
     pub namespace: String,
 }
 
-/// The minor version of Kubernetes 1.
+/// Returns the minor version of Kubernetes, such as 29 for 1.29.
 pub fn minor(version: &Info) -> Option<u32> {
-    // Some clouds add a sign to it.
+    // Some cloud providers append a `+` to the number.
     let digits: String = version.minor.chars().take_while(char::is_ascii_digit).collect();
     digits.parse().ok()
 }
 
-/// The pod of a node.
+/// Returns the name of a node's pod.
 pub fn pod_name(testnet: &str, node: &str) -> String {
     format!("{testnet}-{node}")
 }
 
-/// Connections to a port of a pod, through the API server.
+/// Returns a connector that reaches a pod's port through the API server's port forwarding.
 pub fn forwarded(pods: Api<Pod>, pod: String, port: u16) -> Connector {
     Arc::new(move || {
         let (pods, pod) = (pods.clone(), pod.clone());
         Box::pin(async move {
             let mut forwarder = pods.portforward(&pod, &[port]).await.map_err(std::io::Error::other)?;
             let stream = forwarder.take_stream(port).ok_or(std::io::ErrorKind::NotConnected)?;
-            // The forwarder runs on without its handle until either end closes; an error closes the stream.
+            // The forwarder keeps running without its handle until either end closes. An error closes the
+            // stream.
             Ok(Box::new(stream) as Box<dyn Io>)
         })
     })
@@ -79,7 +80,7 @@ impl Cluster {
         Ok(Self { client, namespace })
     }
 
-    /// Reaches a testnet's nodes through the API server.
+    /// Returns a network that reaches a testnet's nodes through the API server.
     pub fn network(&self, testnet: &str) -> Network {
         let pods = self.pods();
         let testnet = testnet.to_owned();
@@ -98,10 +99,11 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// An error of the API server as a sentence that says what to do.
+    /// Converts an error from the API server into a message that says what to do.
     pub fn explain(&self, error: kube::Error, what: &str) -> anyhow::Error {
         match &error {
-            // The kind is missing: objects that may be missing are read by `get_opt`.
+            // This 404 means that the custom resource is not installed. Objects that may be missing are read
+            // with `get_opt`.
             kube::Error::Api(status)
                 if status.code == 404
                     && status.details.as_ref().is_none_or(|details| details.name.is_empty()) =>
@@ -111,7 +113,7 @@ impl Cluster {
                     self.namespace
                 )
             }
-            // The object itself is at fault.
+            // The object itself is invalid.
             kube::Error::Api(status) if matches!(status.code, 400 | 422) => {
                 Usage(status.message.clone()).into()
             }
@@ -147,7 +149,7 @@ impl Cluster {
         api.replace(&wanted.name, &PostParams::default(), &there).await.map_err(explain).map(drop)
     }
 
-    /// Deletes that very object, and waits until it is gone.
+    /// Deletes the object with this name and UID, and waits until it is gone.
     pub async fn delete<K>(&self, api: &Api<K>, name: &str, uid: &str) -> Result<()>
     where
         K: Resource + Clone + DeserializeOwned + Debug,
@@ -156,7 +158,7 @@ impl Cluster {
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
         match api.delete(name, &params).await {
             Ok(_) => {}
-            // Gone, or another one by now.
+            // The object is already gone, or has been replaced by another one with the same name.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => return Ok(()),
             Err(error) => return Err(self.explain(error, "cannot delete the object")),
         }
@@ -170,7 +172,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Deletes a testnet with its parts, and the experiments that the command line made on it.
+    /// Deletes a testnet with its child objects, and the experiments that the command line created for it.
     pub async fn take_down(&self, name: &str) -> Result<()> {
         let grace = |pod: &Pod| pod.spec.as_ref()?.termination_grace_period_seconds;
         let has_long_shutdowns =
@@ -199,7 +201,7 @@ impl Cluster {
                 self.withdraw(chain.as_str()).await?;
             }
         }
-        // A testnet of the same name must not find them.
+        // Wait for the child objects, so that a new testnet with the same name does not find them.
         let deadline = Instant::now() + GONE_DEADLINE;
         while self.has_parts(name).await? {
             if Instant::now() >= deadline {
@@ -216,8 +218,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// A Chain's `gracePeriod` protects data, which is deleted with its testnet. An interrupted run has to end within
-    /// seconds. Only pods that are being deleted already are touched.
+    /// Shortens the grace period of the testnet's pods that are already being deleted. A Chain's
+    /// `gracePeriod` protects the nodes' data, but that data is deleted with the testnet, and an interrupted
+    /// run has to exit within seconds.
     async fn shorten_shutdowns(&self, testnet: &str) -> Result<()> {
         for Pod { metadata, .. } in self.pods_of(testnet).await? {
             let is_slow = metadata.deletion_grace_period_seconds > Some(USUAL_GRACE_SECONDS);
@@ -229,7 +232,7 @@ impl Cluster {
             };
             match self.pods().delete(&name, &params).await {
                 Ok(_) => {}
-                // It is gone or replaced, or this user may not delete pods and has to wait.
+                // The pod is gone or has been replaced, or this user may not delete pods and has to wait.
                 Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404 | 409) => {}
                 Err(error) => return Err(self.explain(error, "cannot delete a pod")),
             }
@@ -237,7 +240,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether a set, a Service or a pod of a testnet is left.
+    /// Returns whether any StatefulSet, Service or pod of the testnet still exists.
     async fn has_parts(&self, testnet: &str) -> Result<bool> {
         let ours = ListParams::default().labels(&format!("{TESTNET_LABEL}={testnet}"));
         let sets: Api<StatefulSet> = Api::namespaced(self.client.clone(), &self.namespace);
@@ -253,7 +256,7 @@ impl Cluster {
         Ok(found.map_err(|error| self.explain(error, "cannot list the pods"))?.items)
     }
 
-    /// Why a testnet does not come up, as far as its status tells.
+    /// Explains why a testnet does not start, based on its status.
     pub async fn diagnosis(&self, testnet: &str) -> String {
         let object = match self.testnets().get_opt(testnet).await {
             Ok(Some(object)) => object,
@@ -267,7 +270,8 @@ impl Cluster {
         }
     }
 
-    /// The log of the running container. The API server limits it by lines, not by bytes.
+    /// Returns at most `most` bytes from the end of the running container's log. The API server can only
+    /// select the end by lines, so the result is trimmed here.
     pub async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {
         const LINES: i64 = 10_000;
         let container = Some(NODE_CONTAINER.to_owned());
@@ -279,8 +283,8 @@ impl Cluster {
         Ok(log)
     }
 
-    /// Deletes a node's pod, and waits until its successor runs with the same data; or kills its process,
-    /// which is restarted in the same pod.
+    /// Restarts a node by deleting its pod, and waits until the new pod runs with the same data. If
+    /// `request.kill` is set, kills the node's process instead, which is then restarted in the same pod.
     pub async fn restart(&self, testnet: &str, spec: &Testnet, request: &RestartRequest) -> Result<()> {
         let names = netsplit_spec::node_names(spec);
         if !names.contains(&request.node) {
@@ -321,8 +325,8 @@ impl Cluster {
     }
 }
 
-/// The messages of the conditions that keep a testnet from running. The other conditions may be false in
-/// normal operation.
+/// Returns the messages of the conditions that prevent a testnet from running. The other conditions may be
+/// false in normal operation.
 fn obstacles(conditions: &[crd::Condition]) -> String {
     let is_one = |condition: &&crd::Condition| {
         ["Accepted", "Ready"].contains(&condition.type_.as_str())

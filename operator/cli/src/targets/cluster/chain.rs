@@ -1,4 +1,4 @@
-//! The Chain object of a testnet that the command line launches.
+//! Creates and deletes the Chain object of a testnet that the command line launches.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Makes the object, or replaces one that netsplit has made: testnets that run keep their own copy.
+    /// Creates the Chain object, or replaces one that netsplit created. Running testnets keep their own copy,
+    /// and are not affected.
     pub async fn provide(&self, wanted: &Declaration) -> Result<()> {
         let name = &wanted.name;
         let mut object = crd::Chain::of(wanted)?;
@@ -38,10 +39,10 @@ impl Cluster {
         self.chains().replace(name, &PostParams::default(), &object).await.map_err(explain).map(drop)
     }
 
-    /// Deletes the object if netsplit has made it, and no testnet names it.
+    /// Deletes the Chain object if netsplit created it and no testnet refers to it.
     pub async fn withdraw(&self, name: &str) -> Result<()> {
         let there = match self.chains().get_opt(name).await {
-            // Who may not read it has not made it.
+            // A user who may not read the object cannot have created it.
             Err(kube::Error::Api(status)) if status.code == 403 => None,
             read => read.map_err(|error| self.explain(error, "cannot read the Chain"))?,
         };

@@ -1,5 +1,6 @@
-//! Crashes a node and starts it again in its pod: its shim sends SIGKILL. To delete the pod by force would
-//! be no crash, since the node gets SIGTERM first, and could leave two nodes with one key.
+//! Crashes a node by having its shim send SIGKILL, and restarts it in the same pod. Force-deleting the pod
+//! would not be a crash, because the node would get SIGTERM first. It could also leave two nodes running with
+//! the same key.
 
 use std::{pin::pin, time::Duration};
 
@@ -13,10 +14,10 @@ use tokio::time::timeout;
 use super::{api::Cluster, run::object};
 use crate::problem::Usage;
 
-/// Longest wait for the node.
+/// How long to wait for the node to run again.
 const BACK_DEADLINE: Duration = Duration::from_mins(1);
 
-/// Has a plain Experiment kill the node, and waits until it runs again.
+/// Kills the node with an Experiment that has no expectations, and waits until the node runs again.
 pub async fn crash(cluster: &Cluster, testnet: &Testnet, node: &str) -> Result<()> {
     let experiment = plain::crash(testnet, node);
     netsplit_spec::validate(&experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
@@ -34,7 +35,8 @@ pub async fn crash(cluster: &Cluster, testnet: &Testnet, node: &str) -> Result<(
     }
 }
 
-/// Waits until the fault is healed and the node runs; fails with the operator's reasons.
+/// Waits until the fault is healed and the node is running. If the experiment ends before that, fails with
+/// the operator's reasons.
 async fn until_back(cluster: &Cluster, experiment: &str) -> Result<()> {
     let mut seen = pin!(watch_object(cluster.experiments(), experiment).default_backoff());
     loop {

@@ -1,4 +1,5 @@
-//! Whether a namespace of a cluster can run testnets, and this user with it.
+//! Checks whether a namespace of a cluster can run testnets, and whether this user has the required
+//! permissions.
 
 mod definitions;
 mod machines;
@@ -17,10 +18,12 @@ use super::{
     operator::{self, Problem, State},
 };
 
-/// Sidecars that start before the node and end after it are there from this minor version of Kubernetes 1 on.
+/// The oldest supported minor version of Kubernetes. It is the first with sidecar containers that start
+/// before the node and stop after it.
 const OLDEST_MINOR: u32 = 29;
 
-/// Group, resource, subresource, verb, and what does not work without.
+/// The required permissions. Each entry has the API group, resource, subresource and verb, followed by the
+/// commands that need the permission.
 const RIGHTS: [(&str, &str, &str, &str, &str); 12] = [
     ("netsplit.dev", "testnets", "", "create", "`up`"),
     ("netsplit.dev", "testnets", "", "delete", "`down`"),
@@ -30,7 +33,8 @@ const RIGHTS: [(&str, &str, &str, &str, &str); 12] = [
     ("", "pods", "log", "get", "`logs`"),
     ("", "pods", "proxy", "get", "each node's height in `status`"),
     ("netsplit.dev", "testnets", "", "patch", "`load`"),
-    // Streaming connections are opened by GET; API servers from 1.35 on require `create` for them, too.
+    // Streaming connections are opened with GET. Since Kubernetes 1.35, the API server also requires `create`
+    // for them.
     ("", "pods", "portforward", "get", "`load` and `top`"),
     ("", "pods", "portforward", "create", "`load` and `top`"),
     ("", "pods", "exec", "get", "`exec`"),
@@ -43,14 +47,14 @@ pub async fn examine(cluster: &Cluster) -> Vec<Check> {
         return vec![version];
     }
     let kinds = kinds(cluster).await;
-    // Without the kinds there is no schema to wait for.
+    // If the custom resources are not installed, there is no schema to compare.
     let is_installed = kinds.status == CheckStatus::Ok;
     let mut checks = vec![version, kinds];
     if is_installed {
         checks.push(definitions::examine(&cluster.client).await);
     }
     let operator = operator(cluster).await;
-    // Its pods need the image of an operator that runs.
+    // The pods of this check use the image of a running operator.
     let machines =
         if operator.status == CheckStatus::Ok { Some(machines::examine(cluster).await) } else { None };
     checks.push(operator);

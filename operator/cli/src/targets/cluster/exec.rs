@@ -1,4 +1,5 @@
-//! A command in a node's pod, on the caller's own terminal, through the API server as `kubectl exec` does it.
+//! Runs a command in a node's pod through the API server, attached to the caller's terminal, as
+//! `kubectl exec` does.
 
 use std::{
     io::{BufRead, IsTerminal as _, Read as _, Write as _},
@@ -27,24 +28,26 @@ use tokio_util::task::AbortOnDropHandle;
 use super::api::{Cluster, minor, pod_name};
 use crate::output::Verbatim;
 
-/// Bytes that are read, sent or held at once.
+/// The maximum number of bytes to read, send or buffer at a time.
 const CHUNK: usize = 16 << 10;
-/// Chunks of input that may wait for a slow network.
+/// The number of input chunks that can be queued while the network is slow.
 const PENDING: usize = 4;
-/// From this minor version of Kubernetes 1 on a command can be notified that its input has ended. Before,
+/// The first minor version of Kubernetes that can signal the end of input to a command. With older versions,
 /// kube can only close the whole connection, which loses the command's remaining output.
 const SIGNALS_END: u32 = 30;
-/// A command that still runs so long after the end of its input may be waiting for it.
+/// The delay before a hint is printed. A command that still runs this long after its input has ended may be
+/// waiting for the end of input.
 const WAITS_FOR_END: Duration = Duration::from_secs(5);
 
-/// Runs the command in the node's own container, which shares its network, its files and its user with the
-/// node. Gives the command's exit code. It has a terminal if the caller has one to both read from and write
-/// to.
+/// Runs the command in the node's own container, where it shares the node's network, files and user, and
+/// returns its exit code. The command gets a terminal if the caller's standard input and output are both
+/// terminals.
 pub async fn run(cluster: &Cluster, testnet: &str, node: &str, command: &[String]) -> Result<ExitCode> {
     let pod = pod_name(testnet, node);
     let tty = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     let signals_end = signals_end(cluster).await;
-    // A command without an input finds the end of it at once, whatever the version.
+    // If our input has already ended, attach none. The command then sees the end of input immediately, with
+    // any version of Kubernetes.
     let stdin = signals_end || tty || {
         let ours = std::io::stdin();
         !is_at_end(ours.as_fd(), &mut ours.lock())
@@ -74,7 +77,7 @@ pub async fn run(cluster: &Cluster, testnet: &str, node: &str, command: &[String
     };
     let mut printed = std::pin::pin!(printed);
     tokio::pin!(status);
-    // The two streams end after the status has come, and never if the connection broke.
+    // The output streams end only after the status has arrived, and never end if the connection is lost.
     let (status, is_printed) = tokio::select! {
         status = &mut status => (status, false),
         all = &mut printed => {
@@ -104,7 +107,8 @@ async fn signals_end(cluster: &Cluster) -> bool {
     }
 }
 
-/// Whether an input, which is read from that file, has ended. A silent one may still deliver data.
+/// Returns whether `input`, which reads from `file`, has ended. An input that has no data ready has not
+/// ended, because data may still arrive.
 fn is_at_end(file: BorrowedFd<'_>, input: &mut impl BufRead) -> bool {
     let mut files = [PollFd::new(file, PollFlags::POLLIN)];
     let is_silent = !poll(&mut files, PollTimeout::ZERO).is_ok_and(|ready| ready > 0);
@@ -112,7 +116,7 @@ fn is_at_end(file: BorrowedFd<'_>, input: &mut impl BufRead) -> bool {
     !is_silent && !input.fill_buf().is_ok_and(|read| !read.is_empty())
 }
 
-/// Prints a stream of the command to its end.
+/// Copies an output stream of the command until the stream ends.
 async fn print(
     stream: Option<impl AsyncRead + Unpin>,
     mut write: impl FnMut(&[u8]) -> std::io::Result<()>,
@@ -127,8 +131,9 @@ async fn print(
     }
 }
 
-/// Forwards our standard input until it ends. A thread of its own reads it: a read cannot be cancelled, and
-/// must not block this process when the command has ended. Without `signals_end` the command gets no end.
+/// Forwards our standard input until it ends. A separate thread reads the input, because a read cannot be
+/// cancelled and must not block this process after the command has exited. Without `signals_end`, the command
+/// never sees the end of input.
 fn feed(process: &mut AttachedProcess, signals_end: bool) -> Result<impl Future<Output = ()> + use<>> {
     let mut stdin = process.stdin().context("the command was started with a standard input")?;
     let (sender, mut chunks) = mpsc::channel::<Vec<u8>>(PENDING);
@@ -144,7 +149,7 @@ fn feed(process: &mut AttachedProcess, signals_end: bool) -> Result<impl Future<
     std::thread::Builder::new().name("stdin".to_owned()).spawn(read).context("cannot start a thread")?;
     Ok(async move {
         while let Some(chunk) = chunks.recv().await {
-            // A command that has ended reads no more.
+            // The write fails once the command has exited.
             if stdin.write_all(&chunk).await.is_err() {
                 return;
             }
@@ -181,7 +186,8 @@ fn follow_size(process: &mut AttachedProcess) -> impl Future<Output = ()> + use<
     }
 }
 
-/// Our terminal in raw mode, which forwards every key, Ctrl-C included. Dropping it restores the mode.
+/// A guard that keeps our terminal in raw mode, so that every key is forwarded, including Ctrl-C. Dropping it
+/// restores the previous mode.
 struct Raw(Termios);
 
 impl Raw {
@@ -203,7 +209,7 @@ impl Drop for Raw {
     }
 }
 
-/// The command's exit code; none if it did not run.
+/// Returns the command's exit code, or `None` if the command did not run.
 fn exit_code(status: &Status) -> Option<u8> {
     if status.status.as_deref() == Some("Success") {
         return Some(0);
@@ -253,7 +259,7 @@ mod tests {
         assert!(is_at_end(reader.as_fd(), &mut input));
     }
 
-    /// As Kubernetes 1.36 reports it.
+    /// The statuses in this test are those that Kubernetes 1.36 reports.
     #[test]
     fn the_exit_code_is_the_commands_and_there_is_none_without_a_command() {
         assert_eq!(exit_code(&status(&serde_json::json!({ "status": "Success" }))), Some(0));

@@ -1,4 +1,4 @@
-//! Faults made by hand: plain Experiments, deleted to heal them.
+//! Manual faults on Kubernetes. Each is an Experiment without expectations, and deleting it heals the fault.
 
 use std::{pin::pin, time::Duration};
 
@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{api::Cluster, operator, run::object, state::faults_of};
 use crate::problem::Usage;
 
-/// Longest wait for the proof of a fault, or for the confirmation that its links are open.
+/// How long to wait for the proof of a fault, or for the confirmation that its links are open again.
 const PROOF_DEADLINE: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -53,7 +53,7 @@ pub async fn add(cluster: &Cluster, testnet: &Testnet, request: AddFaultRequest)
     Err(why.context("the fault could not be proven, so it was healed"))
 }
 
-/// Waits for the proof; fails with what contradicts the fault.
+/// Waits until the fault is proven. If its experiment ends first, fails with the operator's reasons.
 async fn proof(cluster: &Cluster, name: &str) -> Result<Fault> {
     let mut seen = pin!(watch_object(cluster.experiments(), name).default_backoff());
     loop {
@@ -73,7 +73,7 @@ async fn proof(cluster: &Cluster, name: &str) -> Result<Fault> {
     }
 }
 
-/// Why a fault is not proven yet.
+/// Returns an error that explains why a fault has not been proven yet.
 async fn missing_proof(cluster: &Cluster, name: &str) -> anyhow::Error {
     let object = match cluster.experiments().get(name).await {
         Ok(object) => object,
@@ -138,7 +138,7 @@ async fn by_hand(cluster: &Cluster, testnet: &str) -> Result<Vec<crd::Experiment
     found.map_err(|error| cluster.explain(error, "cannot list the faults"))
 }
 
-/// What a fault does, in words.
+/// Returns a description of a fault's effect.
 pub fn describe(kind: &FaultKind) -> String {
     let shape = match kind.clone() {
         FaultKind::Partition { partition, .. } => Shape::Partition(partition),
@@ -165,7 +165,8 @@ mod tests {
         }
     }
 
-    /// What `heal` compares is what `split`, `cut` and `link` were given.
+    /// `heal` finds a fault by the arguments that were passed to `split`, `cut` or `link`, so the object must
+    /// preserve them.
     #[test]
     fn a_fault_by_hand_is_recognized_by_its_object() {
         let testnet = testnet();

@@ -10,18 +10,19 @@ use netsplit_supervisor::progress::to_event;
 use super::state::of_rfc3339;
 use crate::problem::Usage;
 
-/// Returns, for each state of an object, the events that it has not returned yet.
+/// A reader of an Experiment's successive states, which returns each event only once.
 #[derive(Debug, Default)]
 pub struct Follower {
-    /// How many events of the timeline were returned.
+    /// The number of timeline events that have been returned.
     events: usize,
-    /// The time of the last of them.
+    /// The time of the last event that was returned.
     last_ms: u64,
     waits: Vec<String>,
 }
 
 impl Follower {
-    /// The last event carries the verdict. Fails if the operator refuses the experiment.
+    /// Returns the events that are new in this state of the object. The last event of a run carries the
+    /// verdict. Fails if the operator has rejected the experiment.
     pub fn see(&mut self, object: &Experiment) -> Result<Vec<ExperimentEvent>> {
         let Some(status) = &object.status else { return Ok(Vec::new()) };
         match status.phase.as_deref() {
@@ -47,7 +48,8 @@ impl Follower {
         reasons.iter().map(note).collect()
     }
 
-    /// The state of another version cannot be read: only its end is reported.
+    /// Returns the new events of a run in progress. A state from another version of netsplit may be
+    /// unreadable, in which case the events are reported only when the run ends.
     fn go_on(&mut self, status: &ExperimentStatus) -> Result<Vec<ExperimentEvent>> {
         let state = status.state.as_deref().and_then(|state| serde_json::from_str::<State>(state).ok());
         let Some(state) = state else { return Ok(Vec::new()) };
@@ -84,7 +86,7 @@ impl Follower {
     }
 }
 
-/// The outcome of an experiment that ended before it began: only its status is known.
+/// Builds an outcome from the status alone, for an experiment that ended before its run began.
 fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome {
     let time = |time: &Option<String>| time.as_deref().map_or(0, of_rfc3339);
     let (started_ms, finished_ms) = (time(&status.started_at), time(&status.finished_at));
@@ -202,7 +204,7 @@ mod tests {
         }));
         let error = Follower::default().see(&refused).unwrap_err();
         assert!(error.is::<Usage>() && error.to_string() == "no node is called so", "{error}");
-        // One that ran and proved nothing has a verdict.
+        // An experiment that started and then became Invalid has a verdict.
         let ended = object(&serde_json::json!({
             "phase": "Invalid", "reasons": ["it broke off"], "startedAt": "2026-01-01T00:00:05Z",
             "finishedAt": "2026-01-01T00:00:07.500Z",

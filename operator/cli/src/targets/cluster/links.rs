@@ -1,4 +1,4 @@
-//! The links of a testnet from its status: counts, and the worst ones.
+//! Reads the link counts and the worst links from a testnet's status.
 
 use netsplit_proto::control::{Link, link::Measured};
 use netsplit_spec::crd::{LinkStatus, LinksStatus};

@@ -1,5 +1,5 @@
-//! Transfers by hand. They are sent from here, each over a connection that the API server forwards to its
-//! node's port, as `kubectl port-forward` does.
+//! `netsplit load` on Kubernetes. This process sends the transfers itself, over connections that the API
+//! server forwards to the nodes' ports, as `kubectl port-forward` does.
 
 use std::time::Duration;
 
@@ -29,15 +29,17 @@ use crate::{
     targets::Updates,
 };
 
-/// Reports that may wait for a slow reader.
+/// The number of progress reports that can be queued for a slow reader.
 const PENDING: usize = 64;
-/// Longest wait until the testnet's own load has ended: its transfers have that long to be finalized.
+/// How long to wait for the testnet's own load to be suspended, which includes the time for its pending
+/// transfers to be finalized.
 const MADE_WAY_WITHIN: Duration = Duration::from_secs(20);
-/// Longest time in which the mark is written again after conflicts with other writers.
+/// How long to keep retrying a write of the mark after conflicts with other writers.
 const MARKED_WITHIN: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(200);
 
-/// Returns when the transfers may begin. They end when the returned stream is dropped.
+/// Starts the load once it is allowed to begin, and returns its progress. Dropping the returned stream stops
+/// the load.
 pub async fn begin(
     cluster: &Cluster,
     testnet: &Testnet,
@@ -81,7 +83,7 @@ pub async fn begin(
     Ok(ReceiverStream::new(updates).boxed())
 }
 
-/// Sends transfers, and reports until the receiver is dropped.
+/// Sends transfers and reports the progress, until the load is over or the receiver is dropped.
 async fn send(
     slot: &LoadSlot,
     rate: u32,
@@ -101,8 +103,8 @@ async fn send(
     ended
 }
 
-/// Fails early with the reason if ports cannot be forwarded: later only refused transfers would show it. A
-/// missing pod is no error, since the other nodes take transfers.
+/// Checks that ports can be forwarded. Otherwise the problem would only show up later, as rejected transfers.
+/// A missing pod is not an error, because the other nodes can accept transfers.
 async fn may_forward(cluster: &Cluster, pod: &str, port: u16) -> Result<()> {
     match cluster.pods().portforward(pod, &[port]).await {
         Ok(forwarder) => {
@@ -114,7 +116,7 @@ async fn may_forward(cluster: &Cluster, pod: &str, port: u16) -> Result<()> {
     }
 }
 
-/// The name of this sender in a mark.
+/// Returns the name that identifies this sender in a mark.
 fn sender_here() -> String {
     let user = std::env::var("USER").unwrap_or_else(|_| "unknown".to_owned());
     let host = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
@@ -122,7 +124,8 @@ fn sender_here() -> String {
     format!("{user}@{host} ({:06x})", rand::random_range(0..1_u32 << 24))
 }
 
-/// The right to send a testnet's transfers: the mark on its object.
+/// The exclusive right to send transfers to a testnet. It is recorded as an annotation on the Testnet object,
+/// called the mark.
 struct LoadMark {
     cluster: Cluster,
     testnet: String,
@@ -130,7 +133,7 @@ struct LoadMark {
 }
 
 impl LoadMark {
-    /// Refused while another sender has the mark, and before the testnet runs.
+    /// Sets the mark. Fails if another sender owns it, or if the testnet is not running yet.
     async fn acquire(&self) -> Result<()> {
         self.write(true, |object| {
             let phase = object.status.as_ref().and_then(|status| status.phase.as_deref());
@@ -147,7 +150,7 @@ impl LoadMark {
         .await
     }
 
-    /// Renews the mark; returns when it is lost, with the reason.
+    /// Keeps renewing the mark. Returns only when the mark is lost, with the reason.
     async fn keep(&self) -> anyhow::Error {
         let mut tick = interval(LEASE / 3);
         tick.tick().await;
@@ -173,7 +176,7 @@ impl LoadMark {
         self.write(false, |object| Ok(mark_of(object).is_some_and(|mark| mark.by == self.by))).await
     }
 
-    /// Waits until the operator says that the testnet's own load has ended.
+    /// Waits until the operator reports that the testnet's own load is suspended.
     async fn until_own_load_ended(&self) -> Result<()> {
         let deadline = Instant::now() + MADE_WAY_WITHIN;
         loop {
@@ -197,7 +200,8 @@ impl LoadMark {
         }
     }
 
-    /// Sets or removes the mark if `may` allows it for the current object. Overwrites no other change.
+    /// Sets or removes the mark if `may` allows it for the current object. Never overwrites a concurrent
+    /// change.
     async fn write(&self, set: bool, may: impl Fn(&crd::Testnet) -> Result<bool>) -> Result<()> {
         let deadline = Instant::now() + MARKED_WITHIN;
         loop {

@@ -1,4 +1,4 @@
-//! A node's output, with the time at which its machine received each line.
+//! Reads a node's log from its pod, with the time at which the pod's machine received each line.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const REOPEN_AFTER: Duration = Duration::from_secs(1);
 pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
     let object = cluster.testnets().get_opt(testnet).await;
     let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
-    // Pods are listed only as a last resort: that takes another right.
+    // Pods are listed only as a last resort, because that requires another permission.
     if let Some(spec) = object.and_then(|object| object.running().ok()) {
         return Ok(Logged { nodes: netsplit_spec::node_names(&spec), spec: Some(spec) });
     }
@@ -28,10 +28,11 @@ pub async fn logged(cluster: &Cluster, testnet: &str) -> Result<Logged> {
     Ok(Logged { nodes: nodes.map(str::to_owned).collect(), spec: None })
 }
 
-/// Two requests: the answer to one that follows does not say where the past ends.
+/// Returns a node's existing lines, and then follows its log. This takes two requests, because the response
+/// to a `follow` request does not show where the existing lines end.
 pub fn read(cluster: &Cluster, testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry> {
     let log = Log { cluster: cluster.clone(), testnet: testnet.to_owned(), node: node.to_owned() };
-    // At least one, whose time says where to go on.
+    // Request at least one line, because its timestamp determines where to start following.
     let tail_lines = lines.map(|lines| i64::try_from(lines.max(1)).unwrap_or(i64::MAX));
     let past =
         Past { lines: log.request(&LogParams { tail_lines, ..LogParams::default() }), last: None, log };
@@ -61,13 +62,13 @@ struct Log {
 }
 
 impl Log {
-    /// The lines after the one of that time, as they are written: also by later containers and pods, for as long
-    /// as the testnet has the node.
+    /// Returns the lines after the timestamp `last` as they are written. Continues with later containers and
+    /// pods for as long as the node is part of the testnet.
     fn after(self, last: Option<Timestamp>) -> Updates<LogEntry> {
         let lines = Past { lines: self.follow(last), last, log: self };
         let lines = stream::try_unfold(lines, |mut past| async move {
             loop {
-                // An error is that of a pod that is gone, or has not started yet.
+                // An error means that the pod is gone or has not started yet, so the log is reopened.
                 if let Some(Ok(line)) = past.lines.next().await {
                     past.last = Some(line.at);
                     return Ok(Some((line.into(), past)));
@@ -82,15 +83,15 @@ impl Log {
         lines.boxed()
     }
 
-    /// Until the container ends.
+    /// Follows the log after the timestamp `last`, until the container exits.
     fn follow(&self, last: Option<Timestamp>) -> Updates<Stamped> {
-        // The API server takes whole seconds.
+        // The API server accepts only whole seconds.
         let since_time = last.and_then(|last| Timestamp::from_second(last.as_second()).ok());
         let lines = self.request(&LogParams { follow: true, since_time, ..LogParams::default() });
         lines.try_skip_while(move |line| ready(Ok(Some(line.at) <= last))).boxed()
     }
 
-    /// It is sent when its first line is asked for.
+    /// Returns the lines of one log request. The request is sent when the stream is first polled.
     fn request(&self, params: &LogParams) -> Updates<Stamped> {
         let params = LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..*params };
         let cluster = self.cluster.clone();
@@ -119,7 +120,8 @@ struct Stamped {
 }
 
 impl Stamped {
-    /// A line without a time is the kubelet's own, and says why there is no log.
+    /// Parses a line with a timestamp. A line without one comes from the kubelet and explains why there is no
+    /// log, so it becomes an error.
     fn read(line: &str) -> Result<Self> {
         let (time, text) = line.split_once(' ').unwrap_or((line, ""));
         let at = time.parse().ok().with_context(|| format!("cannot read the log: {line}"))?;

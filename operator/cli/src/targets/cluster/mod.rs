@@ -1,4 +1,5 @@
-//! A Kubernetes cluster: testnets and experiments are objects of one namespace; an operator reconciles them.
+//! The Kubernetes target. Testnets and experiments are objects in one namespace, and an operator reconciles
+//! them.
 
 mod api;
 mod chain;
@@ -43,22 +44,24 @@ use super::{
 };
 use crate::{problem::Usage, shutdown::Interrupt};
 
-/// How often the state is read of a testnet that starts, and of one that runs.
+/// The polling intervals for a testnet that is starting and for one that is running.
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 
-/// How long calls are repeated while the API server does not answer.
+/// How long to retry while the API server does not respond.
 const AWAY_FOR: Duration = Duration::from_secs(30);
 
 /// The testnets of one namespace of a cluster.
 pub struct Kubernetes(Cluster);
 
 impl Kubernetes {
-    /// Of the kubeconfig's current context, and its namespace unless one is given.
+    /// Connects to the cluster of the kubeconfig's current context. Uses the context's namespace if
+    /// `namespace` is `None`.
     pub async fn connect(namespace: Option<String>) -> Result<Self> {
         Cluster::connect(namespace).await.map(Self)
     }
 
-    /// Names the `kubectl` commands that do it where the nodes' data is on volumes.
+    /// Returns the error for `stop` and `start`, which are not supported on Kubernetes. It names the
+    /// `kubectl` commands that have the same effect if the nodes' data is on volumes.
     fn cannot_stop(&self, name: &str) -> anyhow::Error {
         let namespace = &self.0.namespace;
         Usage(format!(
@@ -169,7 +172,7 @@ impl Target for Kubernetes {
         _: Observe,
         interrupt: &Interrupt,
     ) -> Result<Launched> {
-        // No data of an earlier testnet is kept here.
+        // Kubernetes keeps no data from an earlier testnet, so there is nothing to resume.
         self.launch(testnet, own, interrupt).await
     }
 
@@ -219,7 +222,7 @@ impl Target for Kubernetes {
     }
 }
 
-/// Refuses a declared chain that has mistakes, or cannot run in pods.
+/// Rejects a declared chain that has errors or cannot run in pods.
 fn check_chain(testnet: &Testnet) -> Result<()> {
     let name = &testnet.name;
     netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
@@ -233,8 +236,8 @@ fn check_chain(testnet: &Testnet) -> Result<()> {
     Ok(())
 }
 
-/// The testnet's states for as long as they are read. Dropping them does not end it: no command owns a
-/// testnet of a cluster.
+/// Returns a stream that polls the testnet's state. Dropping the stream does not stop the testnet, because no
+/// command owns a testnet on Kubernetes.
 fn states(cluster: Cluster, testnet: Testnet) -> Updates<State> {
     let first_reconcile = FirstReconcile::begin();
     stream::unfold(
@@ -253,7 +256,8 @@ fn states(cluster: Cluster, testnet: Testnet) -> Updates<State> {
     .boxed()
 }
 
-/// Retries while the API server does not answer: the testnet runs on meanwhile.
+/// Reads the testnet's state. Retries while the API server does not respond, because the testnet keeps
+/// running in the meantime.
 async fn state_of(
     cluster: &Cluster,
     testnet: &Testnet,
@@ -299,11 +303,12 @@ fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
 struct Applied {
     cluster: Cluster,
     name: String,
-    /// The spec that ran when the object was found, or why it cannot be read.
+    /// The spec that was running when the object was found, or the reason why it cannot be read.
     spec: Result<Testnet, Problems>,
-    /// The `rules` that the object itself names; `spec` has them in any case.
+    /// The `rules` field as the object itself sets it. If the object sets none, `spec` still has the value
+    /// that the operator recorded.
     named_rules: Option<u32>,
-    /// UID of the Experiment that this command runs.
+    /// The UID of the Experiment that this command runs.
     running: OnceLock<String>,
 }
 
@@ -360,7 +365,7 @@ impl Handle for Applied {
             );
             return Err(Usage(why).into());
         }
-        // What cannot be changed is refused by the API server, in the words of the schema.
+        // The API server rejects changes to immutable fields, with the messages from the schema.
         self.cluster.change(wanted).await
     }
 

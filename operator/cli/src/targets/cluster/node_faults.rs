@@ -1,11 +1,11 @@
-//! Nodes that faults kill or pause, by the status of the experiments. Their pods do not show it: the
-//! container's first process is the shim, which runs on.
+//! Finds the nodes that faults have suspended, from the status of the experiments. The pods do not show a
+//! suspension, because the container's first process is the shim, which keeps running.
 
 use std::collections::BTreeMap;
 
 use netsplit_spec::{NodeFault, Testnet, crd, node_names};
 
-/// The faults that are proven now on nodes of a testnet.
+/// Returns the currently proven fault of each affected node in a testnet.
 pub fn node_faults(experiments: &[crd::Experiment], testnet: &Testnet) -> BTreeMap<String, NodeFault> {
     let names = node_names(testnet);
     let mut faults = BTreeMap::new();
@@ -23,7 +23,7 @@ pub fn node_faults(experiments: &[crd::Experiment], testnet: &Testnet) -> BTreeM
         for fault in valid.faults.iter().filter(|fault| is_proven(&fault.id)) {
             let Some((what, nodes)) = fault.kind.of_nodes() else { continue };
             for name in nodes.iter().filter_map(|node| names.get(*node)) {
-                // Of several faults the strongest counts.
+                // If several faults affect a node, the strongest one counts.
                 let strongest = faults.entry(name.clone()).or_insert(what);
                 *strongest = (*strongest).max(what);
             }

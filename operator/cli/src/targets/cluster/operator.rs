@@ -1,4 +1,5 @@
-//! Which operator looks after a namespace. Without one an object waits for ever, without a status.
+//! Finds the operator that manages a namespace. Without an operator, an object would wait forever and never
+//! get a status.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -20,41 +21,43 @@ use tokio::time::{Instant, sleep};
 use super::api::Cluster;
 use crate::problem::Usage;
 
-/// The Lease whose holder leads.
+/// The name of the Lease for leader election.
 const LEADER_LEASE: &str = "netsplit-operator";
-/// The label of the chart's objects, whatever the release is called.
+/// The label on the Helm chart's objects, regardless of the release name.
 const OURS: &str = "app.kubernetes.io/part-of=netsplit";
-/// A Lease that was renewed within this time, by the clock of this machine, has a leader.
+/// A Lease has an active leader if it was renewed within this time, according to this machine's clock.
 const FRESH: Duration = Duration::from_secs(15);
-/// A leader renews its Lease every two seconds: one that seems old by a wrong clock has changed after this.
+/// How long to wait before reading a Lease again. A leader renews its Lease every two seconds, so a Lease
+/// that only looks stale because of clock skew will have changed by then.
 const RENEWED_WITHIN: Duration = Duration::from_millis(2_500);
-/// An operator reconciles a new object at once. With the time above this is less than five seconds.
+/// How long to wait before looking for the operator, which normally reconciles a new object immediately.
+/// Together with `RENEWED_WITHIN`, this is less than five seconds.
 const SEEN_WITHIN: Duration = Duration::from_secs(2);
-/// A leader that has not reconciled an object by then will not do so.
+/// The time after which a leader that has not reconciled an object is assumed never to do so.
 const GIVE_UP: Duration = Duration::from_mins(1);
 
-/// What is known of the operator of a namespace.
+/// The state of a namespace's operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
     Leading {
         holder: String,
         namespace: String,
     },
-    /// It is installed and does not lead yet; no problem is known.
+    /// An operator is installed and has no known problem, but is not the leader yet.
     Starting {
         namespace: String,
     },
-    /// There is none, or it cannot run.
+    /// There is no operator, or it cannot run.
     Missing(Problem),
-    /// None was found, and the caller may not look everywhere.
+    /// No operator was found, but the caller could not search the whole cluster.
     Unseen(Problem),
 }
 
-/// What is wrong, and what helps.
+/// A problem with the operator, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub what: String,
-    /// Empty where `what` says it.
+    /// The fix, which is empty if `what` already includes it.
     pub fix: String,
 }
 
@@ -66,7 +69,7 @@ impl fmt::Display for Problem {
 }
 
 impl fmt::Display for State {
-    /// Why an object has not been reconciled.
+    /// Explains why an object has not been reconciled.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Leading { holder, namespace } => write!(
@@ -84,7 +87,7 @@ impl fmt::Display for State {
 /// An operator that the chart has installed.
 struct Operator {
     namespace: String,
-    /// The namespace that it looks after; none: all.
+    /// The only namespace that the operator manages, or `None` if it manages all namespaces.
     only: Option<String>,
     deployment: Deployment,
 }
@@ -102,7 +105,7 @@ impl Operator {
         self.only.as_deref().is_none_or(|only| only == namespace)
     }
 
-    /// What keeps its pods from running, where that does not pass by itself.
+    /// Returns the problem that prevents the operator's pods from running, unless it is temporary.
     async fn trouble(&self, cluster: &Cluster) -> kube::Result<Option<Problem>> {
         let (namespace, name) = (&self.namespace, self.deployment.name_any());
         let problem = |what, fix| Some(Problem { what, fix });
@@ -128,8 +131,8 @@ impl Operator {
     }
 }
 
-/// Objects of the whole cluster, or of this namespace only where the caller may not see more; and whether
-/// they are all.
+/// Lists the objects in the whole cluster, or only in this namespace if the caller may not see more. Also
+/// returns whether the list covers the whole cluster.
 async fn list<K>(cluster: &Cluster, which: &ListParams) -> kube::Result<(Vec<K>, bool)>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + DeserializeOwned + fmt::Debug,
@@ -161,7 +164,7 @@ fn is_fresh(lease: &Lease) -> bool {
     Timestamp::now().duration_since(renewed.0).unsigned_abs() < FRESH
 }
 
-/// The state of the operator of the caller's namespace.
+/// Returns the state of the operator that manages the caller's namespace.
 pub async fn state(cluster: &Cluster) -> State {
     look(cluster).await.unwrap_or_else(|error| {
         let what = format!("cannot find out whether an operator looks after namespace {}", cluster.namespace);
@@ -206,8 +209,8 @@ async fn look(cluster: &Cluster) -> kube::Result<State> {
     Ok(problem.map_or_else(|| no_operator(&cluster.namespace, &operators, is_all), State::Missing))
 }
 
-/// Whether a Lease is held by an operator of this namespace. An operator that the chart has not installed has
-/// its own Lease, and is assumed to look after every namespace.
+/// Returns whether a Lease belongs to an operator that manages this namespace. An operator that was not
+/// installed by the chart creates its own Lease, and is assumed to manage every namespace.
 fn is_for(lease: &Lease, operators: &[Operator], namespace: &str) -> bool {
     let place = lease.namespace().unwrap_or_default();
     let mut there = operators.iter().filter(|operator| operator.namespace == place).peekable();
@@ -215,7 +218,7 @@ fn is_for(lease: &Lease, operators: &[Operator], namespace: &str) -> bool {
     place == namespace || is_by_hand || there.any(|operator| operator.looks_after(namespace))
 }
 
-/// Explains that no operator looks after a namespace.
+/// Returns the state for a namespace in which no operator was found, with advice.
 fn no_operator(namespace: &str, operators: &[Operator], is_all: bool) -> State {
     let install = format!("`helm install netsplit charts/netsplit --namespace {namespace}`");
     let elsewhere: BTreeSet<&str> =
@@ -236,7 +239,7 @@ fn no_operator(namespace: &str, operators: &[Operator], is_all: bool) -> State {
     State::Missing(Problem { what, fix: format!("use `--namespace {first}`, or {install}") })
 }
 
-/// The pod of this namespace's operator, if the chart has installed it and the caller may see it.
+/// Returns the pod spec of this namespace's operator, if the chart installed it and the caller may see it.
 pub async fn pod_spec(cluster: &Cluster) -> kube::Result<Option<PodSpec>> {
     let (deployments, _) = list::<Deployment>(cluster, &ListParams::default().labels(OURS)).await?;
     let mut operators = deployments.into_iter().filter_map(Operator::of);
@@ -244,7 +247,7 @@ pub async fn pod_spec(cluster: &Cluster) -> kube::Result<Option<PodSpec>> {
     Ok(operator.and_then(|operator| operator.deployment.spec.template.spec))
 }
 
-/// Fails if an object would wait for ever, before one is made.
+/// Fails if no operator would ever reconcile a new object. Call this before creating one.
 pub async fn ensure(cluster: &Cluster) -> Result<()> {
     match state(cluster).await {
         State::Missing(problem) => Err(Usage(problem.to_string()).into()),
@@ -252,12 +255,12 @@ pub async fn ensure(cluster: &Cluster) -> Result<()> {
     }
 }
 
-/// The wait until an operator first reconciles an object.
+/// The state of a wait for an operator to reconcile an object for the first time.
 #[derive(Debug)]
 pub struct FirstReconcile {
     since: Instant,
     checked: Instant,
-    /// Why the object is not reconciled yet; empty at first.
+    /// The reason why the object has not been reconciled yet. It is empty at first.
     pub problem: String,
 }
 
@@ -266,7 +269,8 @@ impl FirstReconcile {
         Self { since: Instant::now(), checked: Instant::now(), problem: String::new() }
     }
 
-    /// Call it repeatedly until the object is reconciled. Fails if no operator will do that.
+    /// Checks the operator, and fails if no operator will reconcile the object. Call this repeatedly until
+    /// the object is reconciled.
     pub async fn wait(&mut self, cluster: &Cluster) -> Result<()> {
         if self.checked.elapsed() < SEEN_WITHIN {
             return Ok(());

@@ -1,4 +1,4 @@
-//! The live page of a cluster: the leading operator serves it on its pod's loopback.
+//! Finds the live page on Kubernetes, where the leading operator serves it on its pod's loopback interface.
 
 use anyhow::{Result, bail};
 use kube::Api;
@@ -16,7 +16,7 @@ pub async fn find(cluster: &Cluster, name: &str) -> Result<Page> {
         State::Leading { holder, namespace } => (holder, namespace),
         other => bail!("{other}"),
     };
-    // A leader is named by its pod and its start time.
+    // A leader's identity consists of its pod's name and its start time.
     let pod = holder.rsplit_once('-').map_or(holder.as_str(), |(pod, _)| pod);
     let token = match page_token(&cluster.client, &namespace).await {
         Ok(Some(token)) => Some(token.reveal().to_owned()),

@@ -1,4 +1,4 @@
-//! An Experiment that this command makes and follows.
+//! Creates an Experiment object, and follows it until its verdict.
 
 use std::{collections::BTreeMap, pin::pin, time::Duration};
 
@@ -21,14 +21,15 @@ use crate::{
     targets::{RequestedExperiment, Updates},
 };
 
-/// Events that may wait for a slow reader.
+/// The number of events that can be queued for a slow reader.
 const PENDING_EVENTS: usize = 64;
-/// How often the reason is checked while no operator has reconciled the object.
+/// How often to check why no operator has reconciled the object yet.
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// After so long without a change of the object, the operator is looked for.
+/// The time without a change to the object after which the operator's state is checked.
 const SILENT_FOR: Duration = Duration::from_secs(10);
 
-/// Makes the object; returns its UID and its events. A finished one of the same name is deleted first.
+/// Creates the Experiment, and returns its UID and its events. A finished Experiment with the same name is
+/// deleted first.
 pub async fn begin(
     cluster: &Cluster,
     testnet: &Testnet,
@@ -36,7 +37,7 @@ pub async fn begin(
     begins_with_testnet: bool,
 ) -> Result<(String, Updates<ExperimentEvent>)> {
     let experiment = &requested.experiment;
-    // Checked here, since the operator does not know the file's lines.
+    // Validate here, because the operator's errors could not name a line of the file.
     netsplit_spec::validate(experiment, testnet).map_err(|problems| Usage(problems.to_string()))?;
     netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, Some(experiment))
         .map_err(|problems| Usage(problems.to_string()))?;
@@ -65,7 +66,7 @@ pub async fn begin(
     Ok((uid, ReceiverStream::new(receiver).boxed()))
 }
 
-/// The object of an experiment, with a mark that the command line made it.
+/// Builds the object for an experiment, with a label which shows that the command line created it.
 pub fn object(experiment: &netsplit_spec::Experiment, by: &str) -> Result<crd::Experiment> {
     let mut object = crd::Experiment::of(experiment).map_err(|error| {
         Usage(format!("experiment `{}` cannot be an object of Kubernetes: {error}", experiment.name))

@@ -1,4 +1,4 @@
-//! A testnet as `netsplit status` shows it, from its object, its pods and its nodes.
+//! Builds the state that `netsplit status` shows from a testnet's object, pods and nodes.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -19,11 +19,12 @@ use super::{
     node_faults::node_faults,
 };
 
-/// How many nodes are queried at a time, and how long one may take.
+/// The number of nodes that are queried concurrently.
 const QUERIED_AT_ONCE: usize = 16;
+/// How long one node may take to respond.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a node reports of itself.
+/// The figures that a node reports about itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Metrics {
     height: u64,
@@ -66,7 +67,8 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         .collect();
     let experiments = cluster.list(&cluster.experiments()).await?;
     let faults = node_faults(&experiments, &spec);
-    // Nodes are queried once the testnet is up. One that a fault kills or pauses would not answer.
+    // Nodes are queried only once the testnet is up. A suspended node is skipped, because it would not
+    // respond.
     let is_up = matches!(phase, "running" | "degraded");
     let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name);
     let network = cluster.network(&name);
@@ -85,7 +87,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     };
     let queries: Vec<_> = plan.nodes.iter().map(|node| query(node)).collect();
     let reported: Vec<Option<Metrics>> = stream::iter(queries).buffered(QUERIED_AT_ONCE).collect().await;
-    // A caller that may not query nodes still knows from the status that each of them holds a final block.
+    // Even a caller that may not query the nodes knows from the status that each of them has a final block.
     let floor = if phase == "running" { status.final_height.unsigned_abs() } else { 0 };
     let node_state = |name: &str, pod: Option<&Pod>| match pod.map(pod_state) {
         None => "starting".to_owned(),
@@ -121,7 +123,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             image: runs.image.clone(),
             digest: runs.digest.clone(),
             exit: String::new(),
-            // The digest of an image covers them.
+            // The image's digest already covers the node's files.
             files: HashMap::new(),
         }
     };
@@ -140,7 +142,7 @@ fn phase_word(phase: Option<&str>) -> &'static str {
     }
 }
 
-/// The faults of an experiment that are not over.
+/// Returns an experiment's faults that have not been healed yet.
 pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
     let name = object.metadata.name.clone().unwrap_or_default();
     let by_hand =
@@ -179,7 +181,8 @@ pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
     active.map(fault).collect()
 }
 
-/// Queries a node through the API server. None if the caller may not, or if the node does not answer.
+/// Queries a node through the API server. Returns `None` if the caller does not have permission, or if the
+/// node does not respond.
 async fn metrics(cluster: &Cluster, pod: &str, port: u16) -> Option<Metrics> {
     let path = format!("/api/v1/namespaces/{}/pods/{pod}:{port}/proxy/metrics", cluster.namespace);
     let request = http::Request::get(path).body(Vec::new()).ok()?;
@@ -197,7 +200,8 @@ fn read_metrics(text: &str) -> Metrics {
     }
 }
 
-/// 0 for a time that the API server would not write.
+/// Converts an RFC 3339 time to Unix milliseconds. Returns 0 for a malformed time, which the API server never
+/// writes.
 pub fn of_rfc3339(text: &str) -> u64 {
     text.parse::<Timestamp>().map_or(0, unix_ms)
 }

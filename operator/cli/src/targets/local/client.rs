@@ -1,4 +1,4 @@
-//! The command line's side of the control socket.
+//! The client for a supervisor's control socket.
 
 use std::{path::Path, time::Duration};
 
@@ -11,11 +11,11 @@ use tonic::transport::{Channel, Endpoint, Uri};
 
 pub type Client = ControlClient<Channel>;
 
-/// Longest wait for an answer from a supervisor that accepts connections; it answers in microseconds unless
-/// hung.
+/// How long to wait for a response from a supervisor that accepts connections. Unless it hangs, it responds
+/// within microseconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Connects to a supervisor's socket. Fails at once when none listens.
+/// Connects to a supervisor's socket. Fails immediately if no supervisor is listening.
 pub async fn connect(socket: &Path) -> Result<Client> {
     let path = socket.to_owned();
     // The URI is never resolved: the connector decides where to go.
@@ -30,7 +30,7 @@ pub async fn connect(socket: &Path) -> Result<Client> {
     Ok(ControlClient::new(channel))
 }
 
-/// The testnet at `dir` if a supervisor answers there.
+/// Returns a client and the testnet's state, if a supervisor responds in `dir`.
 pub async fn running(dir: &TestnetDir) -> Option<(Client, State)> {
     let mut client = connect(&dir.control_socket()).await.ok()?;
     let answer = tokio::time::timeout(ANSWER_TIMEOUT, client.get_testnet(GetTestnetRequest {})).await;
@@ -38,7 +38,7 @@ pub async fn running(dir: &TestnetDir) -> Option<(Client, State)> {
     Some((client, state))
 }
 
-/// Connects to one of the supervisor's ports.
+/// Returns a connector for one of the supervisor's loopback ports.
 pub fn loopback(address: String) -> netsplit_chain_api::Connector {
     std::sync::Arc::new(move || {
         let connecting = tokio::net::TcpStream::connect(address.clone());

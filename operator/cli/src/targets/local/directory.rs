@@ -1,5 +1,5 @@
-//! Which directory a testnet gets, and what it holds. Call and use it under one
-//! [lock](netsplit_host::lock::lock_directory).
+//! Chooses a testnet's directory, and classifies its contents. Call these functions and act on their results
+//! under the same [lock](netsplit_host::lock::lock_directory).
 
 use anyhow::{Result, bail};
 use netsplit_host::{
@@ -7,21 +7,21 @@ use netsplit_host::{
     paths::{self, TestnetDir},
 };
 
-/// How many testnets of one name runs may have at a time.
+/// The maximum number of testnets with the same base name that runs can use at a time.
 const MAX_RUNS: u32 = 100;
 
-/// What a testnet's directory holds.
+/// The contents of a testnet's directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contents {
-    /// Nothing that is to be kept.
+    /// The directory contains nothing that has to be kept.
     Free,
-    /// The data of a testnet that was stopped, or that ended with its machine.
+    /// The data of a testnet that was stopped, or whose machine was shut down.
     Kept,
-    /// A testnet that runs or is on its way up or down.
+    /// A testnet that is running, starting or shutting down.
     Taken,
-    /// Files of another user; what to do about them.
+    /// The files of another user. The text says what to do about them.
     Foreign(String),
-    /// Files that are no testnet's.
+    /// Files that do not belong to a testnet.
     Unrelated,
 }
 
@@ -32,7 +32,7 @@ pub fn contents(dir: &TestnetDir) -> Result<Contents> {
     if let Some(obstacle) = paths::obstacle(&dir.root)? {
         return Ok(Contents::Foreign(obstacle));
     }
-    // The command that it ends with may still read its logs.
+    // The second lock belongs to the command that owns the testnet, which may still be reading the logs.
     if !lock::is_free(&dir.lock_file())? || !lock::is_free(&dir.ephemeral_file())? {
         return Ok(Contents::Taken);
     }
@@ -40,8 +40,8 @@ pub fn contents(dir: &TestnetDir) -> Result<Contents> {
     Ok(if is_kept { Contents::Kept } else { Contents::Free })
 }
 
-/// The directory of a testnet that a run starts for itself: that of its own name, else of `NAME-2` and so on,
-/// with the reason.
+/// Returns the directory for a testnet that a run starts. If the testnet's own name is not free, uses
+/// `NAME-2` and so on, and also returns the reason.
 pub fn for_run(name: &str) -> Result<(TestnetDir, Option<String>)> {
     let (name, why) = first_free(name, |name| contents(&TestnetDir::of(name)?))?;
     Ok((TestnetDir::of(&name)?, why))

@@ -1,4 +1,4 @@
-//! Taking a testnet down: its supervisor, then its directory.
+//! Takes a testnet down by stopping its supervisor and then removing its directory.
 
 use std::{
     fs::File,
@@ -16,9 +16,11 @@ use netsplit_proto::control::DownRequest;
 use super::{client, launch};
 use crate::problem;
 
-/// Longest wait for a supervisor to stop its nodes, apart from sidecars and a longer `gracePeriod`.
+/// How long to wait for a supervisor to stop its nodes. The time for sidecars and for a longer `gracePeriod`
+/// is added to this.
 const STOP_DEADLINE: Duration = Duration::from_secs(30);
-/// And for nodes whose supervisor was killed: the kernel ends them at once, one after the other.
+/// How long to retry removing a directory that nodes still write to. If the supervisor was killed, the kernel
+/// kills its nodes promptly, but one after another.
 const LAST_WRITES: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 
@@ -37,21 +39,21 @@ pub async fn take_down(dir: &TestnetDir, keep_data: bool) -> Result<()> {
         return Ok(());
     }
     let _locked = lock::lock_directory(&paths::make_root()?).await?;
-    // Another command may have started it again meanwhile.
+    // Another command may have started the testnet again in the meantime.
     if lock::is_free(&dir.lock_file())? { remove(dir) } else { Ok(()) }
 }
 
-/// Marks the directory for removal with its testnet.
+/// Marks the directory to be removed when its testnet stops.
 pub fn mark_ephemeral(dir: &TestnetDir) -> Result<()> {
     let path = dir.ephemeral_file();
-    // Its text is left alone: it may name the command that the testnet ends with.
+    // Do not truncate the file, which may name the command that owns the testnet.
     match File::options().create(true).append(true).open(&path) {
         Err(error) => Err(paths::not_ours(&path, error)),
         Ok(_) => Ok(()),
     }
 }
 
-/// Removes that mark, so that the nodes' data is kept.
+/// Removes the mark of [`mark_ephemeral`], so that the nodes' data is kept.
 fn mark_kept(dir: &TestnetDir) -> Result<()> {
     let path = dir.ephemeral_file();
     match std::fs::remove_file(&path) {
@@ -60,19 +62,20 @@ fn mark_kept(dir: &TestnetDir) -> Result<()> {
     }
 }
 
-/// Has the supervisor end, if one runs, and waits for it.
+/// Asks the supervisor to shut down, if one is running, and waits until it has exited.
 pub async fn end(dir: &TestnetDir) -> Result<()> {
     if let Some((mut client, _)) = client::running(dir).await {
-        // The caller removes the files. The supervisor may be ending already: only its lock counts.
+        // The caller removes the files. A lost connection is not an error, because the supervisor may already
+        // be exiting. Its lock shows when it is gone.
         match client.down(DownRequest { keep_data: true }).await {
             Err(status) if !problem::supervisor_is_gone(&status) => return Err(problem::from_status(status)),
             _ => {}
         }
     }
-    // A testnet whose spec cannot be read has to be stopped all the same.
+    // A testnet has to be stopped even if its spec cannot be read.
     let extra = launch::kept_spec(dir).map(|spec| spec.extra_shutdown_time()).unwrap_or_default();
     let deadline = Instant::now() + STOP_DEADLINE + extra;
-    // Its namespaces and nodes end with the supervisor, however it ended. Then its lock is free.
+    // The namespaces and nodes end with the supervisor, however it exits. Its lock is free after that.
     while !lock::is_free(&dir.lock_file())? {
         if Instant::now() >= deadline {
             bail!("the supervisor of `{}` does not stop: see {}", dir.name, dir.log_file().display());
@@ -82,7 +85,8 @@ pub async fn end(dir: &TestnetDir) -> Result<()> {
     Ok(())
 }
 
-/// Removes what a testnet has left: nothing but files, since its processes die with their supervisor.
+/// Removes a testnet's directory. Nothing else needs cleanup, because the testnet's processes die with their
+/// supervisor.
 pub fn remove(dir: &TestnetDir) -> Result<()> {
     let deadline = Instant::now() + LAST_WRITES;
     loop {

@@ -1,4 +1,4 @@
-//! A command in a node's network, on the caller's own terminal.
+//! Runs a command in a node's network namespace, attached to the caller's terminal.
 
 use std::{
     os::fd::{AsFd as _, AsRawFd as _},
@@ -12,14 +12,15 @@ use netsplit_links::frame;
 use netsplit_supervisor::{ExecAnswer, ExecRequest};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
-/// Returns the command's own exit code, or 128 and the signal that ended it.
+/// Runs the command and returns its exit code, or 128 plus the number of the signal that killed it.
 pub async fn run(dir: &TestnetDir, node: &str, command: &[String]) -> Result<ExitCode> {
     let path = dir.exec_socket();
     let connection = socket(AddressFamily::Unix, SockType::SeqPacket, SockFlag::SOCK_CLOEXEC, None)?;
     connect(connection.as_raw_fd(), &UnixAddr::new(&path)?)
         .with_context(|| format!("cannot reach {}", path.display()))?;
     let (stdin, stdout, stderr) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
-    // The terminal stays this process's: a Ctrl-C ends this process, and with it the command.
+    // This process keeps control of the terminal. Ctrl-C therefore kills this process, which also stops the
+    // command.
     let request = ExecRequest { node: node.to_owned(), argv: command.to_vec(), tty: false };
     frame::send(
         connection.as_fd(),

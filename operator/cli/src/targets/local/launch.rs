@@ -34,18 +34,18 @@ use crate::{
     targets::{Launched, runs_already},
 };
 
-/// Longest wait for the supervisor's socket; it is there within milliseconds unless something is wrong.
+/// How long to wait for the supervisor's socket, which normally appears within milliseconds.
 const SOCKET_DEADLINE: Duration = Duration::from_secs(20);
 const POLL: Duration = Duration::from_millis(10);
-/// Longest wait for a command that still uses the directory of a testnet that has ended.
+/// How long to wait for a command that still uses the directory of a testnet that has stopped.
 const LEFT_DEADLINE: Duration = Duration::from_secs(30);
 
-/// The commands that a testnet can end with, as its directory names them.
+/// The names of the commands that can own a testnet, as they are written to its directory.
 pub const RUN: &str = "run";
 const UP: &str = "up";
 
-/// Prepares a testnet for one run, under another name if its own is in use. With `own` the testnet ends when
-/// the stream of its states does.
+/// Prepares a testnet for one run, under another name if its own is in use. If `own` is set, the testnet
+/// stops when the stream of its states is dropped.
 pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
@@ -67,7 +67,7 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
     })
 }
 
-/// Prepares a testnet for its user. Kept data is resumed, unless `fresh`.
+/// Prepares a testnet for `netsplit up`. A stopped testnet resumes with its data, unless `fresh` is set.
 pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
@@ -123,13 +123,13 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
         if Instant::now() >= deadline {
             bail!("testnet `{}` has ended, but the command that started it goes on: end that one", dir.name);
         }
-        // A failed testnet stays for a while, so that the reason can be read: it is ended.
+        // A failed testnet lingers so that its error can be read. Stop it instead of waiting.
         down::end(dir).await?;
         tokio::time::sleep(POLL).await;
     }
 }
 
-/// The spec of a stopped testnet.
+/// Reads the spec that is stored in a testnet's directory.
 pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
     let file = dir.spec_file();
     let read = std::fs::read(&file).map_err(|error| paths::not_ours(&file, error))?;
@@ -141,7 +141,7 @@ pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
     })
 }
 
-/// Checks that the kept chain can resume with the wanted spec; prints the other differences.
+/// Checks that the stopped chain can resume with the `wanted` spec, and prints the differences if it can.
 fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Result<()> {
     let differences = changes::between(kept, wanted);
     let others: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
@@ -160,22 +160,24 @@ fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Resu
     Ok(())
 }
 
-/// A testnet that may start: the waits for other commands are over, and nothing runs yet.
+/// A testnet that is ready to start. No other command uses its directory, and none of its processes is
+/// running yet.
 pub struct Start {
     dir: TestnetDir,
     testnet: Testnet,
     since: Instant,
-    /// Held until the supervisor has its own lock.
+    /// The lock on the state directory, which is kept until the supervisor has acquired its own lock.
     lock: DirectoryLock,
-    /// The nodes have data.
+    /// Whether the nodes resume with existing data.
     resumes: bool,
-    /// The command that the testnet ends with; none if it stays.
+    /// The command that owns the testnet, or `None` if the testnet outlives the command.
     ends_with: Option<&'static str>,
     observe: Observe,
 }
 
 impl Start {
-    /// Starts the supervisor. Await it to its end: dropped halfway, it leaves a supervisor without an owner.
+    /// Starts the supervisor. Do not cancel this future, because that could leave a supervisor without an
+    /// owner.
     pub async fn begin(self) -> Result<Launched> {
         let dir = self.dir;
         std::fs::DirBuilder::new()
@@ -183,7 +185,7 @@ impl Start {
             .mode(0o700)
             .create(&dir.root)
             .map_err(|error| paths::not_ours(&dir.root, error))?;
-        // Data that was there before outlives the command in any case.
+        // Data that existed before this command is always kept afterwards.
         let passing = self.ends_with.filter(|_| !self.resumes);
         let passing = passing.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
         let testnet = self.testnet.or_rules(Some(Testnet::NEWEST_RULES));
@@ -202,7 +204,7 @@ impl Start {
         let mut supervisor = spawn(&dir)?;
         let mut client = connect(&dir, &mut supervisor).await?;
         drop(self.lock);
-        // Dropping this stream is what ends a testnet that is owned.
+        // Dropping this stream stops a testnet that the command owns.
         let own = self.ends_with.is_some();
         let states = updates(client.watch_testnet(WatchTestnetRequest { own }).await)?;
         let name = dir.name.clone();
@@ -213,7 +215,7 @@ impl Start {
     }
 }
 
-/// All checks that are possible before anything is started or removed.
+/// Runs all checks that are possible before anything is started or removed.
 pub async fn check(testnet: &Testnet) -> Result<()> {
     preflight::check(testnet)?;
     let demand = Demand {
@@ -225,13 +227,14 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
     Ok(())
 }
 
-/// The further checks of a testnet that does not resume stored data.
+/// Runs the additional checks for a testnet that does not resume from stored data.
 pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
     crate::chains::validate(testnet)
         .map_err(|mistake| Usage(format!("testnet `{}` cannot start: {mistake}", testnet.name)))
 }
 
-/// The runtime reaps the child when it has ended: a search starts thousands, which would stay as zombies.
+/// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of
+/// supervisors, which would otherwise remain as zombies.
 fn spawn(dir: &TestnetDir) -> Result<Child> {
     let exe = std::env::current_exe().context("cannot tell where netsplit itself is")?;
     let log = File::create(dir.log_file())
@@ -243,8 +246,8 @@ fn spawn(dir: &TestnetDir) -> Result<Child> {
         .stdin(Stdio::null())
         .stdout(log)
         .stderr(errors)
-        // Out of the terminal's foreground group: a Ctrl-C is for the command line, which then asks for an
-        // orderly end.
+        // Keep the supervisor out of the terminal's foreground process group. Ctrl-C then reaches only the
+        // command line, which requests a graceful shutdown.
         .process_group(0)
         .spawn()
         .context("cannot start the testnet's supervisor")
@@ -266,7 +269,7 @@ async fn connect(dir: &TestnetDir, supervisor: &mut Child) -> Result<client::Cli
     }
 }
 
-/// The end of the supervisor's log, for an error message.
+/// Returns the end of the supervisor's log, for use in an error message.
 pub fn log_tail(dir: &TestnetDir) -> String {
     const TAIL: u64 = 2_000;
     let read = || -> std::io::Result<String> {

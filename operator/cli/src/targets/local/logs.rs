@@ -1,4 +1,4 @@
-//! A node's output, also after its testnet ended without being removed.
+//! Reads a node's log file. This also works for a testnet that has stopped but has not been removed.
 
 use std::{
     collections::VecDeque,
@@ -16,7 +16,7 @@ use netsplit_host::paths::{self, TestnetDir};
 use super::launch;
 use crate::targets::{LogEntry, Logged, Updates};
 
-/// How often a followed log is looked at; the file is on this machine, so a look costs a system call.
+/// How often a followed log is polled. The file is local, so polling is cheap.
 const POLL: Duration = Duration::from_millis(200);
 
 pub fn logged(dir: &TestnetDir) -> Result<Logged> {
@@ -42,12 +42,12 @@ pub fn read(testnet: &str, node: &str, lines: Option<usize>) -> Updates<LogEntry
 }
 
 struct Log {
-    /// The last lines, where only those are wanted.
+    /// The buffered last lines, if only those were requested.
     tail: VecDeque<LogEntry>,
-    /// The rotated part, until it is read.
+    /// The rotated file, until it has been read to its end.
     before: Option<BufReader<File>>,
     file: BufReader<File>,
-    /// The latest time so far. A line without one, as of a backtrace, belongs to it.
+    /// The latest timestamp so far. A line without a timestamp, such as a line of a backtrace, gets this one.
     at: Timestamp,
     is_up_to_date: bool,
 }
@@ -114,8 +114,8 @@ impl Log {
     }
 }
 
-/// The time that a line begins with: `2026-01-31T12:00:00.5Z`, or CometBFT's `I[2026-01-31|12:00:00.500]`.
-/// That has no zone, but all nodes of a testnet have the same.
+/// Parses the timestamp at the start of a line, either as `2026-01-31T12:00:00.5Z` or as CometBFT's
+/// `I[2026-01-31|12:00:00.500]`. The latter has no time zone, but all nodes of a testnet use the same zone.
 fn time(line: &str) -> Option<Timestamp> {
     let word = line.split(' ').next()?;
     let Some((_level, rest)) = word.split_once('[') else { return word.parse().ok() };

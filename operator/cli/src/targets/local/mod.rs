@@ -1,4 +1,5 @@
-//! This machine: each testnet has a supervisor, which is called over its control socket.
+//! The target for this machine. Each testnet has a supervisor, which the command line calls over its control
+//! socket.
 
 mod client;
 mod directory;
@@ -41,7 +42,7 @@ use crate::{
     tail,
 };
 
-/// Longest wait for the first blocks of a testnet that another command is starting.
+/// How long to wait for the first blocks of a testnet that another command is starting.
 const OTHERS_START: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -132,7 +133,7 @@ impl Target for Local {
         let dir = TestnetDir::of(&launched.name)?;
         down::take_down(&dir, true).await?;
         if !launched.resumes {
-            // Only the logs of a testnet that never started are of use.
+            // Keep a testnet that never started only for its logs, and do not let it be resumed.
             down::mark_ephemeral(&dir)?;
         }
         Ok(format!("logs are kept: `netsplit logs -t {} NODE`", dir.name))
@@ -157,7 +158,7 @@ impl Target for Local {
     }
 }
 
-/// Identifies this command's run, of which there is one at a time.
+/// The random ID by which the supervisor knows this command's run. A testnet has one such run at a time.
 static RUN: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random::<u64>()));
 
 async fn found(dir: TestnetDir) -> Option<Found> {
@@ -172,21 +173,21 @@ async fn found(dir: TestnetDir) -> Option<Found> {
 struct Supervised {
     dir: TestnetDir,
     client: Client,
-    /// Known to the command that has started it.
+    /// The details of the launch, if this command started the testnet.
     started: Option<Started>,
 }
 
 #[derive(Debug)]
 struct Started {
-    /// The supervisor's process.
+    /// The supervisor's process ID.
     pid: u32,
-    /// Locked by the command that the testnet ends with.
+    /// The marker file of an ephemeral testnet, which stays locked while this command owns the testnet.
     _passing: Option<File>,
 }
 
 impl Supervised {
-    /// Waits for the first blocks if another command is just starting the testnet. If that fails, the next
-    /// call reports it.
+    /// Waits for the first blocks if another command is still starting the testnet. If the start fails, the
+    /// next call to the supervisor reports the failure.
     async fn wait_for_start(&self) -> Result<()> {
         let deadline = Instant::now() + OTHERS_START;
         loop {
@@ -226,11 +227,12 @@ impl Handle for Supervised {
 
     async fn end(&self) -> Result<()> {
         let started = self.started.as_ref().context("another command has started this testnet")?;
-        // After it was ended, another one may have been started under its name.
+        // The testnet may already have stopped, and another one may be running under its name.
         if lock::holder(&self.dir.lock_file())? != Some(started.pid) {
             return Ok(());
         }
-        // The mark is gone if `stop` was called meanwhile, and was never made if the data was there before.
+        // The marker file is gone if `stop` was called in the meantime, and was never created if the testnet
+        // resumed with existing data.
         let keep_data = !self.dir.ephemeral_file().exists();
         down::take_down(&self.dir, keep_data).await
     }
@@ -262,7 +264,8 @@ impl Handle for Supervised {
                 let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
                 return answered(self.client.clone().change(ChangeRequest { testnet }).await).map(drop);
             }
-            // A command that shows the testnet would lose it.
+            // An ephemeral testnet is not restarted, because the foreground command that owns it would lose
+            // it.
             Some(Takes::Restart) if !self.dir.ephemeral_file().exists() => {
                 return self.restart_with(wanted).await;
             }

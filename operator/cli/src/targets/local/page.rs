@@ -1,4 +1,4 @@
-//! The live page of a testnet on this machine, and the Prometheus and Grafana beside it.
+//! Finds the addresses of a local testnet's live page, Prometheus and Grafana.
 
 use std::{
     ffi::OsStr,
@@ -12,9 +12,10 @@ use netsplit_proto::control::GetPageRequest;
 use super::client::Client;
 use crate::{problem, targets::Page};
 
-/// Where Grafana's packages install it.
+/// The directory in which Grafana's Linux packages install it.
 const PACKAGE_HOME: &str = "/usr/share/grafana";
-/// Where they put the plugins that come with it. Since Grafana 13.2 the data source for Prometheus is one.
+/// The directory in which those packages install the bundled plugins. Since Grafana 13.2, the Prometheus data
+/// source is one of them.
 const PACKAGE_PLUGINS: &str = "/var/lib/grafana/plugins-bundled";
 
 pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
@@ -42,7 +43,7 @@ pub async fn find(dir: &TestnetDir, mut client: Client) -> Result<Page> {
     })
 }
 
-/// The folder that the `grafana` of this PATH is installed in, else that of the packages.
+/// Returns the home directory of the `grafana` on this `PATH`, or the packages' default if there is none.
 fn grafana_home(path: &OsStr) -> PathBuf {
     let programs =
         std::env::split_paths(path).filter_map(|folder| folder.join("grafana").canonicalize().ok());
@@ -51,14 +52,15 @@ fn grafana_home(path: &OsStr) -> PathBuf {
     homes.find(|home| home.join("conf/defaults.ini").is_file()).unwrap_or_else(|| PACKAGE_HOME.into())
 }
 
-/// Names the program itself where it can. The packages' wrapper is in /usr/sbin, which a user's PATH may lack,
-/// and splits paths at their spaces.
+/// Returns the shell command that starts Grafana. It names the binary directly if possible, because the
+/// packages' wrapper script splits paths at spaces, and is in `/usr/sbin`, which may not be on a user's
+/// `PATH`.
 fn grafana_command(home: &Path, package_plugins: &Path, settings: &Path) -> String {
     let own = home.join("bin/grafana");
     let program = if own.is_file() { shell_word(&own) } else { "grafana".to_owned() };
     let command =
         format!("{program} server --homepath {} --config {}", shell_word(home), shell_word(settings));
-    // Some packages move the plugins away from where Grafana looks by itself.
+    // Some packages move the plugins out of the directory in which Grafana looks by default.
     if package_plugins.is_dir() && !home.join("data/plugins-bundled").is_dir() {
         return format!("{command} cfg:default.paths.bundled_plugins={}", shell_word(package_plugins));
     }
@@ -82,12 +84,13 @@ mod tests {
 
     use super::*;
 
-    /// Lays out a Grafana whose program prints its arguments.
+    /// Installs a fake Grafana whose program prints its arguments.
     fn install(home: &Path) {
         fs::create_dir_all(home.join("bin")).unwrap();
         fs::create_dir_all(home.join("conf")).unwrap();
         fs::write(home.join("conf/defaults.ini"), "").unwrap();
-        // Written by another process: a file that this one has open cannot be run by a test beside it.
+        // Let another process write the file. If this process had it open for writing, a process that a
+        // concurrent test forks could inherit the descriptor, and executing the file would fail.
         let write = r#"printf '#!/bin/sh\nprintf "%%s|" "$@"\n' >"$0" && chmod +x "$0""#;
         assert!(
             Command::new("sh").args(["-c", write]).arg(home.join("bin/grafana")).status().unwrap().success()

@@ -1,10 +1,10 @@
-//! A user with the installed program, an empty folder and no testnet.
+//! The environment of a new user, who has the installed program, an empty directory and no testnet.
 
 use std::{env, ffi::OsStr, path::Path, process::Command};
 
 use tempfile::TempDir;
 
-/// Where the user works. It is also their home, and holds their testnets.
+/// The user's working directory. It is also their home directory, and contains their testnets.
 pub struct Folder(TempDir);
 
 impl Folder {
@@ -16,7 +16,8 @@ impl Folder {
         self.0.path()
     }
 
-    /// `$NETSPLIT_BIN` is the folder of another build.
+    /// Returns a `netsplit` command that runs in this directory. Set `$NETSPLIT_BIN` to the directory of
+    /// another build to test that build.
     pub fn netsplit(&self, arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Command {
         let built = env!("CARGO_BIN_EXE_netsplit");
         let program =

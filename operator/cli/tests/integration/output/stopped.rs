@@ -1,4 +1,4 @@
-//! What commands print while no testnet runs.
+//! Snapshot tests of what commands print while no testnet is running.
 
 use std::fs;
 

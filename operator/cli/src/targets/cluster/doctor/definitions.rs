@@ -1,8 +1,9 @@
-//! Whether the cluster's custom resource definitions have every field that this program knows. The API server
-//! drops a field that its definition lacks, and Helm 4 overwrites definitions with those of an older chart.
+//! Checks whether the cluster's custom resource definitions have every field that this program knows. The API
+//! server drops any field that is missing from a definition, and Helm 4 can overwrite the definitions with
+//! those of an older chart.
 //!
-//! The schemas come from `/openapi/v3`, which every user may read; the definitions themselves would need a
-//! right in the whole cluster.
+//! The schemas come from `/openapi/v3`, which every user may read. Reading the definitions themselves would
+//! require a cluster-wide permission.
 
 use anyhow::{Context as _, Result};
 use kube::{Client, Resource as _};
@@ -14,7 +15,7 @@ use super::check;
 
 const NAME: &str = "definitions";
 const APPLY: &str = "kubectl apply --server-side --force-conflicts -f charts/netsplit/crds";
-/// How many missing fields are named; the others are counted.
+/// The maximum number of missing fields to list. The others are only counted.
 const NAMED: usize = 3;
 
 /// Compares the cluster's definitions with this program's.
@@ -59,17 +60,18 @@ fn known_kinds() -> Result<Vec<Kind>> {
     Ok(kinds)
 }
 
-/// What the cluster lacks.
+/// The fields and kinds that are missing from the cluster's schemas.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Comparison {
-    /// Such as `Experiment.spec.faults[].disk`. The fields within a missing one are not listed.
+    /// The paths of the missing fields, such as `Experiment.spec.faults[].disk`. The children of a missing
+    /// field are not listed.
     missing_fields: Vec<String>,
-    /// The kinds of which the document has no schema.
+    /// The kinds for which the OpenAPI document has no schema.
     unpublished: Vec<String>,
 }
 
-/// Compares spec and status of each kind with the OpenAPI document of its group and version. Fields that only
-/// the cluster has do no harm: they are those of a newer release.
+/// Compares the spec and status of each kind with the OpenAPI document of its group and version. Fields that
+/// only the cluster has are harmless, because they come from a newer release.
 fn compare(known: &[Kind], document: &Value) -> Comparison {
     let mut comparison = Comparison::default();
     for kind in known {
@@ -93,7 +95,8 @@ fn published_schema<'a>(document: &'a Value, kind: &str) -> Option<&'a Value> {
     document["components"]["schemas"].as_object()?.values().find(describes_kind)
 }
 
-/// The field itself if the published object at `parent` would drop it, else what is missing within it.
+/// Returns the field's own path if the published schema of its parent would drop it. Otherwise returns the
+/// paths of its missing children.
 fn missing_of_field(parent: &str, name: &str, known: &Value, published_parent: &Value) -> Vec<String> {
     let path = format!("{parent}.{name}");
     match published_parent["properties"].get(name) {
@@ -155,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// The document of a cluster that has this program's definitions.
+    /// Returns the OpenAPI document of a cluster that has this program's definitions.
     fn document() -> Value {
         let mut document = json!({});
         for Kind { name, mut schema } in known_kinds().unwrap() {
@@ -166,7 +169,7 @@ mod tests {
         document
     }
 
-    /// The schema at a path such as `Testnet/properties/spec`.
+    /// Returns the schema at a path such as `Testnet/properties/spec`.
     fn schema<'a>(document: &'a mut Value, path: &str) -> &'a mut Value {
         document.pointer_mut(&format!("/components/schemas/dev.netsplit.v1alpha1.{path}")).unwrap()
     }

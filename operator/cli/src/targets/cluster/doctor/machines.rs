@@ -1,5 +1,6 @@
-//! Whether the probes of faults pass between two machines of the cluster. A firewall that drops them lets the chain
-//! run, and makes every run Invalid. Two short-lived pods with the operator's image try it.
+//! Checks whether the UDP probes that prove faults can pass between two machines of the cluster. If a
+//! firewall drops them, the chain still works but every run is Invalid. The check uses two short-lived pods
+//! with the operator's image.
 
 use std::time::Duration;
 
@@ -24,19 +25,20 @@ use super::{
 };
 
 const NAME: &str = "machines";
-/// The label of the pods; its value tells one `doctor` from another.
+/// The label of the test pods. Its value identifies one invocation of `doctor`.
 const LABEL: &str = "netsplit.dev/doctor";
-/// For each pod, whose machine may have to pull the image. Both together are within [`echo::LIFE`].
+/// How long to wait for each pod, whose machine may have to pull the image. The waits for both pods together
+/// fit within [`echo::LIFE`].
 const PATIENCE: Duration = Duration::from_secs(50);
 const POLL: Duration = Duration::from_millis(200);
-/// An older pod is left from a `doctor` that was killed.
+/// The age at which a test pod is assumed to be left over from a `doctor` that was killed.
 const LEFT_AFTER: Duration = Duration::from_mins(10);
 
-/// What was found out.
+/// The result of the check.
 #[derive(Debug, PartialEq, Eq)]
 enum Found {
     OneMachine,
-    /// From which machine to which, as words.
+    /// The probes passed. `way` names the source and the destination machine.
     Passes {
         way: String,
     },
@@ -67,7 +69,8 @@ pub async fn examine(cluster: &Cluster) -> Check {
 }
 
 async fn find(cluster: &Cluster) -> Result<Found> {
-    // The role `edit` may not list machines: then the scheduler tells.
+    // The role `edit` may not list machines. In that case, the scheduler reveals whether there is a second
+    // one.
     let machines = Api::<Node>::all(cluster.client.clone()).list(&ListParams::default()).await;
     if machines.is_ok_and(|machines| machines.iter().filter(|machine| takes_pods(machine)).count() == 1) {
         return Ok(Found::OneMachine);
@@ -82,7 +85,8 @@ async fn find(cluster: &Cluster) -> Result<Found> {
     found
 }
 
-/// Also a machine that is cordoned or not ready has a taint.
+/// Returns whether pods can be scheduled on a machine. Checking the taints also covers machines that are
+/// cordoned or not ready.
 fn takes_pods(machine: &Node) -> bool {
     let mut taints = machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     taints.all(|taint| taint.effect == "PreferNoSchedule")
@@ -104,7 +108,7 @@ impl Trial<'_> {
         read(&echoing, &asking)
     }
 
-    /// Makes a pod, and waits until it is as wanted.
+    /// Creates a pod, and waits until `is_wanted` is true for it.
     async fn start(&self, role: &str, args: &[&str], is_wanted: impl Fn(&Pod) -> bool) -> Result<Pod> {
         let pods = self.cluster.pods();
         let name = self.cluster.create(&pods, &self.pod(role, args)?).await?.name_any();
@@ -131,7 +135,8 @@ impl Trial<'_> {
         }
     }
 
-    /// It satisfies the restricted Pod Security Standard, and quotas that ask for limits.
+    /// Builds a test pod. The pod satisfies the restricted Pod Security Standard, and quotas that require
+    /// resource limits.
     fn pod(&self, role: &str, args: &[&str]) -> Result<Pod> {
         let operator = self.operator.containers.first().context("the operator's pod has no container")?;
         let args = [&[echo::COMMAND], args].concat();
@@ -143,7 +148,7 @@ impl Trial<'_> {
         let pod = json!({
             "metadata": {
                 "name": format!("netsplit-doctor-{}-{role}", self.id),
-                // NetworkPolicies treat it as they treat a node.
+                // The second label makes NetworkPolicies treat this pod like a testnet's node.
                 "labels": { LABEL: self.id, "app.kubernetes.io/name": "netsplit-node" },
             },
             "spec": {
@@ -173,11 +178,11 @@ impl Trial<'_> {
         serde_json::from_value(pod).context("cannot write a pod")
     }
 
-    /// Deletes its own pods, and those that are left from others.
+    /// Deletes the pods of this check, and those that earlier checks left behind.
     async fn tidy(&self) -> kube::Result<()> {
         let pods = self.cluster.pods();
         let found = match pods.list(&ListParams::default().labels(LABEL)).await {
-            // This caller has made none.
+            // A user who may not list pods has not created any.
             Err(kube::Error::Api(status)) if status.code == 403 => return Ok(()),
             found => found?,
         };
@@ -192,7 +197,7 @@ impl Trial<'_> {
     }
 }
 
-/// The result, from the asking pod once it has ended or cannot be scheduled.
+/// Reads the result from the asking pod, which must have terminated or be unschedulable.
 fn read(echoing: &Pod, asking: &Pod) -> Result<Found> {
     let Some(end) = end(asking) else { return Ok(Found::OneMachine) };
     let machine = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default();
@@ -218,14 +223,15 @@ fn end(pod: &Pod) -> Option<&ContainerStateTerminated> {
     pod.status.as_ref()?.container_statuses.as_ref()?.first()?.state.as_ref()?.terminated.as_ref()
 }
 
-/// The scheduler's message, if it has found no machine.
+/// Returns the scheduler's message if it found no machine for the pod.
 fn unschedulable(pod: &Pod) -> Option<&str> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let found = conditions.iter().find(|condition| condition.reason.as_deref() == Some("Unschedulable"))?;
     found.message.as_deref()
 }
 
-/// Only the first pod's machine could take it. Another one that is merely full would take a testnet's pods later.
+/// Returns whether the first pod's machine is the only one that could run this pod. That is not the case if
+/// another machine is merely full, because it could run a testnet's pods later.
 fn has_no_other_machine(pod: &Pod) -> bool {
     let is_full = |why: &str| why.contains("Insufficient") || why.contains("Too many pods");
     unschedulable(pod).is_some_and(|why| why.contains("anti-affinity") && !is_full(why))

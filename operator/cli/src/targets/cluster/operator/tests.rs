@@ -1,4 +1,4 @@
-//! Clusters with and without operators, as their API servers show them.
+//! Tests the detection of operators against mock API servers.
 
 use std::convert::Infallible;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// What an API server has, and whether the caller may see all of it.
+/// The objects of a mock API server, and whether the caller may see all of them.
 #[derive(Clone, Default)]
 struct Server {
     leases: Vec<Value>,
@@ -35,7 +35,7 @@ impl Server {
         (200, json!({ "kind": kind, "apiVersion": "v1", "metadata": {}, "items": items }))
     }
 
-    /// What is known of the operator of the namespace `default`.
+    /// Returns the state of the operator for the namespace `default`.
     async fn state(self) -> State {
         let answer = move |request: Request<Body>| {
             let (code, body) = self.answer(request.uri().path());
@@ -47,7 +47,7 @@ impl Server {
     }
 }
 
-/// Of an operator that the chart has installed: it goes with its Deployment.
+/// Returns the Lease of an operator that the chart installed, which is owned by the operator's Deployment.
 fn lease(namespace: &str, renewed: Timestamp) -> Value {
     let owner = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": "netsplit", "uid": "1" });
     json!({
@@ -96,7 +96,7 @@ async fn an_operator_of_the_whole_cluster_looks_after_every_namespace() {
     let leads = State::Leading { holder: "netsplit-0".to_owned(), namespace: "netsplit".to_owned() };
     let leases = vec![lease("netsplit", Timestamp::now())];
     assert_eq!(Server { leases, ..led.clone() }.state().await, leads);
-    // Its last holder is dead, and its successor on its way.
+    // The previous leader is dead, and its successor is starting.
     let leases = vec![lease("netsplit", Timestamp::UNIX_EPOCH)];
     let starts = State::Starting { namespace: "netsplit".to_owned() };
     assert_eq!(Server { leases, pods: vec![pod("ContainerCreating")], ..led.clone() }.state().await, starts);
@@ -116,7 +116,7 @@ async fn an_operator_that_the_caller_may_not_see_is_not_missing() {
     assert!(matches!(Server::default().state().await, State::Missing(_)));
     let closed = Server { is_closed: true, ..Server::default() };
     assert!(matches!(closed.clone().state().await, State::Unseen(_)));
-    // By other means than the chart's.
+    // This operator was installed without the chart.
     let leases = vec![lease("default", Timestamp::now())];
     assert!(matches!(Server { leases, ..closed }.state().await, State::Leading { .. }));
 }
