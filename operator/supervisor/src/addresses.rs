@@ -1,5 +1,5 @@
-//! The addresses at which this machine reaches a testnet's nodes. They stay the same while they are free,
-//! since users write them into Prometheus' configuration.
+//! The addresses at which this machine reaches a testnet's nodes. They stay the same across restarts as long
+//! as they are free, because users write them into their Prometheus configuration.
 
 use std::{collections::BTreeMap, io::ErrorKind, net::Ipv4Addr, ops::Range, path::Path};
 
@@ -7,21 +7,23 @@ use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
-/// Below what kernels hand out by themselves (from 32768 on), and below the node ports of Kubernetes.
+/// The range of derived ports. It is below the kernel's ephemeral ports, which start at 32768, and below the
+/// node ports of Kubernetes.
 const PORTS: Range<u16> = 20_000..30_000;
-/// Derived ports that are tried for a service before it gets any free port.
+/// The number of derived ports to try for a service before falling back to any free port.
 const TRIES: u32 = 16;
 
-/// The addresses of the testnet's last start. Without its folder they are derived from its name again.
+/// The addresses that the testnet used when it last started. If its directory has been removed, they are
+/// derived from its name again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addresses {
-    /// Number of its block of addresses; only root's has one.
+    /// The number of the testnet's address block. Only a testnet that root starts has one.
     #[serde(default)]
     pub block: Option<u8>,
-    /// Loopback ports, by `NODE/SERVICE`.
+    /// The loopback ports, keyed by `NODE/SERVICE`.
     #[serde(default)]
     ports: BTreeMap<String, u16>,
-    /// Ports that the user has fixed, and that no other service may take.
+    /// The ports that the user has chosen explicitly, which no other service may use.
     #[serde(skip)]
     pub reserved: Vec<u16>,
 }
@@ -42,14 +44,14 @@ impl Addresses {
         std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
     }
 
-    /// The block of addresses to request.
+    /// Returns the address block to request.
     pub fn block_of(&self, testnet: &str) -> u8 {
         let [derived, ..] = number(testnet).to_le_bytes();
         self.block.unwrap_or(derived)
     }
 
-    /// Listens on the loopback port of a node's service, and remembers it. A `fixed` port is never replaced by
-    /// another one.
+    /// Listens on the loopback port of a node's service, and remembers the port. A `fixed` port is never
+    /// replaced by another one.
     pub async fn listen(
         &mut self,
         testnet: &str,
@@ -80,14 +82,14 @@ impl Addresses {
     }
 }
 
-/// The derived ports of one service of a node, in the order in which they are tried.
+/// Returns the derived ports for one service of a node, in the order in which to try them.
 fn derived(testnet: &str, key: &str) -> impl Iterator<Item = u16> + use<> {
     let name = format!("{testnet}/{key}");
     let width = u64::from(PORTS.end - PORTS.start);
     (0..TRIES).map(move |attempt| PORTS.start + (number(&format!("{name}/{attempt}")) % width) as u16)
 }
 
-/// Evenly spread, and the same in every version.
+/// Hashes a text. The result is evenly distributed, and the same in every version of netsplit.
 fn number(text: &str) -> u64 {
     netsplit_spec::seed_of(text)
 }

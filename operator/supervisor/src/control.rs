@@ -1,4 +1,4 @@
-//! The control socket's service.
+//! The gRPC service on the supervisor's control socket.
 
 use std::{os::unix::fs::PermissionsExt as _, pin::Pin, sync::Arc, time::Duration};
 
@@ -23,10 +23,10 @@ use super::{
 };
 use crate::{progress, selector};
 
-/// How often watchers get a changed state.
+/// How often the state is checked for changes to send to watchers.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
 
-/// Events that may wait for a slow reader.
+/// The number of events that can be queued for a slow reader.
 const PENDING_EVENTS: usize = 64;
 
 type Events<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -51,7 +51,8 @@ struct Service {
     runs: Runs,
 }
 
-/// Requests the testnet's end when the stream that owns it is dropped, for whatever reason.
+/// A guard that requests the testnet's shutdown when the stream that owns the testnet is dropped, for any
+/// reason.
 struct Owner(Shutdown);
 
 impl Drop for Owner {
@@ -145,7 +146,7 @@ impl Control for Service {
         let request = request.into_inner();
         let documents = netsplit_spec::parse(&request.document, &request.file)
             .map_err(|problems| Status::invalid_argument(problems.to_string()))?;
-        // The file may hold a testnet too, but the running one counts.
+        // The file may also define a testnet, but the experiment uses the running one.
         let mut meant = documents.into_iter().filter_map(|document| match document {
             Document::Experiment(one) if request.name.is_empty() || one.name == request.name => Some(one),
             _ => None,
@@ -225,7 +226,7 @@ impl Control for Service {
     async fn scale(&self, request: Request<ChangeRequest>) -> Result<Response<ChangeResponse>, Status> {
         self.ready().await?;
         let (testnet, wanted) = (Arc::clone(&self.testnet), wanted(request)?);
-        // In its own task, so that a caller that is gone leaves nothing half done.
+        // Scale in a separate task, so that a caller who disconnects does not leave the change half done.
         tokio::spawn(async move { testnet.scale(wanted).await }).await.map_err(failed)?.map_err(failed)?;
         Ok(Response::new(ChangeResponse {}))
     }
@@ -248,7 +249,8 @@ impl Service {
     }
 }
 
-/// What a job sends, converted, then its error if it failed. The job's channel closes with the reader's.
+/// Runs a job, and returns a stream of its converted messages, followed by its error if it fails. The job's
+/// channel is closed when the reader drops the stream.
 fn stream_of<T, W, J>(job: impl FnOnce(mpsc::Sender<T>) -> J, convert: fn(T) -> Result<W>) -> Events<W>
 where
     T: Send + 'static,

@@ -1,5 +1,5 @@
-//! The socket over which `netsplit exec` hands its standard streams: the command then reads and writes the
-//! caller's own terminal, and nothing is copied in between.
+//! The socket over which `netsplit exec` passes its standard streams. The command then uses the caller's
+//! terminal directly, so no data has to be copied.
 
 use std::{
     os::fd::{AsFd as _, AsRawFd as _, FromRawFd as _, OwnedFd},
@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::testnet::Testnet;
 
-/// Pause after a failed accept (out of file descriptors), so that it does not spin.
+/// The pause after a failed `accept`, for example when file descriptors run out. It prevents a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -32,7 +32,8 @@ pub enum ExecAnswer {
     Refused(String),
 }
 
-/// Serves on a thread of its own for as long as the process lives: a SEQPACKET socket is not among tokio's.
+/// Serves the socket until the process exits. It uses a separate thread, because tokio does not support
+/// `SOCK_SEQPACKET` sockets.
 pub fn serve(testnet: &Arc<Testnet>) -> Result<()> {
     let path = testnet.dir.exec_socket();
     let listener = socket(AddressFamily::Unix, SockType::SeqPacket, SockFlag::SOCK_CLOEXEC, None)
@@ -86,7 +87,8 @@ async fn answer(testnet: &Testnet, connection: Arc<OwnedFd>) -> Result<()> {
             Ok(exit) => ExecAnswer::Ended(exit),
             Err(error) => ExecAnswer::Refused(error.to_string()),
         },
-        // The caller sends one request only, so here it is gone. Dropping the exec ends the command.
+        // The caller sends only one request, so this means that it has disconnected. Dropping the `exec`
+        // future stops the command.
         _ = receive(&connection) => return Ok(()),
     };
     let answer = serde_json::to_vec(&answer)?;

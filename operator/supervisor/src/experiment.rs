@@ -1,4 +1,5 @@
-//! Experiments on this machine: their state is a file, their events go to the command line.
+//! Runs experiments on this machine. Their state is saved to a file, and their events are sent to the command
+//! line.
 
 use std::{
     collections::HashMap,
@@ -24,7 +25,7 @@ use super::memory::OutOfMemory;
 use super::testnet::Testnet;
 use crate::progress;
 
-/// Why a run is to end early; empty until that is requested.
+/// The reason for ending a run early. It is unset until that is requested.
 type EndReason = Arc<OnceLock<String>>;
 
 /// The runs that can be ended early, by the name that their callers gave them.
@@ -32,17 +33,18 @@ type EndReason = Arc<OnceLock<String>>;
 pub struct Runs(Arc<Mutex<HashMap<String, EndReason>>>);
 
 impl Runs {
-    /// Lists a run until the result is dropped.
+    /// Registers a run until the returned guard is dropped.
     pub fn begin(&self, run: String) -> Listed {
         let end = EndReason::default();
         self.0.lock().insert(run.clone(), Arc::clone(&end));
         Listed { runs: self.clone(), run, end }
     }
 
-    /// Ends a run; returns whether there is one of that name. Those without a name cannot be ended.
+    /// Asks a run to end, and returns whether a run with that name exists. A run with an empty name cannot be
+    /// ended.
     pub fn end(&self, run: &str, reason: String) -> bool {
         let end = self.0.lock().get(run).filter(|_| !run.is_empty()).cloned();
-        // The first reason stays.
+        // If a reason is already set, it is kept.
         end.inspect(|end| drop(end.set(reason))).is_some()
     }
 }
@@ -60,7 +62,7 @@ impl Drop for Listed {
     }
 }
 
-/// Runs the experiment to its verdict, as [`experiment::run`].
+/// Runs the experiment until its verdict, using [`experiment::run`].
 pub async fn run(
     testnet: Arc<Testnet>,
     valid: ValidExperiment,
@@ -76,16 +78,16 @@ pub async fn run(
     Box::pin(experiment::run(testnet.session(), valid, None, journal, events)).await
 }
 
-/// With fewer free bytes a disk counts as full: a node reserves some MiB at once when it begins a new file, and
-/// fails while smaller writes still succeed.
+/// The free space below which a disk counts as full. A node reserves several MiB when it starts a new file,
+/// so it can fail while smaller writes still succeed.
 const LEAST_FREE: u64 = 8 << 20;
 
-/// The state in one file, replaced as a whole.
+/// A journal that stores the state in one file, and replaces the whole file on each save.
 struct File {
     path: PathBuf,
     end: EndReason,
-    /// Why the file, or anything, could not be written once. Nodes write to the same disk, so the chain is
-    /// not to blame for their failures.
+    /// The first failure to write the file, or the first sign of a full disk. The nodes write to the same
+    /// disk, so their failures must not be blamed on the chain afterwards.
     problem: Option<String>,
     memory: OutOfMemory,
 }
@@ -115,7 +117,7 @@ impl Journal for File {
     }
 }
 
-/// Progress as a message to the command line.
+/// Converts an experiment's progress into a message for the command line.
 pub fn to_event(progress: Progress) -> Result<ExperimentEvent> {
     Ok(match progress {
         Progress::Waits => ExperimentEvent {
@@ -147,7 +149,7 @@ mod tests {
         assert!(!runs.end("one", "late".to_owned()) && runs.end("other", "now".to_owned()));
     }
 
-    /// A missing folder stands for a full disk.
+    /// A missing directory simulates a full disk.
     #[tokio::test]
     async fn a_state_that_cannot_be_saved_invalidates_the_run() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Loopback ports of this machine that lead to the nodes' API and HTTP ports, whose addresses only exist
+//! Forwards loopback ports of this machine to the nodes' API and HTTP ports, whose addresses exist only
 //! inside the testnet's own network.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -11,12 +11,14 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Connections forwarded to one port at a time; a further one waits in the listener's backlog.
+/// The maximum number of concurrent connections to one port. Further connections wait in the listener's
+/// backlog.
 const MAX_CONNECTIONS: usize = 128;
-/// Pause after a failed accept (out of file descriptors), so that it does not spin.
+/// The pause after a failed `accept`, for example when file descriptors run out. It prevents a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Forwards what comes in to `port` of `node` for as long as `tasks` live.
+/// Forwards the listener's connections to `port` of `node` until `tasks` is shut down. Returns the listener's
+/// address.
 pub fn forward(
     tasks: &mut JoinSet<()>,
     listener: TcpListener,

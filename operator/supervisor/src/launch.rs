@@ -1,5 +1,5 @@
-//! What the nodes of this machine are started with: their chain's files and commands, with the programs that
-//! were found here, and with what the chain's ceremony has made.
+//! Prepares the files and commands that local nodes start with. They come from the chain, and are completed
+//! with the paths of this machine's programs and the output of the chain's setup ceremony.
 
 use std::{
     fs,
@@ -18,14 +18,16 @@ use netsplit_plan::TestnetPlan;
 
 use crate::programs;
 
-/// In the testnet's folder. It has this name once the ceremony has ended well, and is kept: its keys may be random.
+/// The name of the ceremony's output directory inside the testnet's directory. The output gets this name only
+/// after the ceremony has succeeded. It is kept for later starts, because its keys may be random.
 const RESULT: &str = "setup";
 const UNFINISHED: &str = "setup.new";
 const STEP_LIMIT: Duration = Duration::from_mins(5);
-/// Of one node's folder after the ceremony.
+/// The maximum size of one node's directory after the ceremony.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// `config` names the testnet's folder.
+/// Returns the files and commands of each node, after running the ceremony if necessary. The `state_dir` of
+/// `config` must be the testnet's directory.
 pub async fn artifacts(
     chain: &dyn Chain,
     plan: &TestnetPlan,
@@ -102,7 +104,7 @@ async fn run_ceremony(
     Ok(())
 }
 
-/// In a network of its own, without a route out.
+/// Runs one step of the ceremony in its own network namespace, which has no route to the outside.
 async fn run(step: &CeremonyStep, root: &Path, netsplit: &Path) -> Result<()> {
     let folder = root.join(&step.folder);
     let mut command = tokio::process::Command::new(netsplit);

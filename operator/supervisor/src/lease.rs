@@ -8,7 +8,8 @@ use netsplit_host::Usage;
 const VARIABLE: &str = "NETSPLIT_FAULT_LEASE";
 const DEFAULT: Duration = Duration::from_secs(15);
 
-/// `$NETSPLIT_FAULT_LEASE`, which a supervisor inherits from the command that starts it; 15 s by default.
+/// Returns the lease from `$NETSPLIT_FAULT_LEASE`, or 15 s by default. A supervisor inherits the variable
+/// from the command that starts it.
 pub fn here() -> Result<Duration, Usage> {
     match std::env::var_os(VARIABLE).filter(|value| !value.is_empty()) {
         Some(value) => read(&value.to_string_lossy()).map_err(|why| Usage(format!("{VARIABLE}: {why}"))),

@@ -1,6 +1,7 @@
-//! The supervisor: the process that holds a testnet on this machine. It starts the backend and the nodes,
-//! follows them, renews the faults' leases, runs experiments and load, and serves the control socket. The
-//! command line only talks to it, and shares the public modules with it.
+//! The supervisor, which is the process that owns a testnet on this machine. It starts the backend and the
+//! nodes, observes the nodes, renews the faults' leases, runs experiments and load, and serves the control
+//! socket. The command line controls a testnet only through the supervisor, and also uses this crate's public
+//! modules.
 
 mod addresses;
 mod control;
@@ -31,8 +32,8 @@ use netsplit_host::{lock, paths::TestnetDir};
 
 use self::testnet::Testnet;
 
-/// Runs until the testnet is taken down: by request, by a signal, or because its owner or its network is
-/// gone.
+/// Runs the supervisor until the testnet is taken down. That happens on request, on a signal, or when the
+/// testnet's owner or its network is gone.
 pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
     let dir = TestnetDir::at(root)?;
     let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;

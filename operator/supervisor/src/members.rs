@@ -1,4 +1,5 @@
-//! The nodes of a testnet and what follows them. `scale` replaces all of it, on the same backend.
+//! The nodes of a testnet, with the session and the monitor that observe them. `scale` replaces all of these,
+//! but keeps the backend.
 
 use std::sync::{Arc, OnceLock};
 
@@ -14,8 +15,8 @@ use netsplit_spec::{Testnet as Spec, node_names};
 
 use crate::{launch, lease};
 
-/// Nodes with data are followed from this many blocks below the newest one. A node further behind is seen once
-/// it is that near.
+/// How many blocks below the newest one the observer starts when the nodes already have data. A node that is
+/// further behind is observed once it has caught up to that height.
 const HEIGHTS_BACK: u64 = 1_000;
 
 pub struct Members {
@@ -49,13 +50,14 @@ impl Members {
         let Session { plan, chain, backend, .. } = &*self.session;
         let artifacts =
             launch::artifacts(&**chain, plan, &self.places, &LocalConfig::new(dir.root.clone())?).await?;
-        // Before the nodes' first packet.
+        // Set up the links before the nodes send their first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;
         Ok(())
     }
 
-    /// `newest` is the height that the chain has reached before.
+    /// Starts observing the nodes, and starts the hooks and the load. `newest` is the height that the chain
+    /// had already reached, or 0 for a new chain.
     pub async fn follow(&self, newest: u64) -> Result<()> {
         self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
         self.session.start_hooks(newest == 0);

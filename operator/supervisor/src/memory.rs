@@ -1,13 +1,13 @@
-//! Whether the host has ended a node for lack of memory.
+//! Detects whether the host has killed a node because it ran out of memory.
 
 use std::fs;
 
 use netsplit_plan::experiment::{Observed, Problem, Reason};
 
-/// How the backend words an end by SIGKILL.
+/// The backend's description of a process that was killed by SIGKILL.
 const KILLED: &str = "killed (9)";
 
-/// The kernel's count of processes that it had ended for lack of memory when a run began.
+/// The kernel's count of out-of-memory kills at the start of a run.
 pub struct OutOfMemory {
     kills_before: Option<u64>,
 }
@@ -17,7 +17,8 @@ impl OutOfMemory {
         Self { kills_before: kills() }
     }
 
-    /// A node was killed without a fault, and the kernel has killed for memory during the run.
+    /// Returns a problem if a node was killed other than by a fault, and the kernel has made an out-of-memory
+    /// kill during the run.
     pub fn problem(&self, observed: &Observed) -> Option<Problem> {
         let mut not_kept_down = observed.nodes.iter().filter(|node| !node.is_kept_down);
         let node = not_kept_down.find(|node| node.ending.as_deref() == Some(KILLED))?;
@@ -31,8 +32,8 @@ impl OutOfMemory {
     }
 }
 
-/// In this process's control group, which its nodes share unless they were given a limit of their own. Without
-/// such a count, on the whole machine.
+/// Returns the number of out-of-memory kills in this process's control group, which the nodes share unless
+/// they have their own limit. If the group has no such counter, returns the number for the whole machine.
 fn kills() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let mut files = counter_files(&groups).into_iter();

@@ -1,5 +1,5 @@
-//! How a testnet on this machine is observed: options of `up`, which its folder keeps for the supervisor and
-//! for `start`.
+//! The metrics options of `netsplit up` on this machine. They are stored in the testnet's directory, where
+//! the supervisor and `netsplit start` read them.
 
 use std::{
     io::ErrorKind,
@@ -60,7 +60,7 @@ impl Observe {
             .with_context(|| format!("cannot write {}", file.display()))
     }
 
-    /// Finds what is missing before anything is started or removed.
+    /// Checks that Prometheus is installed if it is needed. Call this before anything is started or removed.
     pub fn check_program(self) -> Result<()> {
         if self.prometheus {
             find_prometheus().map_err(|error| Usage(format!("--observe: {error:#}")))?;
@@ -68,7 +68,7 @@ impl Observe {
         Ok(())
     }
 
-    /// Refuses fixed ports that are taken.
+    /// Fails if a port that `--metrics-port` requires is not available.
     pub fn check_ports(self, nodes: usize) -> Result<(), Usage> {
         let Some(first) = self.metrics_port else { return Ok(()) };
         let last = usize::from(first) + nodes;
@@ -83,7 +83,7 @@ impl Observe {
         Ok(())
     }
 
-    /// The fixed port of the metrics of the node with this index.
+    /// Returns the metrics port of the node with this index, if `--metrics-port` is set.
     pub fn node_port(self, index: usize) -> Option<u16> {
         u16::try_from(usize::from(self.metrics_port?) + 1 + index).ok()
     }

@@ -1,4 +1,4 @@
-//! The programs that nodes run: where they are, and whether they start.
+//! Finds the programs that nodes run, and checks that they can start.
 
 use std::{
     ffi::OsString,
@@ -19,18 +19,20 @@ use nix::{
     unistd::{AccessFlags, Pid, access},
 };
 
-/// A program that cannot start has ended by then; one that still runs does start.
+/// How long a trial run may take. A program that cannot start has exited by then, so a program that is still
+/// running passes.
 const TRIAL: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(2);
 
-/// The program that its environment variable names, else the one beside netsplit or on the PATH.
+/// Finds a program. Its environment variable takes precedence over a search next to netsplit and on the
+/// `PATH`. A program that has an explicit path is only looked for there.
 pub fn find(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
     let given =
         program.variable.as_deref().and_then(|variable| Some((variable, std::env::var_os(variable)?)));
     find_given(program, given.filter(|(_, file)| !file.is_empty()), config)
 }
 
-/// The same, and checks that it starts, where a trial does no harm.
+/// Finds a program as [`find`] does. Also checks that it starts, if it is known to accept `--version`.
 pub fn find_and_try(program: &Program, config: &LocalConfig) -> Result<PathBuf> {
     let file = find(program, config)?;
     if program.knows_version {
@@ -71,14 +73,14 @@ fn may_run(file: &Path) -> bool {
     file.is_file() && access(file, AccessFlags::X_OK).is_ok()
 }
 
-/// Checks that a program starts: a wrong processor, a missing library or a missing interpreter show at once.
-/// Its output and other exit codes do not matter.
+/// Checks that a program starts. A wrong CPU architecture, a missing library or a missing interpreter causes
+/// an immediate failure. The program's output and any other exit code are ignored.
 fn try_start(file: &Path) -> Result<()> {
     let mut trial = Command::new(file);
-    // In a group of its own, so that a script's children end with it.
+    // Use a separate process group, so that a script's children can be killed with it.
     trial.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
     let mut child = match trial.spawn() {
-        // A script without an interpreter line: where nodes are started, a shell runs it.
+        // This is a script without a `#!` line, which a shell will run when the node is started.
         Err(error) if error.raw_os_error() == Some(libc::ENOEXEC) && is_text(file)? => return Ok(()),
         started => started.with_context(|| format!("{} cannot be started", file.display()))?,
     };
@@ -88,7 +90,7 @@ fn try_start(file: &Path) -> Result<()> {
             Some(status) => break status,
             None if Instant::now() < until => std::thread::sleep(POLL),
             None => {
-                // It may have ended just now, and is waited for either way.
+                // The program may have just exited, so ignore an error. It is reaped in either case.
                 killpg(Pid::from_raw(child.id().cast_signed()), Signal::SIGKILL).ok();
                 child.wait().context("cannot wait for a program")?;
                 return Ok(());
@@ -102,7 +104,8 @@ fn try_start(file: &Path) -> Result<()> {
     bail!("{} does not start ({ended}): {said}", file.display())
 }
 
-/// Reads only what is there already: a child of the program may hold the stream open for long.
+/// Reads the output that is already available without blocking, because a child of the program may keep the
+/// pipe open for a long time.
 fn read_available(mut errors: ChildStderr) -> Result<String> {
     fcntl(&errors, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).context("cannot set up a pipe")?;
     let mut said = vec![0; 4_096];
@@ -120,7 +123,8 @@ fn is_text(file: &Path) -> Result<bool> {
     Ok(!start.contains(&0))
 }
 
-/// 126 and 127 are what shells and the dynamic loader end with when there is nothing that can be run.
+/// Returns whether the status means that the program could not run. Shells and the dynamic loader exit with
+/// code 126 or 127 in that case.
 fn is_broken(status: ExitStatus) -> bool {
     matches!(status.code(), Some(126 | 127)) || status.signal().is_some()
 }
@@ -186,7 +190,7 @@ mod tests {
         let other = script("other", "#!/no/such/interpreter\n");
         assert!(why(other).contains("cannot be started: No such file or directory"));
         assert!(why(script("text", "\0\0")).contains("Exec format error"));
-        // It knows no such option, or takes its time: it starts all the same.
+        // A program that rejects `--version`, or that keeps running, still counts as able to start.
         try_start(&script("refuses", "#!/bin/sh\nexit 2\n")).unwrap();
         try_start(&script("bare", "echo no interpreter named\n")).unwrap();
         let since = Instant::now();

@@ -1,4 +1,4 @@
-//! The progress of a load and of an experiment, as messages to the command line.
+//! Converts the progress of a load or an experiment into messages for the command line.
 
 use std::collections::HashMap;
 
@@ -7,10 +7,11 @@ use netsplit_chain_api::{Bar, LoadReport};
 use netsplit_plan::experiment::TimelineEvent;
 use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 
-/// How a reason among the refusals begins that is none: no node has seen those transfers.
+/// The prefix of the entries in `refused_by_reason` that count transfers which were never sent, and so were
+/// not rejected by any node.
 pub const NOT_SENT: &str = "not sent";
 
-/// An event of an experiment's timeline.
+/// Converts an event of an experiment's timeline.
 pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
     let kind = serde_json::to_value(event.kind).context("cannot write an event as JSON")?;
     Ok(ExperimentEvent {
@@ -21,7 +22,7 @@ pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
     })
 }
 
-/// The figures of a load, so far or at its end.
+/// Converts a load's report. `done` says whether it is the final report.
 pub fn to_progress(report: &LoadReport, done: bool) -> LoadProgress {
     let mut refused_by_reason: HashMap<String, u64> = report.refused.clone().into_iter().collect();
     for (reason, count) in &report.dropped {

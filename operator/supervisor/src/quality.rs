@@ -1,4 +1,4 @@
-//! The quality of links, on its way over the control socket.
+//! Converts the quality of links to and from its form in the control protocol.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! From the names that a person gives to the nodes of a fault.
+//! Resolves the node selectors of a manual fault into the fault's shape.
 
 use netsplit_engine::faults::Shape;
 use netsplit_proto::control::{AddFaultRequest, Selector};
@@ -6,10 +6,10 @@ use netsplit_spec::Testnet;
 
 use crate::quality;
 
-/// The answer to a `heal` whose arguments match no fault.
+/// The error for a `heal` whose arguments match no fault.
 pub const NO_SUCH_FAULT: &str = "no fault with these arguments is active: give all arguments of the command that made it (see `netsplit status`), or none to heal every fault made by hand";
 
-/// The error is a sentence.
+/// Resolves a selector against a testnet. The error is a message for the user.
 pub fn shape(testnet: &Testnet, selector: &Selector) -> Result<Shape, String> {
     match selector {
         Selector { pause: Some(side), .. } => Shape::pause(testnet, &side.nodes),
@@ -24,7 +24,7 @@ pub fn shape(testnet: &Testnet, selector: &Selector) -> Result<Shape, String> {
     }
 }
 
-/// The fault that a request asks for.
+/// Returns the validated fault that a request describes.
 pub fn requested(testnet: &Testnet, request: &AddFaultRequest) -> Result<Shape, String> {
     let shape = shape(testnet, &request.selector.clone().unwrap_or_default())?;
     let shape = match &request.quality {
@@ -78,7 +78,8 @@ mod tests {
         );
     }
 
-    /// `heal` gets the same selectors again, as sides whichever command made the fault.
+    /// `heal` receives the same selectors again, as the sides of a partition, regardless of which command
+    /// injected the fault.
     #[test]
     fn a_random_pick_is_the_same_for_the_same_selector() {
         let words = [["validator/random:1"], ["role:full"]];

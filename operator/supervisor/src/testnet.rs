@@ -40,12 +40,12 @@ use super::{
 };
 use crate::{options::Observe, progress, quality};
 
-/// How long a failed testnet stays, so that the reason can be read, before it removes itself.
+/// How long the supervisor of a failed testnet keeps running, so that the error can be read.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
 
-/// For so long, nodes that do not answer are only starting.
+/// The time after the start during which unresponsive nodes are not reported as a problem.
 const SILENT_START_MS: u64 = 5_000;
-/// Longest wait for the heights of nodes that resume with their data.
+/// How long to wait for the heights of nodes that resume with their data.
 const HEIGHTS_DEADLINE: Duration = Duration::from_secs(5);
 const HEIGHTS_POLL: Duration = Duration::from_millis(50);
 
@@ -54,14 +54,14 @@ pub struct Testnet {
     backend: Arc<LocalBackend>,
     members: watch::Sender<Arc<Members>>,
     pub observe: Observe,
-    /// Set once it is served.
+    /// The live page's ports and token, which are set once the page is being served.
     pub page: OnceLock<control::Page>,
-    /// The current spec; the session has the one that it began with.
+    /// The current spec. The session keeps the spec that it was created with.
     spec: Mutex<Spec>,
     catalog: Catalog,
     /// Whether the nodes have data of an earlier run.
     has_data: bool,
-    /// The newest height in it.
+    /// The newest height in that data, or 0 if there is none.
     resumed: OnceLock<u64>,
     addresses: Mutex<Addresses>,
     forwarding: Mutex<JoinSet<()>>,
@@ -69,7 +69,7 @@ pub struct Testnet {
 }
 
 impl Testnet {
-    /// Prepares all that needs no running node.
+    /// Prepares everything that does not need a running node.
     pub async fn create(dir: TestnetDir, spec: Spec, catalog: Catalog) -> Result<Arc<Self>> {
         let plan = plan_testnet(&spec);
 
@@ -87,7 +87,7 @@ impl Testnet {
             ports: PeerPorts { spares_api: catalog(&plan)?.ports().are_known, ..PeerPorts::default() },
             ..config
         };
-        // Before the backend makes the nodes' folders.
+        // Check for data before the backend creates the nodes' directories.
         let has_data = dir.has_nodes();
         let backend = Arc::new(LocalBackend::launch(config).await?);
         addresses.block = backend.block().or(addresses.block);
@@ -108,7 +108,7 @@ impl Testnet {
         }))
     }
 
-    /// Starts the nodes and everything that follows them.
+    /// Starts the nodes, and everything that observes them.
     pub async fn start(&self) -> Result<()> {
         let members = self.members();
         members.start_nodes(&self.dir).await?;
@@ -117,8 +117,8 @@ impl Testnet {
         members.follow(newest).await
     }
 
-    /// Ends the load and the nodes. Only data that is kept is worth every grace period: an interrupted run has to end
-    /// within seconds.
+    /// Stops the load and the nodes. The nodes get their full grace periods only if their data will be kept,
+    /// because an interrupted run has to exit within seconds.
     pub async fn stop(&self) -> Result<()> {
         if self.dir.ephemeral_file().exists() {
             self.backend.hurry();
@@ -134,7 +134,7 @@ impl Testnet {
         Arc::clone(&self.members.borrow().session)
     }
 
-    /// Returns the reason when the backend is lost.
+    /// Waits until the backend is lost, and returns the reason.
     pub async fn watch_backend(&self) -> String {
         let mut replaced = self.members.subscribe();
         loop {
@@ -146,7 +146,7 @@ impl Testnet {
         }
     }
 
-    /// Applies the counts of another spec. The load begins anew, over all nodes.
+    /// Applies the node counts of another spec. The load restarts on the new set of nodes.
     pub async fn scale(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
         let wanted = wanted.or_rules(spec.rules);
@@ -177,7 +177,7 @@ impl Testnet {
         }
         self.members.send_replace(members);
         *spec = wanted;
-        // For an experiment that has begun to wait for its turn.
+        // Fail the old session, in case an experiment is already waiting for its turn on it.
         old.fail("it was scaled".to_owned()).await;
         self.page.get().map_or(Ok(()), |page| targets::write(&self.dir, &self.targets(page.port as u16)))
     }
@@ -204,7 +204,7 @@ impl Testnet {
         members.forwards.set(forwards).ok().context("a testnet starts once")
     }
 
-    /// Opens a loopback port of the testnet as a whole.
+    /// Opens a loopback port for a service that belongs to the whole testnet rather than to a node.
     pub async fn listen(&self, service: &str, fixed: Option<u16>) -> Result<TcpListener> {
         let mut addresses = self.addresses.lock().await;
         let listener = addresses.listen(&self.dir.name, "", service, fixed).await?;
@@ -212,7 +212,7 @@ impl Testnet {
         Ok(listener)
     }
 
-    /// What Prometheus is to scrape; `port` is the supervisor's own.
+    /// Returns the scrape targets for Prometheus. `port` is the supervisor's own port.
     pub fn targets(&self, port: u16) -> serde_json::Value {
         let members = self.members();
         let addresses = members.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str());
@@ -220,7 +220,7 @@ impl Testnet {
         targets::list(&self.dir.name, port, path.as_deref(), members.session.plan.nodes.iter().zip(addresses))
     }
 
-    /// The newest height of the nodes that report one in time.
+    /// Returns the highest height among the nodes that report one before the deadline.
     async fn newest_height(&self) -> u64 {
         let deadline = Instant::now() + HEIGHTS_DEADLINE;
         loop {
@@ -232,12 +232,13 @@ impl Testnet {
         }
     }
 
-    /// The current spec.
+    /// Returns the current spec.
     pub async fn spec(&self) -> Spec {
         self.spec.lock().await.clone()
     }
 
-    /// Applies the links and the load of another spec; refuses what a running testnet cannot take.
+    /// Applies the links and the load of another spec. Rejects any change that cannot be applied to a running
+    /// testnet.
     pub async fn change(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
         let wanted = wanted.or_rules(spec.rules);
@@ -250,7 +251,7 @@ impl Testnet {
             let experiment = self.session().state().await.experiment;
             bail!("experiment `{experiment}` runs on testnet `{}`: change it afterwards", self.dir.name);
         };
-        // First, since it may be refused.
+        // Change the load first, because that change may be rejected.
         if spec.load != wanted.load {
             let rate = wanted.load.map(|load| load.transfers_per_second);
             self.session().load.change_background(rate).await?;
@@ -269,7 +270,8 @@ impl Testnet {
         disk::replace(&file, &text).with_context(|| format!("cannot replace {}", file.display()))
     }
 
-    /// Ends a node if it runs, in order or as a crash would, and starts it again.
+    /// Restarts a node, or starts it if it is not running. The node is killed if `kill` is set, and otherwise
+    /// shuts down gracefully.
     pub async fn restart(&self, node: &str, kill: bool) -> Result<()> {
         self.session().expect_restart(node).await;
         let backend = &self.session().backend;
@@ -283,7 +285,8 @@ impl Testnet {
         self.session().refresh_nodes().await
     }
 
-    /// The session keeps the last answer of the sandbox, but no node outlives the sandbox.
+    /// Corrects the state if the sandbox is gone. The session still has the sandbox's last report, but no
+    /// node outlives the sandbox.
     fn current(&self, mut state: State) -> State {
         let Some(reason) = self.backend.gone().now_or_never() else { return state };
         for node in state.nodes.iter_mut().filter(|node| node.state == NodeState::Running) {
@@ -296,7 +299,7 @@ impl Testnet {
         state
     }
 
-    /// The state as a message to the command line.
+    /// Returns the state as a message for the command line.
     pub async fn state(&self) -> control::Testnet {
         let members = self.members();
         let state = self.current(members.session.state().await);
@@ -344,7 +347,8 @@ impl Testnet {
         let obstacle = || members.session.obstacle().filter(|_| is_overdue);
         control::Testnet {
             protocol: 1,
-            // Two runs of one file have a testnet each, and a folder each.
+            // Use the directory's name, because concurrent runs of one file each have their own testnet and
+            // directory.
             name: self.dir.name.clone(),
             state: state.phase.as_str().to_owned(),
             problem: Some(state.problem.clone())
@@ -362,7 +366,7 @@ impl Testnet {
     }
 }
 
-/// A fault as a message to the command line.
+/// Converts a fault into a message for the command line.
 pub fn fault(fault: &Fault) -> control::Fault {
     control::Fault {
         id: fault.id.clone(),
@@ -378,7 +382,7 @@ pub fn fault(fault: &Fault) -> control::Fault {
     }
 }
 
-/// A link as a message to the command line.
+/// Converts a link into a message for the command line.
 pub fn link(link: SeenLink) -> control::Link {
     let problem = link.doubt().cloned().unwrap_or_default();
     let measured = link.measured.map(|seen| control::link::Measured {

@@ -1,4 +1,4 @@
-//! The programs that an experiment upgrades nodes to, found on this machine.
+//! Finds on this machine the programs that an experiment upgrades nodes to.
 
 use anyhow::{Context as _, Result};
 use netsplit_backend_local::LocalConfig;
@@ -8,8 +8,8 @@ use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};
 
 use crate::programs;
 
-/// Checks an experiment against its testnet and this machine. Each upgrade of the result names its program by
-/// the path of the file.
+/// Checks an experiment against its testnet and this machine. In the result, the program of each upgrade is
+/// resolved to its path.
 pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment> {
     let mut valid = netsplit_spec::validate(experiment, testnet)?;
     netsplit_spec::fits(Place::OneMachine, testnet, Some(experiment))?;
@@ -36,7 +36,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
     Ok(valid)
 }
 
-/// Names the file and line, or the option, that has asked for this program.
+/// Returns an error message that names the file and line, or the option, that requested this program.
 fn cannot_upgrade(experiment: &Experiment, fault: &str, program: &str) -> String {
     let written = experiment.upgrades().find(|(_, to)| to.program.as_deref() == Some(program));
     let path =

@@ -29,7 +29,8 @@ struct Site {
     process: Process,
 }
 
-/// Serves for as long as the runtime lives. Returns the testnet's Prometheus, if it is to have one.
+/// Starts the server, which runs until the runtime shuts down. Also starts and returns the testnet's
+/// Prometheus, if one was requested.
 pub async fn start(testnet: &Arc<Testnet>) -> Result<Option<Prometheus>> {
     let (dir, nodes) = (&testnet.dir, &testnet.session().plan.nodes);
     let listener = testnet.listen("page", testnet.observe.metrics_port).await?;
@@ -50,7 +51,7 @@ pub async fn start(testnet: &Arc<Testnet>) -> Result<Option<Prometheus>> {
 
     let mut prometheus = None;
     if testnet.observe.prometheus {
-        // Both ports are free again for the programs that are to listen on them.
+        // Choose two free ports, and release them again so that Prometheus and Grafana can listen on them.
         let listeners = (testnet.listen("prometheus", None).await?, testnet.listen("grafana", None).await?);
         let (own, grafana) = (listeners.0.local_addr()?.port(), listeners.1.local_addr()?.port());
         drop(listeners);

@@ -1,4 +1,5 @@
-//! Everything that Grafana needs to show a testnet: the chart's dashboards, and its Prometheus.
+//! Writes the files that Grafana needs to show a testnet: its settings, the Helm chart's dashboards, and the
+//! data source for the testnet's Prometheus.
 
 use anyhow::Result;
 use netsplit_host::paths::TestnetDir;
@@ -13,7 +14,7 @@ macro_rules! dashboards {
 const DASHBOARDS: [(&str, &str); 6] =
     dashboards!["overview.json", "consensus.json", "links.json", "node.json", "experiment.json", "load.json"];
 
-/// How each of their panels and queries says that Prometheus scrapes every 5 s.
+/// The setting with which each panel and query of the dashboards declares a scrape interval of 5 s.
 const INTERVAL: &str = r#""interval": "5s""#;
 
 pub fn provision(dir: &TestnetDir, nodes: usize, prometheus_port: u16, port: u16) -> Result<()> {

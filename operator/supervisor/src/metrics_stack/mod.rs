@@ -1,4 +1,4 @@
-//! A testnet's files for Prometheus and Grafana, and its own Prometheus.
+//! Writes a testnet's files for Prometheus and Grafana, and runs its Prometheus server.
 
 mod grafana;
 mod prometheus;
@@ -11,13 +11,14 @@ use netsplit_host::disk;
 
 pub use self::{grafana::provision as provision_grafana, prometheus::Prometheus};
 
-/// Seconds between scrapes: often enough to show a short fault, while the scrapes of many nodes and links
-/// must not disturb the testnet.
+/// Returns the scrape interval in seconds. It has to be short enough to show a brief fault, but scraping many
+/// nodes and links must not disturb the testnet.
 fn scrape_seconds(nodes: usize) -> u32 {
     if nodes <= 16 { 1 } else { 5 }
 }
 
-/// Files that are read as YAML are written as JSON, which is YAML and quotes any path.
+/// Writes JSON to a file. This is also used for YAML files, because JSON is valid YAML and quotes any path
+/// correctly.
 fn write_json(file: &Path, value: &serde_json::Value) -> Result<()> {
     write(file, &format!("{value:#}\n"))
 }

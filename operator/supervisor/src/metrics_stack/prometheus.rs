@@ -1,4 +1,4 @@
-//! The Prometheus of one testnet: a child of the supervisor, which never outlives it.
+//! The Prometheus server of one testnet. It is a child process of the supervisor, and never outlives it.
 
 use std::{fs::File, io, net::Ipv4Addr, process::Stdio, time::Duration};
 
@@ -23,7 +23,8 @@ use crate::options::find_prometheus;
 
 const ALERTS: &str = include_str!("../../../../charts/netsplit/alerts/rules.yaml");
 const READY_DEADLINE: Duration = Duration::from_secs(45);
-/// After this it is killed; its write-ahead log keeps the data.
+/// How long Prometheus may take to shut down before it is killed. Its write-ahead log preserves the data in
+/// that case.
 const STOP_DEADLINE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
@@ -31,8 +32,8 @@ const POLL: Duration = Duration::from_millis(50);
 pub struct Prometheus(Child);
 
 impl Prometheus {
-    /// Returns once it answers queries. To be called on the main thread: the parent-death signal follows the
-    /// thread that started a child.
+    /// Starts Prometheus, and returns once it answers queries. Call this on the main thread, because the
+    /// parent-death signal is sent when the thread that started the child exits.
     pub async fn start(dir: &TestnetDir, nodes: usize, port: u16) -> Result<Self> {
         let root = dir.prometheus();
         let interval = format!("{}s", scrape_seconds(nodes));
@@ -53,7 +54,7 @@ impl Prometheus {
                 "--storage.tsdb.path=data",
                 "--storage.tsdb.retention.size=1GB",
             ])
-            // By default, any site in the user's browser may read it.
+            // Restrict CORS, because by default any website in the user's browser could query Prometheus.
             .args([&format!("--web.listen-address=127.0.0.1:{port}"), "--web.cors.origin=none"])
             .current_dir(&root)
             .stdin(Stdio::null())

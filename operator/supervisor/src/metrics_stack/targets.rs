@@ -1,11 +1,12 @@
-//! What Prometheus is to scrape, in the format of `file_sd_configs` and `http_sd_configs`.
+//! The list of scrape targets, in the format of Prometheus's `file_sd_configs` and `http_sd_configs`.
 
 use anyhow::Result;
 use netsplit_host::paths::TestnetDir;
 use netsplit_plan::PlannedNode;
 use serde_json::{Value, json};
 
-/// The supervisor at its loopback port, and each node at its address, if nodes have metrics at a `path`.
+/// Returns the scrape targets. They are the supervisor at its loopback port and, if the nodes serve metrics
+/// at `path`, each node at its address.
 pub fn list<'a>(
     testnet: &str,
     port: u16,
@@ -28,7 +29,8 @@ pub fn write(dir: &TestnetDir, list: &Value) -> Result<()> {
     super::write_json(&dir.targets_file(), list)
 }
 
-/// The ports of a testnet that has ended may become another one's. Needs no free disk space.
+/// Removes the list of targets, because another testnet may reuse the ports of a stopped one. This also works
+/// on a full disk.
 pub fn remove(dir: &TestnetDir) {
     match std::fs::remove_file(dir.targets_file()) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
