@@ -1,4 +1,4 @@
-// What can be done to the selected nodes, and the requests that do it.
+// The actions for the selected nodes, and the requests that perform them.
 
 import { $, setAttribute, setText } from "./dom.js";
 import { linksOf } from "./links.js";
@@ -10,7 +10,7 @@ const buttons = [...document.querySelectorAll("[data-action]")];
 const token = () => sessionStorage.getItem("token");
 let isBusy = false;
 
-/** Takes the token out of the address, so that a shared screen does not show it. */
+/** Moves the token from the URL into session storage, so that a shared screen does not show it. */
 export function takeToken() {
   const given = new URLSearchParams(location.hash.slice(1)).get("token");
   if (given) {
@@ -23,7 +23,7 @@ export function takeToken() {
 function report(text, tone) {
   setText($("result"), text);
   setAttribute($("result"), "data-tone", tone);
-  // Not `disabled`, which would take the focus away.
+  // Use `aria-disabled`, because `disabled` would remove the focus from the button.
   for (const button of buttons) setAttribute(button, "aria-disabled", isBusy || !token());
 }
 
@@ -62,7 +62,7 @@ function request(action, { layout }, selected) {
   return { action, ...fields[action] };
 }
 
-/** Returns whether it was done. */
+/** Performs an action, and returns whether it succeeded. */
 export async function act(address, action, testnet, selected) {
   if (isBusy || !token()) return false;
   isBusy = true;

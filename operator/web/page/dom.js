@@ -1,4 +1,5 @@
-// Changes the document only where it differs: that keeps focus, selected text and a screen reader's place.
+// Helpers that change the document only where it differs. This preserves the focus, the selected text and a
+// screen reader's position.
 
 export const $ = (id) => document.getElementById(id);
 

@@ -1,4 +1,5 @@
-// Blocks, transactions, accounts and contracts. Its data is the `Found` of operator/chains/builtin/src/wallet.
+// Shows blocks, transactions, accounts and contracts. The data is the `Found` type in
+// operator/chains/builtin/src/wallet.
 
 import { $, element } from "./dom.js";
 
@@ -15,7 +16,7 @@ const linked = (text) => text && element("span", ...text.split(KEY).map((part, p
 const time = (ms) => (ms > 8e15 ? "never" : new Date(ms).toLocaleString());
 const call = ({ name, values }) => `${name}(${values.join(", ")})`;
 
-/** For each kind its rows: a name, and a value without which the row is left out. */
+/** The rows for each kind of object. A row has a name and a value, and is omitted if it has no value. */
 const ROWS = {
   block: ({ height, id, timeMs, proposer, transactionCount, transactions }) => [
     [`Block ${height}`, id], ["Parent", height > 1 && link(height - 1)], ["Time", time(timeMs)], ["Proposer", link(proposer)],

@@ -1,4 +1,4 @@
-// The network. Nodes are buttons; links are on a canvas, which is drawn only when they change.
+// Draws the network. Nodes are buttons, and links are on a canvas that is redrawn only when they change.
 
 import { $, setAttribute, setList } from "./dom.js";
 import { arrange } from "./layout.js";
@@ -10,7 +10,10 @@ const STROKES = {
   lossy: { width: 2.5, dash: [2, 5] },
   cut: { width: 1.75, dash: [7, 7] },
 };
-/** Of more links in one state an even sample is drawn: all of them would be one solid area. */
+/**
+ * The maximum number of links to draw in one state. Above it, an even sample is drawn, because all of the
+ * links would form a solid area.
+ */
 const MAX_DRAWN = 1500;
 const MOVE_MS = 450;
 const SYMBOLS = { paused: "‖", down: "✕", silent: "?", starting: "…" };
@@ -23,7 +26,7 @@ let [edges, points, frame, focused] = [[], [], 0, 0];
 export function onNodeClick(toggle) {
   const indexOf = (event) => [...dots.children].indexOf(event.target.closest("button"));
   dots.addEventListener("click", (event) => indexOf(event) >= 0 && toggle(indexOf(event)));
-  // All nodes are one stop of the Tab key.
+  // The nodes together are a single stop for the Tab key.
   dots.addEventListener("focusin", (event) => {
     focused = indexOf(event);
     for (const dot of dots.children) dot.tabIndex = dot === event.target ? 0 : -1;
@@ -48,7 +51,7 @@ export function drawNodes({ layout, chain }, states, selected) {
       "data-state": states[node],
       "data-branch": branchOf.get(node) ?? "",
       "aria-pressed": selected.has(node),
-      // Without the height, which a screen reader would read out with every block. The table has it.
+      // Omit the height, which a screen reader would announce with every block. The table shows it.
       "aria-label": `${name}, ${role}, ${states[node]}`,
     };
     for (const [key, value] of Object.entries(attributes)) setAttribute(dot, key, value);
@@ -86,7 +89,8 @@ function drawLinks(selected) {
   const pen = canvas.getContext("2d");
   pen.scale(devicePixelRatio, devicePixelRatio);
   const isSelected = ({ a, b }) => selected.has(a) + selected.has(b) === (selected.size || -1);
-  // The fewer links a layer has, the stronger they are: one fault stands out among thousands of links.
+  // The fewer links a layer has, the more strongly they are drawn, so that one fault stands out among
+  // thousands of links.
   for (const layer of [(edge) => !edge.isFault, (edge) => edge.isFault, isSelected]) {
     for (const [state, all] of Map.groupBy(edges.filter(layer), (edge) => edge.state)) {
       const drawn = all.filter((_, place) => place % Math.ceil(all.length / MAX_DRAWN) === 0);

@@ -1,16 +1,18 @@
-// Where nodes are drawn. The same network always looks the same, and the sides of a partition move apart.
+// Computes where nodes are drawn. The same network always looks the same, and the sides of a partition move
+// apart.
 
 const MAX_ISLANDS = 3;
-/** More nodes fill a disc, unless they form a ring. */
+/** The maximum number of nodes on a circle, which is higher for a ring topology. More nodes fill a disc. */
 const MAX_ON_CIRCLE = { any: 32, ring: 80 };
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
-/** Pixels: the largest node, and the room around an island for it and its name. */
+/** The size of the largest node, and the margin around an island for a node and its name, in pixels. */
 const MAX_SIZE = 64;
 const MARGIN = 58;
 
 /** Returns a point for each node, the size of nodes, and the least distance between two. */
 export function arrange(layout, islands, width, height) {
-  // Single nodes, and the islands beyond the first few, share one place: in a row their links would overlap.
+  // Single nodes and the islands after the first few share one area, because their links would overlap if
+  // they were in a row.
   const own = islands.filter((island) => island.length > 1).slice(0, MAX_ISLANDS);
   const rest = islands.filter((island) => !own.includes(island)).flat();
   const shown = rest.length ? [...own, rest] : own;
@@ -38,7 +40,7 @@ export function arrange(layout, islands, width, height) {
   return { points, gap, size: Math.max(8, Math.min(MAX_SIZE, width / 8, gap * 0.74)) };
 }
 
-/** Each node with its distance from the island's middle, 0 to 1, and its angle. */
+/** Returns each node with its distance from the island's centre, from 0 to 1, and its angle. */
 function polar(layout, island, isWide) {
   if (island.length === 1) return [[island[0], 0, 0]];
   const isRing = island.every((node) => layout[node].neighbours?.length === 2);
@@ -49,7 +51,7 @@ function polar(layout, island, isWide) {
   const hub = hubs.length === 1 ? hubs : [];
   const around = island.filter((node) => !hub.includes(node));
   if (!isRing) around.sort((a, b) => layout[a].zone - layout[b].zone);
-  // A pair stands across the row of islands; an even number of nodes has two at the top.
+  // A pair is placed perpendicular to the row of islands. Any other even number of nodes has two at the top.
   const turn = (around.length === 2 ? isWide : around.length % 2) ? 0 : 0.5;
   const angle = (place) => 2 * Math.PI * ((place - turn) / around.length - 0.25);
   return [...hub.map((node) => [node, 0, 0]), ...around.map((node, place) => [node, 1, angle(place)])];

@@ -1,6 +1,7 @@
-// The state of links, from the base and the faults. The server sends no list of N * N links.
+// Computes the state of each link from the base quality and the faults, so that the server does not have to
+// send N * N links.
 
-/** A link without a fault is drawn as slow from this latency on, or up to this rate. */
+/** A link without a fault is drawn as slow if it has at least this latency or at most this rate. */
 const SLOW = { latencyMs: 100, bitsPerSecond: 1e6 };
 
 /** Returns a function that describes the link between two nodes by the worse of its directions. */
@@ -24,7 +25,7 @@ export function linksOf({ layout, base, faults }) {
   };
 }
 
-/** Each pair of neighbours once. */
+/** Returns one edge for each pair of neighbours. */
 export function edgesOf(testnet) {
   const link = linksOf(testnet);
   const all = [...testnet.layout.keys()];
@@ -32,7 +33,7 @@ export function edgesOf(testnet) {
     (neighbours ?? all).filter((b) => a < b).map((b) => ({ a, b, ...link(a, b) })));
 }
 
-/** The sets of nodes that can still reach each other, each in ascending order. */
+/** Returns the sets of nodes that can still reach each other, each in ascending order. */
 export function islandsOf(count, edges) {
   const parent = Array.from({ length: count }, (_, node) => node);
   const root = (node) => (parent[node] === node ? node : (parent[node] = root(parent[node])));

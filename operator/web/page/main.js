@@ -7,14 +7,17 @@ import { drawNetwork, drawNodes, onNodeClick } from "./graph.js";
 import * as panels from "./panels.js";
 
 const RETRY_MS = 1000;
-/** The server sends twice a second. A page that hears nothing must not go on saying that the chain lives. */
+/**
+ * The time without a message after which the page stops showing the chain as live. The server sends at least
+ * two messages per second.
+ */
 const SILENT_MS = 5000;
 
 const selected = new Set();
 let testnet, address, stream, timer;
 
 function drawUpdate(changed) {
-  // Nodes are selected by index, which may be another node's in a new layout.
+  // Nodes are selected by index, and an index may refer to a different node in a new layout.
   const names = (layout) => layout?.map(({ name }) => name).join();
   if (changed.layout && names(changed.layout) !== names(testnet?.layout)) selected.clear();
   testnet = { ...testnet, ...changed };
@@ -76,7 +79,7 @@ async function connect() {
 function follow() {
   stream?.close();
   clearTimeout(timer);
-  // A browser allows six connections to one server, so hidden tabs give theirs up.
+  // A browser allows only six connections to one server, so a hidden tab closes its connection.
   if (document.hidden) return setText(document.querySelector("title"), $("name").textContent);
   stream = new EventSource(`${address}/stream`);
   after(SILENT_MS, lose);

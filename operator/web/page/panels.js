@@ -1,4 +1,4 @@
-// Everything that is text: the chain, faults, the experiment, events and the table of nodes.
+// Draws the text panels: the chain, the faults, the experiment, the events and the table of nodes.
 
 import { $, setAttribute, setList, setText } from "./dom.js";
 
@@ -8,15 +8,15 @@ const TONES = {
   proven: "fault", violated: "bad",
   Passed: "good", Failed: "bad", Invalid: "fault", Aborted: "fault",
 };
-/** A node is behind if it lacks a block that has been final for this long. */
+/** A node counts as behind if it is missing a block that has been final for this long. */
 const BEHIND_MS = 2000;
-/** The room on a timeline after the last fault. */
+/** The time that the timeline shows after the last fault. */
 const SETTLE_MS = 5000;
 
 const BRANCHES_SHOWN = 8;
-/** The fewest blocks that the axis of the branches has room for. */
+/** The minimum length of the branches' axis, in blocks. */
 const BRANCH_AXIS = 24;
-/** Nodes that a line names; the others are counted. */
+/** The maximum number of nodes to name in a line. The others are only counted. */
 const NAMED = 3;
 
 const setTone = (target, word) => setAttribute(target, "data-tone", TONES[word] ?? word);
@@ -60,7 +60,10 @@ export function drawChain({ chain: { health, blocks, branches, heights, nowMs },
   });
 }
 
-/** The branches of a mined chain, on one axis of heights: each begins where it left another. */
+/**
+ * Draws the branches of a mined chain on a shared axis of heights. Each branch begins where it diverged from
+ * another.
+ */
 export function drawBranches({ chain: { branches }, layout }) {
   $("branches").hidden = !branches.length;
   const root = Math.min(...branches.map(({ after, height }) => after ?? height - 1));
@@ -76,7 +79,7 @@ export function drawBranches({ chain: { branches }, layout }) {
   });
 }
 
-/** Each line is a word for its tone, a text, and a smaller one. */
+/** Fills a list. Each line consists of a word that selects its tone, a main text, and a smaller text. */
 function setLines(list, lines) {
   setList(list, lines, ["li", "span", "small"], ([tone, ...texts], item) => {
     setTone(item, tone);
@@ -141,7 +144,7 @@ export function drawEvents({ events }) {
   });
 }
 
-/** The nodes that match the filter. */
+/** Returns the nodes that match the filter. */
 export function shownNodes({ layout }, states) {
   const wanted = $("filter").value.trim().toLowerCase();
   const words = (node) => [layout[node].name, layout[node].role, layout[node].region, states[node]];

@@ -1,4 +1,5 @@
-//! What was clicked: as an action, as a command, and as a fault of an experiment. Pure.
+//! Converts a click on the page into an action, and into the equivalent command and experiment fault. This
+//! module does no I/O.
 
 use netsplit_engine::faults::Shape;
 use netsplit_spec::{Links, Testnet, node_names};
@@ -19,7 +20,7 @@ pub(crate) enum Click {
 }
 
 impl Click {
-    /// The error is a sentence.
+    /// Validates the click against the testnet, and returns its action. The error is a message for the user.
     pub fn action(self, testnet: &Testnet) -> Result<Action, String> {
         let shape = match self {
             Self::Split { sides } => Shape::partition(testnet, &sides)?,
@@ -38,11 +39,11 @@ impl Click {
     }
 }
 
-/// How to repeat an action without the page.
+/// The command and the YAML that repeat an action without the page.
 #[derive(Debug, Serialize)]
 pub(crate) struct Recipe {
     command: String,
-    /// An entry of an experiment's `faults`; a heal has none.
+    /// An entry for an experiment's `faults`, or `None` for a heal.
     yaml: Option<String>,
 }
 
@@ -68,7 +69,8 @@ impl Recipe {
     }
 }
 
-/// The arguments of its command, and its field in an experiment. The page makes no one-way fault.
+/// Returns a fault's command-line arguments, and its field in an experiment. The page never creates one-way
+/// faults.
 fn written(shape: &Shape) -> (String, String) {
     let list = |nodes: &Vec<String>| format!("[{}]", nodes.join(", "));
     let sides: Vec<String> = shape.sides().0.iter().map(|side| side.join(",")).collect();

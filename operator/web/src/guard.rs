@@ -1,5 +1,5 @@
-//! Which requests are answered. Listening on loopback is not enough: any site that the user's browser shows
-//! can send requests there.
+//! Decides which requests are answered. Listening on loopback is not enough, because any website in the
+//! user's browser can send requests there.
 
 use std::{fmt, net::IpAddr};
 
@@ -12,7 +12,8 @@ use axum::{
 };
 use subtle::ConstantTimeEq as _;
 
-/// The page loads nothing from elsewhere, and no other site may frame or embed it.
+/// The security headers of every response. The page loads nothing from other origins, and no other site may
+/// frame or embed it.
 const POLICY: [(&str, &str); 4] = [
     (
         "content-security-policy",
@@ -23,7 +24,8 @@ const POLICY: [(&str, &str); 4] = [
     ("cache-control", "no-store"),
 ];
 
-/// Allows changes. The page sends it in a header, which a browser never adds by itself as it does a cookie.
+/// The secret that authorizes changes. The page sends it in a header, because a browser adds cookies to
+/// requests automatically but never adds this header.
 #[derive(Clone)]
 pub struct Token(String);
 
@@ -32,7 +34,7 @@ impl Token {
         Self(format!("{:032x}", rand::random::<u128>()))
     }
 
-    /// `None` for an empty text.
+    /// Returns the token in a text, or `None` if the text is blank.
     pub fn read(text: &str) -> Option<Self> {
         Some(Self(text.trim().to_owned())).filter(|token| !token.0.is_empty())
     }
@@ -54,8 +56,8 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Refuses requests of other origins, and those for other hosts, whose names may have been pointed at
-/// loopback (DNS rebinding). Any port will do, since ports are forwarded.
+/// Rejects requests from other origins, and requests for other host names, which may have been pointed at
+/// loopback (DNS rebinding). Any port is accepted, because the port may be forwarded.
 pub fn loopback_only(routes: Router) -> Router {
     routes.layer(middleware::from_fn(guard))
 }

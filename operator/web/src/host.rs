@@ -1,4 +1,4 @@
-//! What the page needs of the process that serves it.
+//! The interface between the page and the process that serves it.
 
 use std::{fmt, sync::Arc};
 
@@ -9,31 +9,32 @@ use netsplit_live_view::Monitor;
 
 #[async_trait]
 pub trait Host: Send + Sync {
-    /// Fails with a sentence if this process has none to show, since another one has.
+    /// Returns the testnets to show. Fails with a message for the user if another process serves them
+    /// instead.
     fn testnets(&self) -> Result<Vec<(TestnetId, Arc<Monitor>)>>;
 
-    /// Does what the command line would do, and returns when that is proven.
+    /// Performs an action as the command line would, and returns once its effect is proven.
     async fn act(&self, testnet: &TestnetId, action: Action) -> Result<()>;
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Lasts until it is healed.
+    /// Injects a fault that lasts until it is healed.
     Fault(Shape),
     Restart(String),
-    /// All faults by hand.
+    /// Heals all manual faults.
     Heal,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TestnetId {
-    /// `None` on one machine.
+    /// The Kubernetes namespace, or `None` on one machine.
     pub namespace: Option<String>,
     pub name: String,
 }
 
 impl fmt::Display for TestnetId {
-    /// `NAME`, or `NAME.NAMESPACE`.
+    /// Writes `NAME`, or `NAME.NAMESPACE` on Kubernetes.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
         self.namespace.iter().try_for_each(|namespace| write!(f, ".{namespace}"))

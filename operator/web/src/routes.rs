@@ -1,4 +1,4 @@
-//! The routes. A refusal is a status and one sentence.
+//! The HTTP routes. An error response consists of a status code and one sentence.
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -37,7 +37,7 @@ const FILES: [(&str, &str, &str); 11] = [
     ("/panels.js", SCRIPT, include_str!("../page/panels.js")),
 ];
 
-/// Open pages at a time. Each costs two snapshots a second.
+/// The maximum number of pages that can be open at a time. Each costs two snapshots per second.
 const MAX_VIEWERS: usize = 32;
 
 type Refusal = (StatusCode, String);
@@ -48,7 +48,7 @@ struct Site {
     viewers: Arc<Semaphore>,
 }
 
-/// To be served on loopback.
+/// Returns the routes of the page and its API. Serve them only on a loopback address.
 pub fn router(host: Arc<dyn Host>, token: Token) -> Router {
     let mut routes = Router::new()
         .route("/api/testnets", get(list))
@@ -65,7 +65,8 @@ pub fn router(host: Arc<dyn Host>, token: Token) -> Router {
 
 /// Serves until the task is aborted.
 pub async fn serve(listener: TcpListener, routes: Router) {
-    // A block's message must not wait for the acknowledgement of the one before.
+    // Disable Nagle's algorithm, so that the message about a block does not wait for the previous message to
+    // be acknowledged.
     let listener = listener.tap_io(|stream| {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "cannot turn off the delay of small writes");
@@ -124,7 +125,7 @@ async fn stream(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Result
         |_| (StatusCode::TOO_MANY_REQUESTS, format!("{MAX_VIEWERS} pages are open already: close one"));
     let seat = Arc::clone(&site.viewers).try_acquire_owned().map_err(too_many)?;
     let events = futures::stream::unfold((site, id, updates, seat), |(site, id, mut updates, seat)| async {
-        // Ends when the testnet is gone or was replaced.
+        // End the stream when the testnet is gone or has been replaced.
         let (_, monitor) = site.find(&id).ok().filter(|(_, monitor)| updates.is_of(monitor))?;
         let event = Event::default().data(updates.next(&monitor).await);
         Some((Ok::<_, Infallible>(event), (site, id, updates, seat)))
@@ -147,7 +148,7 @@ async fn act(
     let action = click.and_then(|click| click.action(&monitor.session.spec));
     let action = action.map_err(|why| (StatusCode::BAD_REQUEST, why))?;
     let recipe = Recipe::of(&id, &action);
-    // In a task of its own: a page that is closed must not leave a fault half applied.
+    // Act in a separate task, so that closing the page does not leave a fault half applied.
     match tokio::spawn(async move { site.host.act(&id, action).await }).await.map_err(internal)? {
         Ok(()) => json(&recipe),
         Err(error) => Err((StatusCode::CONFLICT, format!("{error:#}"))),

@@ -1,5 +1,5 @@
-//! The messages to one viewer. Each is made when the last one was sent, so a slow viewer gets fewer and none
-//! is queued.
+//! Produces the messages for one viewer. Each message is built only after the previous one has been sent, so
+//! a slow viewer gets fewer messages and none are queued.
 
 use std::{
     sync::{Arc, Weak},
@@ -10,11 +10,12 @@ use netsplit_live_view::{Monitor, snapshot::Chain};
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
-/// How often all parts are compared. A new block does not wait for that.
+/// How often the whole snapshot is checked for changes. A new block is sent without waiting for this.
 const WHOLE_EVERY: Duration = Duration::from_millis(500);
-/// A block is sent when its first node has it. The heights of the others follow this much later.
+/// The delay before the other nodes' heights are sent. The block itself is sent as soon as the first node has
+/// it.
 const OTHERS_AFTER: Duration = Duration::from_millis(100);
-/// Bounds the messages of a chain with very short block times.
+/// The minimum time between messages, which limits their rate for a chain with very short block times.
 const LEAST_PAUSE: Duration = Duration::from_millis(25);
 
 pub(crate) struct Updates {
@@ -40,7 +41,7 @@ impl Updates {
         self.monitor.ptr_eq(&Arc::downgrade(monitor))
     }
 
-    /// A JSON object with the parts of a snapshot that have changed.
+    /// Waits for the next update, and returns a JSON object with the parts of the snapshot that have changed.
     pub async fn next(&mut self, monitor: &Monitor) -> String {
         sleep(LEAST_PAUSE).await;
         let due = self.whole_at.min(self.heights_at);
