@@ -96,7 +96,7 @@ pub(crate) const INSPECTION: Duration = Duration::from_millis(500);
 pub fn run(control: &OwnedFd, options: Options) -> Result<(), AgentError> {
     // This thread probes N * N links at the very time when N nodes reconnect. The CPU share of a single node
     // is too small for that.
-    if let Err(error) = system::raise_share() {
+    if let Err(error) = system::raise_cpu_share() {
         tracing::debug!(%error, "the agent keeps the priority of the nodes");
     }
     let mut agent = Agent {
@@ -187,7 +187,7 @@ impl Agent {
         if addresses.len() != namespaces.len() {
             return Err(format!("{} addresses came with {} namespaces", addresses.len(), namespaces.len()));
         }
-        if let Some(address) = self.family.stranger(addresses) {
+        if let Some(address) = self.family.find_foreign(addresses) {
             return Err(format!("no node can have {address}: this testnet's addresses are {}", self.family));
         }
         for (address, namespace) in addresses.iter().zip(namespaces) {

@@ -391,8 +391,8 @@ fn normalize(cuts: &[Cut], family: Family) -> Result<Vec<Cut>, CutError> {
         } else {
             let addresses =
                 cut.link_sets.iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-            let stranger = family.stranger(addresses);
-            stranger.map(|address| format!("it names {address}, and this testnet's addresses are {family}"))
+            let foreign = family.find_foreign(addresses);
+            foreign.map(|address| format!("it names {address}, and this testnet's addresses are {family}"))
         };
         if let Some(problem) = problem {
             return Err(invalid(&cut.id, problem));

@@ -41,7 +41,7 @@ impl Family {
     }
 
     /// Returns the first of these addresses that belongs to the other family.
-    pub(crate) fn stranger<'a>(self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> Option<IpAddr> {
+    pub(crate) fn find_foreign<'a>(self, addresses: impl IntoIterator<Item = &'a IpAddr>) -> Option<IpAddr> {
         addresses.into_iter().copied().find(|address| Self::of(*address) != self)
     }
 
@@ -120,8 +120,8 @@ mod tests {
         for address in addresses {
             assert_eq!(bytes(address).len(), Family::of(address).address_length() as usize);
         }
-        assert_eq!(Family::V4.stranger(&addresses), Some(addresses[1]));
-        assert_eq!(Family::V6.stranger(&addresses), Some(addresses[0]));
-        assert_eq!(Family::V6.stranger(&addresses[1..]), None);
+        assert_eq!(Family::V4.find_foreign(&addresses), Some(addresses[1]));
+        assert_eq!(Family::V6.find_foreign(&addresses), Some(addresses[0]));
+        assert_eq!(Family::V6.find_foreign(&addresses[1..]), None);
     }
 }

@@ -25,7 +25,7 @@ pub struct Guard {
 impl Guard {
     /// Checks the family of the addresses and sorts them, so that equal guards compare equal.
     pub(crate) fn normalized(&self, family: Family) -> Result<Self, CutError> {
-        if let Some(address) = family.stranger(self.known.iter().chain(&self.to)) {
+        if let Some(address) = family.find_foreign(self.known.iter().chain(&self.to)) {
             return Err(CutError::Guard { address, family });
         }
         Ok(Self { known: sorted(&self.known), to: sorted(&self.to), lease: self.lease })

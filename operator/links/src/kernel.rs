@@ -66,7 +66,7 @@ pub enum Tables {
     Owned,
     /// The process that created the rules removes them. If it is killed, its rules soon let all packets pass.
     /// They remain until the next process replaces them or the network namespace is deleted.
-    Swept,
+    Unowned,
 }
 
 impl Answers {
@@ -74,7 +74,7 @@ impl Answers {
     pub fn ask() -> Result<Self, NetlinkError> {
         let attributes = loopback_attributes()?;
         Ok(Self {
-            owned_tables: takes_owned_tables()?,
+            owned_tables: supports_owned_tables()?,
             long_bursts_v6: attributes.contains(&LONGEST_BURST),
             long_bursts_v4: attributes.contains(&LONGEST_BURST_V4),
         })
@@ -87,13 +87,13 @@ impl Answers {
             Family::V6 => self.long_bursts_v6,
         };
         Means {
-            tables: if self.owned_tables { Tables::Owned } else { Tables::Swept },
+            tables: if self.owned_tables { Tables::Owned } else { Tables::Unowned },
             burst: has_long_bursts.then_some(LONG_BURST),
         }
     }
 }
 
-fn takes_owned_tables() -> Result<bool, NetlinkError> {
+fn supports_owned_tables() -> Result<bool, NetlinkError> {
     let mut socket = Socket::open()?;
     // The name is unique, because another process may run the same test in this namespace concurrently.
     let scratch = format!("netsplit-ask-{}", socket.port()?);
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn each_kernel_gets_only_methods_that_it_supports() {
-        use Tables::{Owned, Swept};
+        use Tables::{Owned, Unowned};
         let long = Some(LONG_BURST);
         let answers = |owned_tables, long_bursts_v6, long_bursts_v4| Answers {
             owned_tables,
@@ -156,7 +156,7 @@ mod tests {
             long_bursts_v4,
         };
         for (kernel, answers, tables, v4, v6) in [
-            ("5.10", answers(false, false, false), Swept, None, None),
+            ("5.10", answers(false, false, false), Unowned, None, None),
             ("5.15, 5.17 and 5.18", answers(true, false, false), Owned, None, None),
             ("5.19 and 6.1", answers(true, true, false), Owned, None, long),
             ("6.3 and newer", answers(true, true, true), Owned, long, long),

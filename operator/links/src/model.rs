@@ -68,12 +68,12 @@ impl Default for PeerPorts {
 impl PeerPorts {
     /// The ports of the nodes' API, of their metrics, and of the seeds' DNS, which stands in for a cluster's
     /// DNS.
-    const OF_NODES: [u16; 3] = [26601, 26602, 26653];
+    const NODE_PORTS: [u16; 3] = [26601, 26602, 26653];
 
     /// Returns the TCP and UDP ports whose traffic is neither cut nor shaped, whether they are its source or
     /// its destination.
     pub fn spared(self) -> [u16; 4] {
-        let [api, metrics, dns] = if self.spares_api { Self::OF_NODES } else { [self.control; 3] };
+        let [api, metrics, dns] = if self.spares_api { Self::NODE_PORTS } else { [self.control; 3] };
         [api, metrics, dns, self.control]
     }
 

@@ -150,11 +150,11 @@ pub(crate) struct Batch {
 impl Batch {
     /// Starts a transaction on tables that cover both IPv4 and IPv6.
     pub(crate) fn new() -> Self {
-        Self::about(NFPROTO_INET)
+        Self::for_family(NFPROTO_INET)
     }
 
     /// Starts a transaction on tables of this `NFPROTO_*` family.
-    pub(crate) fn about(family: u8) -> Self {
+    pub(crate) fn for_family(family: u8) -> Self {
         let mut batch = Self { bytes: Vec::new(), messages: 0, last_flags: 0, family };
         batch.frame(BATCH_BEGIN, 0, 0, SUBSYSTEM_NFTABLES, &[]);
         batch

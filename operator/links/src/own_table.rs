@@ -27,7 +27,7 @@ impl OwnTable {
         match self.tables {
             Tables::Owned => nft::owned_table(&mut batch, self.name),
             // A process that was killed may have left its table behind.
-            Tables::Swept => nft::recreate_table(&mut batch, self.name),
+            Tables::Unowned => nft::recreate_table(&mut batch, self.name),
         }
         fill(&mut batch);
         self.commit(batch)
@@ -35,7 +35,7 @@ impl OwnTable {
 
     /// Starts a transaction on this table.
     pub(crate) fn batch(&self) -> Batch {
-        Batch::about(self.protocol)
+        Batch::for_family(self.protocol)
     }
 
     pub(crate) fn commit(&mut self, batch: Batch) -> Result<(), NetlinkError> {
@@ -50,7 +50,7 @@ impl OwnTable {
 
 impl Drop for OwnTable {
     fn drop(&mut self) {
-        if self.tables == Tables::Swept {
+        if self.tables == Tables::Unowned {
             let mut batch = self.batch();
             nft::delete_table(&mut batch, self.name);
             // The table may not exist. If it remains, it is as harmless as the table of a killed process.

@@ -223,7 +223,7 @@ impl PodAgent {
             table: CutTable::open(ports, family, renewal)?,
             ends: Ends::open(address, ports)?,
             shaped: Shaped::open(address, shape).map_err(|source| ProbeError::Open { address, source })?,
-            cannot_shape: Shaped::unable(shape),
+            cannot_shape: Shaped::unsupported_reason(shape),
             applied: None,
             cuts: BTreeMap::new(),
         })
@@ -238,7 +238,7 @@ impl PodAgent {
     pub fn run(mut self, control: &OwnedFd) -> Result<(), AgentError> {
         // Agents that share a processor wake at the same time as each other and as the nodes. If this call is
         // not permitted, they only start a little later.
-        system::run_soon().ok();
+        system::request_short_slice().ok();
         let mut inspected = Instant::now();
         // At most one request is pending, because the client waits for each answer.
         let mut waiting: Option<(Instant, Request)> = None;
@@ -334,7 +334,7 @@ impl PodAgent {
         self.shaped.apply(table.session, &table.shaping).map_err(|error| error_chain(&error))?;
         let now = Instant::now();
         let changed = self.table.set_guarded(&cuts, guard.as_ref()).map_err(|error| error_chain(&error))?;
-        self.note(table, &changed, now);
+        self.record_changes(table, &changed, now);
         self.ends.update(table);
         // This follows the kernel's cuts: queued packets may still leave, but no new ones arrive.
         self.shaped.cut(&cuts, now).map_err(|error| error_chain(&error))?;
@@ -357,7 +357,7 @@ impl PodAgent {
         {
             return Err(format!("table {} is not newer than {applied}, which is in force", table.version));
         }
-        if let Some(address) = Family::of(self.address).stranger(&table.addresses()) {
+        if let Some(address) = Family::of(self.address).find_foreign(&table.addresses()) {
             return Err(format!(
                 "table {} names {address}, and this pod's address is {}",
                 table.version, self.address
@@ -374,7 +374,7 @@ impl PodAgent {
         (!link_sets[0].from.is_empty()).then(|| Cut { id: cut.id.to_string(), link_sets, lease: cut.lease })
     }
 
-    fn note(&mut self, table: &Table, changed: &Changed, now: Instant) {
+    fn record_changes(&mut self, table: &Table, changed: &Changed, now: Instant) {
         let mut before = std::mem::take(&mut self.cuts);
         for cut in &table.cuts {
             let id = cut.id.to_string();

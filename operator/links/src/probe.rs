@@ -29,7 +29,7 @@ pub const PACKETS_PER_SECOND: u32 = 2_000;
 /// The maximum rate while a watch is new and some of its links have too few results.
 const NEW_PACKETS_PER_SECOND: u32 = 60_000;
 /// The minimum time for which a watch counts as new.
-const NEW: Duration = Duration::from_secs(2);
+const NEW_WATCH_TIME: Duration = Duration::from_secs(2);
 /// The minimum number of rounds for which a watch counts as new. On a busy machine, the time can pass without
 /// a single round.
 const NEW_ROUNDS: usize = 2 * MIN_CONTROLS as usize;
@@ -106,7 +106,7 @@ struct Watch {
 
 impl Watch {
     fn is_new(&self, now: Instant) -> bool {
-        let is_young = now.duration_since(self.began) < NEW || self.round <= NEW_ROUNDS;
+        let is_young = now.duration_since(self.began) < NEW_WATCH_TIME || self.round <= NEW_ROUNDS;
         is_young && self.pairs.iter().any(Pair::has_too_few)
     }
 
@@ -431,7 +431,7 @@ mod tests {
             vec![Pair { from, to, probe: Track::default(), control: Track::default(), send_errors: 0 }];
         let began = Instant::now();
         let mut watch = Watch { pairs, began, until: None, next_pair: 1, round: 0, round_started: None };
-        let mut now = began + NEW;
+        let mut now = began + NEW_WATCH_TIME;
         for _ in 0..=NEW_ROUNDS {
             assert!(watch.is_new(now));
             assert_eq!(watch.next(now), Some(0));

@@ -19,17 +19,17 @@ use crate::{
 
 /// The time for which a new pair ignores arrivals. A packet may pass the rules just before they change, and
 /// arrive afterwards.
-const QUIET: Duration = Duration::from_millis(20);
+const IGNORE_ARRIVALS_FOR: Duration = Duration::from_millis(20);
 /// The maximum number of packets read from one socket at a time, so that a flood cannot block the thread. The
 /// rest is read next time.
-const TAKEN_AT_ONCE: usize = 1_024;
+const READ_AT_ONCE: usize = 1_024;
 
 /// The number of initial probes that a link sends at the full rate of one per round. They are enough for a
 /// proof even if the other agent starts to count only after half of them.
-const FIRST: u64 = 4 * MIN_CONTROLS;
+const INITIAL_PROBES: u64 = 4 * MIN_CONTROLS;
 /// After the initial probes, a link's probe interval is this time multiplied by the number of links probed
 /// from this pod. Many links therefore cost no more than a few.
-const TURN: Duration = Duration::from_millis(20);
+const INTERVAL_PER_LINK: Duration = Duration::from_millis(20);
 
 /// A link that this pod probes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,7 +151,7 @@ impl Ends {
             let new = || In {
                 from: wanted.from,
                 until: None,
-                counted_from: now + QUIET,
+                counted_from: now + IGNORE_ARRIVALS_FOR,
                 probe: Track::default(),
                 control: Track::default(),
             };
@@ -175,7 +175,7 @@ impl Ends {
         }
         self.burst_at = now + BURST;
         let links = self.outgoing.len();
-        let round = ROUND.max(TURN * links as u32);
+        let round = ROUND.max(INTERVAL_PER_LINK * links as u32);
         let mut budget = PACKETS_PER_SECOND as usize * BURST.as_millis() as usize / 1_000;
         for place in (self.next..links).chain(0..self.next) {
             let out = &mut self.outgoing[place];
@@ -188,7 +188,7 @@ impl Ends {
             }
             budget -= 2;
             Self::send(out, &self.sockets, self.ports, self.session);
-            out.due = now + if out.probe.sent < FIRST { ROUND } else { round };
+            out.due = now + if out.probe.sent < INITIAL_PROBES { ROUND } else { round };
         }
     }
 
@@ -217,7 +217,7 @@ impl Ends {
             (&self.sockets.probe, self.ports.probe, true),
             (&self.sockets.control, self.ports.control, false),
         ] {
-            for _ in 0..TAKEN_AT_ONCE {
+            for _ in 0..READ_AT_ONCE {
                 let Ok((length, source)) = socket.recv_from(&mut buffer) else { break };
                 let Some((pair, sequence)) = decode(self.session, &buffer[..length]) else { continue };
                 let Some(end) = self.incoming.get_mut(&pair) else { continue };
@@ -288,10 +288,10 @@ mod tests {
             let sent: u64 = ends.outgoing.iter().map(|out| out.probe.sent + out.control.sent).sum();
             (sent, Instant::now())
         };
-        let (sent, at) = until_each_has(FIRST);
-        assert_eq!(sent, 2 * FIRST * u64::from(links), "some links have more probes than others");
-        let (later, then) = until_each_has(FIRST + 2);
+        let (sent, at) = until_each_has(INITIAL_PROBES);
+        assert_eq!(sent, 2 * INITIAL_PROBES * u64::from(links), "some links have more probes than others");
+        let (later, then) = until_each_has(INITIAL_PROBES + 2);
         let a_second = (later - sent) as f64 / then.duration_since(at).as_secs_f64();
-        assert!(a_second < 2.5 / TURN.as_secs_f64(), "{a_second} packets a second for good");
+        assert!(a_second < 2.5 / INTERVAL_PER_LINK.as_secs_f64(), "{a_second} packets a second for good");
     }
 }

@@ -17,11 +17,11 @@ use crate::shape::{
 };
 
 /// The time, in addition to the jitter, for which an overtaken probe is awaited before it counts as lost.
-const OVERTAKEN: Duration = Duration::from_millis(100);
+const REORDER_MARGIN: Duration = Duration::from_millis(100);
 
 /// The measurements of one link since its state last changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct Measurements {
     pub(super) link: u32,
     /// The start of the counted range. The counted probes have numbers above `first`, up to and including
     /// `last`. Both are 0 if no probe has arrived.
@@ -108,7 +108,7 @@ impl Inward {
         }
     }
 
-    pub(super) fn take(&mut self, delayed: &DelayedProbe) {
+    pub(super) fn record(&mut self, delayed: &DelayedProbe) {
         let at_ms = self.now_ms();
         let Some(link) = self.links.get_mut(&delayed.probe.link) else { return };
         if delayed.probe.session != self.session
@@ -119,7 +119,7 @@ impl Inward {
         }
         if let Some((train, place)) = delayed.probe.train() {
             if let Some(of) = link.entry.state.rate.and_then(Train::of) {
-                link.trains.take(of, train, place, delayed.left);
+                link.trains.record(of, train, place, delayed.left);
             }
             return;
         }
@@ -128,14 +128,14 @@ impl Inward {
         let jitter = link.stream.jitter(Purpose::ProbeJitter, number, state.jitter);
         match link.count(number, at_ms, state.is_overtaking(took, jitter)) {
             Arrival::First if !link.stream.hits(Purpose::ProbeReorder, number, state.reorder) => {
-                link.samples.take(number, took, jitter);
+                link.samples.record(number, took, jitter);
             }
-            Arrival::Again => link.samples.take_copy(number, took),
+            Arrival::Again => link.samples.record_copy(number, took),
             Arrival::First | Arrival::Stray => {}
         }
     }
 
-    pub(super) fn seen(&self) -> impl Iterator<Item = Seen> {
+    pub(super) fn seen(&self) -> impl Iterator<Item = Measurements> {
         let now_ms = self.now_ms();
         self.links.values().map(move |link| link.seen(now_ms))
     }
@@ -152,7 +152,7 @@ impl Link {
     }
 
     fn count(&mut self, number: u64, at_ms: u32, overtook: bool) -> Arrival {
-        let Some(first) = self.first.filter(|first| is_of_one_sender(*first, number)) else {
+        let Some(first) = self.first.filter(|first| have_same_sender(*first, number)) else {
             // Counting starts with the next probe. The first one to arrive is never a lost one, so counting
             // it would bias the loss.
             self.first = Some(number);
@@ -184,13 +184,13 @@ impl Link {
         came
     }
 
-    fn seen(&self, now_ms: u32) -> Seen {
-        let overtaken = (2 * self.entry.state.jitter + OVERTAKEN).as_millis() as u32;
+    fn seen(&self, now_ms: u32) -> Measurements {
+        let overtaken = (2 * self.entry.state.jitter + REORDER_MARGIN).as_millis() as u32;
         let is_settled = |flight: &&Flight| now_ms.saturating_sub(flight.at_ms) >= overtaken;
         let settled = || self.flights.iter().take_while(is_settled);
         let count = |of: fn(&&Flight) -> bool| settled().filter(of).count() as u64;
         let first = self.first.unwrap_or_default();
-        Seen {
+        Measurements {
             link: self.entry.number,
             first,
             last: first + settled().count() as u64,
@@ -206,7 +206,7 @@ impl Link {
 }
 
 /// Returns whether two probe numbers come from the same sender. Each sender picks a random upper half.
-fn is_of_one_sender(one: u64, other: u64) -> bool {
+fn have_same_sender(one: u64, other: u64) -> bool {
     one >> 32 == other >> 32
 }
 
@@ -228,7 +228,7 @@ mod tests {
         DelayedProbe { probe, from: IpAddr::from([10, 0, 0, 1]), came, left: came + delay_ms * MS }
     }
 
-    fn seen(inward: &Inward) -> Seen {
+    fn seen(inward: &Inward) -> Measurements {
         inward.seen().next().unwrap()
     }
 
@@ -236,10 +236,10 @@ mod tests {
     fn a_links_latency_is_how_long_it_delayed_probes_since_its_last_change() {
         let mut inward = Inward::new();
         inward.set(3, 1, &[entry(20)], 100 * MS);
-        inward.take(&probe(1, 99, 500));
+        inward.record(&probe(1, 99, 500));
         assert_eq!(seen(&inward).samples, 0, "it entered before the change");
         for number in 2..40 {
-            inward.take(&probe(number, 100 + number, 20));
+            inward.record(&probe(number, 100 + number, 20));
         }
         assert_eq!((seen(&inward).latency_us, seen(&inward).samples), (Some(20_000), WINDOW));
         inward.set(3, 1, &[entry(20)], 500 * MS);
@@ -247,11 +247,13 @@ mod tests {
         inward.set(3, 1, &[entry(30)], 500 * MS);
         assert_eq!(seen(&inward).samples, 0);
         let stranger = DelayedProbe { from: IpAddr::from([10, 0, 0, 9]), ..probe(50, 600, 30) };
-        inward.take(&stranger);
-        inward
-            .take(&DelayedProbe { probe: TimedProbe { session: 4, ..stranger.probe }, ..probe(50, 600, 30) });
+        inward.record(&stranger);
+        inward.record(&DelayedProbe {
+            probe: TimedProbe { session: 4, ..stranger.probe },
+            ..probe(50, 600, 30)
+        });
         assert_eq!(seen(&inward).samples, 0);
-        inward.take(&probe(51, 600, 30));
+        inward.record(&probe(51, 600, 30));
         inward.forget(|from, _| from == IpAddr::from([10, 0, 0, 1]), 700 * MS);
         assert_eq!(seen(&inward).samples, 0);
     }
@@ -259,7 +261,7 @@ mod tests {
     #[test]
     fn probes_between_two_that_came_are_lost_unless_they_were_only_overtaken() {
         let mut link = Link::new(entry(20), Stream::new(1, 7), 0);
-        let later = OVERTAKEN.as_millis() as u32;
+        let later = REORDER_MARGIN.as_millis() as u32;
         assert_eq!(link.count(10, 0, false), Arrival::First);
         assert_eq!((link.seen(later).first, link.seen(later).last), (10, 10), "the first one does not count");
         assert_eq!((link.count(13, 0, false), link.count(12, 5, true)), (Arrival::First, Arrival::First));
@@ -279,8 +281,8 @@ mod tests {
         let mut inward = Inward::new();
         inward.set(3, 1, &[entry(20)], 0);
         for number in 1..=9 {
-            inward.take(&probe(number, 100 * number + 20, 0));
-            inward.take(&probe(number, 100 * number, 20));
+            inward.record(&probe(number, 100 * number + 20, 0));
+            inward.record(&probe(number, 100 * number, 20));
         }
         assert_eq!(seen(&inward).latency_us, Some(20_000));
         let link = &inward.links[&7];

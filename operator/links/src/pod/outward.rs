@@ -13,7 +13,7 @@ use crate::{
     shape::{
         FLIGHTS, TimedProbe,
         pace::{BURST, Pace},
-        train::{Departure, Timetable},
+        train::{Departure, TrainSchedule},
     },
 };
 
@@ -23,7 +23,7 @@ const PROBES_PER_SECOND: u32 = 250;
 /// fault is waiting for its proof.
 const NEW_PROBES_PER_SECOND: u32 = 2_000;
 /// The number of trains that a new or changed link sends at short intervals.
-const SOON: u32 = 6;
+const EARLY_TRAINS: u32 = 6;
 
 /// A link whose timed probes are sent from here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ pub(super) struct Outward {
     started: Instant,
     links: Vec<Out>,
     pace: Pace,
-    trains: Timetable,
+    trains: TrainSchedule,
 }
 
 impl Outward {
@@ -74,7 +74,7 @@ impl Outward {
             started: Instant::now(),
             links: Vec::new(),
             pace: Pace::new(),
-            trains: Timetable::default(),
+            trains: TrainSchedule::default(),
         }
     }
 
@@ -91,7 +91,7 @@ impl Outward {
         self.links = probed.iter().map(out).collect();
         let rates = self.links.iter().enumerate();
         let rates = rates.filter_map(|(place, out)| Some((place, out.probed.rate?)));
-        self.trains = Timetable::of(rates, self.trains.last());
+        self.trains = TrainSchedule::of(rates, self.trains.last());
         self.pace.restart();
     }
 
@@ -113,7 +113,7 @@ impl Outward {
         }
         // Only the receiver knows when it has enough trains, so a few more are sent early.
         let now = Instant::now();
-        while let Some(departure) = self.trains.next(now, |place| self.links[place].trains < SOON) {
+        while let Some(departure) = self.trains.next(now, |place| self.links[place].trains < EARLY_TRAINS) {
             self.send_train(departure);
         }
     }

@@ -19,7 +19,7 @@ use crate::{
     emulator::CutsInForce,
     model::Cut,
     shape::{
-        Counters, DelayedProbe, Inlet, LinkEntry, LinkState, LinkTable, ShapeError, ShapeOptions,
+        Counters, DelayedProbe, LinkEntry, LinkState, LinkTable, ProbeReceiver, ShapeError, ShapeOptions,
         ShapeReport, Shaper, arrival,
     },
     track::random,
@@ -142,7 +142,7 @@ impl Shaped {
 
     /// Tests whether links can be shaped here, and leaves nothing behind. If they cannot, returns a
     /// description of what the kernel or the container is missing.
-    pub(super) fn unable(options: ShapeOptions) -> Option<String> {
+    pub(super) fn unsupported_reason(options: ShapeOptions) -> Option<String> {
         Shaper::start(options).err().map(|error| error_chain(&error))
     }
 
@@ -186,8 +186,8 @@ impl Shaped {
     fn start(&mut self) -> Result<(), ShapeError> {
         if self.shaper.is_none() {
             let socket = self.socket.try_clone().map_err(ShapeError::Thread)?;
-            let inlet = Inlet::new(socket, self.delayed.0.clone());
-            let shaper = Shaper::start_with(self.options, Some(inlet))?;
+            let probe_receiver = ProbeReceiver::new(socket, self.delayed.0.clone());
+            let shaper = Shaper::start_with(self.options, Some(probe_receiver))?;
             shaper.cut(self.cuts.link_sets())?;
             self.shaper = Some(shaper);
         }
@@ -239,7 +239,7 @@ impl Shaped {
     /// Counts the probes that have arrived.
     pub(super) fn receive(&mut self) {
         while let Ok(delayed) = self.delayed.1.try_recv() {
-            self.inward.take(&delayed);
+            self.inward.record(&delayed);
         }
     }
 

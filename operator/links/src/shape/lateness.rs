@@ -13,7 +13,7 @@ use super::samples::{keep, quartile};
 pub(super) struct Lateness(VecDeque<i64>);
 
 impl Lateness {
-    pub(super) fn take(&mut self, late: u64) {
+    pub(super) fn record(&mut self, late: u64) {
         keep(&mut self.0, late as i64);
     }
 
@@ -34,7 +34,7 @@ mod tests {
         let mut lateness = Lateness::default();
         assert_eq!(lateness.late_us(), 0);
         for late_us in [9_000; 40].into_iter().chain(0..WINDOW as u64) {
-            lateness.take(late_us * 1_000);
+            lateness.record(late_us * 1_000);
         }
         assert_eq!(lateness.late_us(), WINDOW as i64 / 4);
     }

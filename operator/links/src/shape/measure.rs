@@ -23,7 +23,7 @@ use super::{
     state::{LinkEntry, LinkState},
     table::LinkChange,
     timed::TimedProbe,
-    train::{Arrivals, Departure, Timetable, Train},
+    train::{Arrivals, Departure, Train, TrainSchedule},
 };
 use crate::{family::Family, readable::Readable};
 
@@ -36,7 +36,7 @@ const PROBES_PER_SECOND: u32 = 400;
 /// fault is waiting for its proof.
 const NEW_PROBES_PER_SECOND: u32 = 8_000;
 /// The time, in addition to its link's latency and jitter, after which a probe counts as lost.
-const PATIENCE: Duration = Duration::from_millis(500);
+const LOSS_MARGIN: Duration = Duration::from_millis(500);
 /// The maximum number of probes read at a time, so that a flood cannot block the thread.
 const READ_AT_ONCE: usize = 512;
 
@@ -103,7 +103,7 @@ pub struct Measurer {
     links: Vec<Measured>,
     /// Indices of the links with too few measurements.
     new: Vec<usize>,
-    trains: Timetable,
+    trains: TrainSchedule,
     started: Instant,
     pace: Pace,
 }
@@ -118,7 +118,7 @@ impl Measurer {
             readable: Readable::new()?,
             links: Vec::new(),
             new: Vec::new(),
-            trains: Timetable::default(),
+            trains: TrainSchedule::default(),
             started: Instant::now(),
             pace: Pace::new(),
         })
@@ -172,7 +172,7 @@ impl Measurer {
         self.new = (0..self.links.len()).filter(|place| self.links[*place].is_new()).collect();
         let rates = self.links.iter().enumerate();
         let rates = rates.filter_map(|(place, link)| Some((place, link.entry.state.rate?)));
-        self.trains = Timetable::of(rates, self.trains.last());
+        self.trains = TrainSchedule::of(rates, self.trains.last());
         self.pace.restart();
     }
 
@@ -245,9 +245,9 @@ impl Measurer {
                     continue;
                 }
                 match (probe.train(), link.entry.state.rate.and_then(Train::of)) {
-                    (Some((train, place)), Some(of)) => link.trains.take(of, train, place, came),
+                    (Some((train, place)), Some(of)) => link.trains.record(of, train, place, came),
                     (Some(_), None) => {}
-                    (None, _) => link.take(probe.number, came as i64 - probe.sent as i64),
+                    (None, _) => link.record(probe.number, came as i64 - probe.sent as i64),
                 }
             }
         }
@@ -263,7 +263,7 @@ impl Measurer {
 
 /// Returns the time after which a probe that has not arrived counts as lost.
 pub fn patience(state: &LinkState) -> Duration {
-    state.latency + state.jitter + PATIENCE
+    state.latency + state.jitter + LOSS_MARGIN
 }
 
 impl Measured {
@@ -279,7 +279,7 @@ impl Measured {
     }
 
     /// Records a probe that arrived `took` nanoseconds after it was sent.
-    fn take(&mut self, number: u64, took: i64) {
+    fn record(&mut self, number: u64, took: i64) {
         let LinkState { jitter, reorder, .. } = self.entry.state;
         let jitter = self.stream.jitter(Purpose::ProbeJitter, number, jitter);
         let overtook = self.entry.state.is_overtaking(took, jitter);
@@ -290,7 +290,7 @@ impl Measured {
         }
         (flight.came, flight.overtook) = (true, overtook);
         if !self.stream.hits(Purpose::ProbeReorder, number, reorder) {
-            self.samples.take(number, took, jitter);
+            self.samples.record(number, took, jitter);
         }
     }
 
@@ -341,7 +341,7 @@ mod tests {
             measurer.measures().map(|(link, measure)| (link.number, measure.samples)).collect()
         };
         measurer.follow(1, &[LinkChange { before: None, after: Some(fast) }]);
-        measurer.links[0].samples.take(1, 1, 0);
+        measurer.links[0].samples.record(1, 1, 0);
         measurer.links[0].next = 9;
         let other = entry(3, Duration::ZERO);
         measurer.follow(1, &[LinkChange { before: None, after: Some(other) }]);
@@ -349,7 +349,7 @@ mod tests {
         measurer.follow(1, &[LinkChange { before: Some(fast), after: Some(slow) }]);
         assert_eq!(samples(&measurer), [(3, 0), (7, 0)]);
         assert_eq!(measurer.links[1].next, 9, "numbers are never used again");
-        measurer.links[1].samples.take(1, 1, 0);
+        measurer.links[1].samples.record(1, 1, 0);
         measurer.forget(|from, _| from == IpAddr::from([10, 0, 0, 2]));
         assert_eq!(samples(&measurer), [(3, 0), (7, 1)], "it belongs to another link");
         measurer.forget(|from, _| from == IpAddr::from([10, 0, 0, 1]));
@@ -400,10 +400,10 @@ mod tests {
         link.next = 201;
         let overtakes = |number: &u64| stream.hits(Purpose::ProbeReorder, *number, state.reorder);
         for number in 1..=200 {
-            link.take(number, if overtakes(&number) { 50_000 } else { 20_100_000 });
+            link.record(number, if overtakes(&number) { 50_000 } else { 20_100_000 });
         }
-        link.take(3, 30_000_000);
-        link.take(3, 40_000_000);
+        link.record(3, 30_000_000);
+        link.record(3, 40_000_000);
         let measure = link.measure(10_000);
         let overtook = (1..=200).filter(overtakes).count() as u64;
         assert_eq!((measure.received, measure.duplicated, measure.reordered), (200, 1, overtook));

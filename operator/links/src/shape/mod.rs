@@ -13,11 +13,11 @@
 pub(crate) mod arrival;
 mod copies;
 mod header;
-mod inlet;
 mod lateness;
 mod link;
 mod measure;
 pub(crate) mod pace;
+mod probe_receiver;
 mod queue;
 mod random;
 mod rules;
@@ -32,10 +32,10 @@ pub mod timed;
 pub(crate) mod train;
 mod worker;
 
-pub use inlet::{DelayedProbe, Inlet};
 pub use link::{Arrival, Counters, Dropped, Fate, Link};
 pub(crate) use measure::FLIGHTS;
 pub use measure::{LinkMeasure, Measurer, patience};
+pub use probe_receiver::{DelayedProbe, ProbeReceiver};
 pub use queue::QueueError;
 pub use random::{Purpose, Stream};
 pub use shaper::{DEFAULT_GATE, LinkReport, ShapeError, ShapeOptions, ShapeReport, Shaper};

@@ -132,7 +132,7 @@ struct Queue {
 
 impl Queue {
     /// Counts a packet. Returns how many are missing before it, and whether it may wait for its verdict.
-    fn take(&mut self, id: u32) -> (u32, bool) {
+    fn record(&mut self, id: u32) -> (u32, bool) {
         let missing = id.wrapping_sub(self.last).wrapping_sub(1);
         let may_wait = self.waiting < MAX_WAITING;
         self.last = id;
@@ -243,7 +243,7 @@ impl Queues {
         let mut packet = parse(message)?;
         let Ticket { queue, id } = packet.ticket;
         if let Some(queue) = self.each.get_mut(usize::from(queue.wrapping_sub(self.numbers.start))) {
-            let (missing, may_wait) = queue.take(id);
+            let (missing, may_wait) = queue.record(id);
             self.missing += u64::from(missing);
             packet.may_wait = may_wait;
         }
@@ -409,11 +409,11 @@ mod tests {
     #[test]
     fn a_queue_counts_missing_packets_and_limits_waiting_ones() {
         let mut queue = Queue { last: u32::MAX - 1, waiting: 0 };
-        assert_eq!([u32::MAX, 0, 3].map(|id| queue.take(id)), [(0, true), (0, true), (2, true)]);
+        assert_eq!([u32::MAX, 0, 3].map(|id| queue.record(id)), [(0, true), (0, true), (2, true)]);
         queue.waiting = MAX_WAITING;
-        assert_eq!(queue.take(4), (0, false));
+        assert_eq!(queue.record(4), (0, false));
         queue.waiting -= 2;
-        assert_eq!(queue.take(5), (0, true));
+        assert_eq!(queue.record(5), (0, true));
     }
 
     #[test]

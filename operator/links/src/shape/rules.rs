@@ -38,14 +38,14 @@ const BYPASS: u16 = 1;
 
 /// The kind of queue for the packets of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum QueueKind {
     /// Bursts are split into packets.
     Exact,
     /// Bursts stay whole.
     Gso,
 }
 
-impl Way {
+impl QueueKind {
     /// Both kinds, in the order in which they are checked. If a link is in both sets, the first one applies.
     pub(super) const ALL: [Self; 2] = [Self::Exact, Self::Gso];
 
@@ -53,7 +53,7 @@ impl Way {
     /// sets. The sets are checked one after the other, so a packet would miss a link that moved from the
     /// second set to the first between the two checks.
     pub(super) fn of(state: &LinkState) -> [bool; 2] {
-        Self::ALL.map(|way| !state.is_clear() && (way == Self::Gso || state.is_exact()))
+        Self::ALL.map(|queue_kind| !state.is_clear() && (queue_kind == Self::Gso || state.is_exact()))
     }
 
     fn set(self) -> &'static str {
@@ -98,12 +98,17 @@ impl Rules {
     }
 
     /// Adds at most [`LINKS_AT_ONCE`] links to a set, or removes them from it.
-    pub(super) fn change(&mut self, way: Way, is_added: bool, links: &[Pair]) -> Result<(), NetlinkError> {
+    pub(super) fn change(
+        &mut self,
+        queue_kind: QueueKind,
+        is_added: bool,
+        links: &[Pair],
+    ) -> Result<(), NetlinkError> {
         let (kind, flags) = if is_added { (NEW_ELEMENTS, NLM_F_CREATE) } else { (DELETE_ELEMENTS, 0) };
         let mut batch = self.table.batch();
         for chunk in links.chunks(ELEMENTS_PER_MESSAGE) {
             batch.push(kind, flags, |a| {
-                a.text(1, TABLE).text(2, way.set()).nest(3, |list| {
+                a.text(1, TABLE).text(2, queue_kind.set()).nest(3, |list| {
                     for (from, to) in chunk {
                         list.nest(1, |element| {
                             element.nest(1, |key| {
@@ -163,8 +168,8 @@ fn fill(
     // The key consists of two addresses. The type of each part takes six bits.
     let (key, length) = (family.key_type() << 6 | family.key_type(), 2 * family.address_length());
     new_set(batch, GATE, KEY_FAMILY, 1, 1, WITH_TIMEOUT);
-    new_set(batch, Way::Gso.set(), key, length, 2, 0);
-    new_set(batch, Way::Exact.set(), key, length, 3, 0);
+    new_set(batch, QueueKind::Gso.set(), key, length, 2, 0);
+    new_set(batch, QueueKind::Exact.set(), key, length, 3, 0);
     batch.push(NEW_CHAIN, NLM_F_CREATE, |a| {
         a.text(1, TABLE).text(3, LINKS_CHAIN);
     });
@@ -183,8 +188,8 @@ fn fill(
         nft::is_family(e, family);
         nft::verdict(e, nft::JUMP, Some(LINKS_CHAIN));
     });
-    for way in Way::ALL {
-        let numbers = if way == Way::Gso { gso } else { exact };
+    for queue_kind in QueueKind::ALL {
+        let numbers = if queue_kind == QueueKind::Gso { gso } else { exact };
         nft::rule(batch, TABLE, LINKS_CHAIN, next(), |e| {
             nft::meta(e, nft::META_MARK);
             nft::compare(e, nft::NOT_EQUAL, &COPY_MARK.to_ne_bytes());
@@ -192,7 +197,7 @@ fn fill(
             nft::lookup(e, GATE, 0);
             // Loads both addresses at once, which are adjacent in the header. IPv6 fills several registers.
             nft::payload(e, nft::NETWORK, family.source_offset(), length);
-            nft::lookup(e, way.set(), 0);
+            nft::lookup(e, queue_kind.set(), 0);
             expression(e, numbers);
         });
     }

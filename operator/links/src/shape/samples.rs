@@ -25,12 +25,12 @@ pub(crate) struct Samples(VecDeque<Sample>);
 
 impl Samples {
     /// Records that a probe took this long, `jitter` included.
-    pub(crate) fn take(&mut self, number: u64, took: i64, jitter: i64) {
+    pub(crate) fn record(&mut self, number: u64, took: i64, jitter: i64) {
         keep(&mut self.0, Sample { number, took, jitter });
     }
 
     /// Records that a copy of a probe took this long. The longer of the two times counts.
-    pub(crate) fn take_copy(&mut self, number: u64, took: i64) {
+    pub(crate) fn record_copy(&mut self, number: u64, took: i64) {
         if let Some(sample) = self.0.iter_mut().rev().find(|sample| sample.number == number) {
             sample.took = sample.took.max(took);
         }
@@ -88,7 +88,7 @@ mod tests {
         let jitter =
             |number, ms| Stream::new(1, 1).jitter(Purpose::ProbeJitter, number, Duration::from_millis(ms));
         for number in 0..40 {
-            samples.take(number, LATENCY + jitter(number, jitter_ms), jitter(number, configured_ms));
+            samples.record(number, LATENCY + jitter(number, jitter_ms), jitter(number, configured_ms));
         }
         samples
     }
@@ -107,7 +107,7 @@ mod tests {
     fn delays_of_a_busy_machine_do_not_change_the_latency() {
         let mut samples = Samples::default();
         for number in 0..30 {
-            samples.take(number, LATENCY + if number % 3 == 0 { 0 } else { 4_000_000 }, 0);
+            samples.record(number, LATENCY + if number % 3 == 0 { 0 } else { 4_000_000 }, 0);
         }
         assert_eq!(samples.latency_us(), Some(20_000));
     }
@@ -126,10 +126,10 @@ mod tests {
     #[test]
     fn of_a_probe_and_its_copy_the_longer_time_counts() {
         let mut samples = Samples::default();
-        samples.take(7, 5_000, 0);
-        samples.take_copy(7, 20_000);
-        samples.take_copy(7, 10_000);
-        samples.take_copy(8, 90_000);
+        samples.record(7, 5_000, 0);
+        samples.record_copy(7, 20_000);
+        samples.record_copy(7, 10_000);
+        samples.record_copy(8, 90_000);
         assert_eq!((samples.len(), samples.latency_us()), (1, Some(20)));
     }
 }

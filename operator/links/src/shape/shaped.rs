@@ -6,7 +6,7 @@ use super::{
     lateness::Lateness,
     link::Link,
     random::Stream,
-    rules::{LINKS_AT_ONCE, Rules, Way},
+    rules::{LINKS_AT_ONCE, QueueKind, Rules},
     shaper::{LinkReport, ShapeError},
     state::{LinkEntry, Share},
     table::{LinkChange, LinkTable, Pair},
@@ -18,7 +18,7 @@ pub(super) struct Shaped {
     pair: Pair,
     number: u32,
     pub(super) link: Link,
-    /// Whether the link is in each of the kernel's sets, in the order of [`Way::ALL`].
+    /// Whether the link is in each of the kernel's sets, in the order of [`QueueKind::ALL`].
     queued: [bool; 2],
     pub(super) lateness: Lateness,
 }
@@ -38,7 +38,7 @@ impl Shaped {
 
     /// Returns whether the link should be in each of the kernel's sets.
     fn desired_sets(&self) -> [bool; 2] {
-        Way::of(&self.link.state())
+        QueueKind::of(&self.link.state())
     }
 
     fn entry(&self) -> LinkEntry {
@@ -189,17 +189,18 @@ impl ShapedLinks {
     /// both before and after the change is never unshaped in between.
     fn update_sets(&mut self, places: &[usize], rules: &mut Rules) -> Result<(), NetlinkError> {
         for is_added in [true, false] {
-            for way in Way::ALL {
+            for queue_kind in QueueKind::ALL {
                 let is_meant = |place: &usize| {
                     let shaped = &self.links[*place];
-                    shaped.queued[way as usize] != is_added && shaped.desired_sets()[way as usize] == is_added
+                    shaped.queued[queue_kind as usize] != is_added
+                        && shaped.desired_sets()[queue_kind as usize] == is_added
                 };
                 let places: Vec<usize> = places.iter().copied().filter(is_meant).collect();
                 for part in places.chunks(LINKS_AT_ONCE) {
                     let pairs: Vec<Pair> = part.iter().map(|place| self.links[*place].pair).collect();
-                    rules.change(way, is_added, &pairs)?;
+                    rules.change(queue_kind, is_added, &pairs)?;
                     for place in part {
-                        self.links[*place].queued[way as usize] = is_added;
+                        self.links[*place].queued[queue_kind as usize] = is_added;
                     }
                 }
             }
@@ -214,7 +215,7 @@ fn check(entry: &LinkEntry, family: Family) -> Result<(), ShapeError> {
     if entry.from == entry.to {
         return wrong("joins an address with itself");
     }
-    if family.stranger([&entry.from, &entry.to]).is_some() {
+    if family.find_foreign([&entry.from, &entry.to]).is_some() {
         return wrong("has an address of another family than the testnet's");
     }
     if entry.state.latency > LONGEST || entry.state.jitter > LONGEST {
@@ -256,7 +257,7 @@ mod tests {
         let (from, to) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let slow = LinkState { latency: Duration::from_millis(73), ..LinkState::default() };
         let mut shaped = Shaped::new(&LinkEntry { from, to, number: 1, state: slow }, 1);
-        (0..100).for_each(|_| shaped.lateness.take(41_000_000));
+        (0..100).for_each(|_| shaped.lateness.record(41_000_000));
         assert_eq!(shaped.report().late_us, 41_000);
         shaped.link.set_state(LinkState::default());
         assert_eq!(shaped.report().late_us, 0);

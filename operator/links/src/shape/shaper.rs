@@ -16,7 +16,8 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    inlet::Inlet, link::Counters, queue::QueueError, state::LinkState, table::LinkTable, worker::Worker,
+    link::Counters, probe_receiver::ProbeReceiver, queue::QueueError, state::LinkState, table::LinkTable,
+    worker::Worker,
 };
 use crate::{
     family::Family,
@@ -28,7 +29,7 @@ use crate::{
 /// The default time for which packets are still queued after the thread has last renewed the gate.
 pub const DEFAULT_GATE: Duration = Duration::from_secs(2);
 /// The time after which a thread that has not answered is considered to hang.
-const ANSWER: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const COMMANDS: usize = 16;
 
 #[derive(Debug, thiserror::Error)]
@@ -164,13 +165,13 @@ pub(super) enum Answer {
     Report(Box<ShapeReport>),
 }
 
-pub(super) type Order = (Command, SyncSender<Result<Answer, ShapeError>>);
+pub(super) type PendingCommand = (Command, SyncSender<Result<Answer, ShapeError>>);
 
 /// Shapes the links of the network namespace in which it is started. Dropping it ends the thread and removes
 /// the rules.
 #[derive(Debug)]
 pub struct Shaper {
-    orders: Option<SyncSender<Order>>,
+    commands: Option<SyncSender<PendingCommand>>,
     wake: UnixStream,
     thread: Option<JoinHandle<Result<(), ShapeError>>>,
 }
@@ -180,15 +181,18 @@ impl Shaper {
         Self::start_with(options, None)
     }
 
-    /// Starts the shaping thread. If there is an inlet, the thread also reads the inlet's probes, and reports
+    /// Starts the shaping thread. If there is a probe receiver, the thread also reads its probes, and reports
     /// how long each one was delayed.
-    pub fn start_with(options: ShapeOptions, inlet: Option<Inlet>) -> Result<Self, ShapeError> {
+    pub fn start_with(
+        options: ShapeOptions,
+        probe_receiver: Option<ProbeReceiver>,
+    ) -> Result<Self, ShapeError> {
         let (wake, woken) = UnixStream::pair().map_err(ShapeError::Thread)?;
         wake.set_nonblocking(true).map_err(ShapeError::Thread)?;
         woken.set_nonblocking(true).map_err(ShapeError::Thread)?;
-        let (orders, queue) = mpsc::sync_channel(COMMANDS);
+        let (commands, queue) = mpsc::sync_channel(COMMANDS);
         let (ready, opened) = mpsc::sync_channel(1);
-        let work = move || match Worker::open(options, inlet) {
+        let work = move || match Worker::open(options, probe_receiver) {
             Ok(mut worker) => {
                 // If this fails, the handle is gone, and `run` ends at once.
                 ready.send(Ok(())).ok();
@@ -202,7 +206,7 @@ impl Shaper {
         let builder = std::thread::Builder::new().name("shaper".to_owned());
         let thread = builder.spawn(work).map_err(ShapeError::Thread)?;
         opened.recv().map_err(|_| ShapeError::Gone("has ended".to_owned()))??;
-        Ok(Self { orders: Some(orders), wake, thread: Some(thread) })
+        Ok(Self { commands: Some(commands), wake, thread: Some(thread) })
     }
 
     /// Shapes exactly the links of this table. A link keeps its counters and its place in its random
@@ -232,12 +236,12 @@ impl Shaper {
     fn send(&self, command: Command) -> Result<Answer, ShapeError> {
         let gone = || ShapeError::Gone("has ended".to_owned());
         let (reply, answer) = mpsc::sync_channel(1);
-        self.orders.as_ref().ok_or_else(gone)?.try_send((command, reply)).map_err(|_| gone())?;
+        self.commands.as_ref().ok_or_else(gone)?.try_send((command, reply)).map_err(|_| gone())?;
         self.wake_thread();
-        match answer.recv_timeout(ANSWER) {
+        match answer.recv_timeout(ANSWER_TIMEOUT) {
             Ok(answer) => answer,
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                Err(ShapeError::Gone(format!("did not answer within {} s", ANSWER.as_secs())))
+                Err(ShapeError::Gone(format!("did not answer within {} s", ANSWER_TIMEOUT.as_secs())))
             }
             Err(mpsc::RecvTimeoutError::Disconnected) => Err(gone()),
         }
@@ -252,7 +256,7 @@ impl Shaper {
 
 impl Drop for Shaper {
     fn drop(&mut self) {
-        self.orders = None;
+        self.commands = None;
         self.wake_thread();
         if let Some(thread) = self.thread.take()
             && let Ok(Err(error)) = thread.join()
@@ -265,13 +269,13 @@ impl Drop for Shaper {
 /// The thread's end of the handle.
 #[derive(Debug)]
 pub(super) struct Inbox {
-    queue: Receiver<Order>,
+    queue: Receiver<PendingCommand>,
     pub(super) woken: UnixStream,
 }
 
 impl Inbox {
     /// Returns the next command if there is one, or an error if the handle is gone.
-    pub(super) fn next(&self) -> Result<Option<Order>, mpsc::TryRecvError> {
+    pub(super) fn next(&self) -> Result<Option<PendingCommand>, mpsc::TryRecvError> {
         match self.queue.try_recv() {
             Ok(order) => Ok(Some(order)),
             Err(mpsc::TryRecvError::Empty) => Ok(None),

@@ -36,7 +36,7 @@ pub(super) fn lose_single_packets(socket: BorrowedFd<'_>) -> io::Result<()> {
 /// Gives the calling thread a real-time priority, so that a busy machine does not delay packets further.
 /// Needs a privilege that a rootless process does not have.
 #[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
-pub(super) fn run_in_time() -> io::Result<()> {
+pub(super) fn set_realtime_priority() -> io::Result<()> {
     let parameters = nix::libc::sched_param { sched_priority: PRIORITY };
     // SAFETY: 0 is the calling thread; the structure lives through the call.
     let result = unsafe {
@@ -49,18 +49,20 @@ pub(super) fn run_in_time() -> io::Result<()> {
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Gives the calling thread a larger share of a busy processor. Needs the same privilege as [`run_in_time`].
+/// Gives the calling thread a larger share of a busy processor. Needs the same privilege as
+/// [`set_realtime_priority`].
 #[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
-pub(crate) fn raise_share() -> io::Result<()> {
+pub(crate) fn raise_cpu_share() -> io::Result<()> {
     // SAFETY: the call takes three numbers; 0 is the calling thread.
     let result = unsafe { nix::libc::setpriority(nix::libc::PRIO_PROCESS, 0, NICE) };
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
 /// Requests a short time slice, so that the thread runs soon after it wakes, ahead of CPU-bound threads.
-/// Unlike [`run_in_time`], this needs no privilege. Kernels before 6.12 accept the request and ignore it.
+/// Unlike [`set_realtime_priority`], this needs no privilege. Kernels before 6.12 accept the request and
+/// ignore it.
 #[allow(unsafe_code, reason = "an ordinary system call without a safe wrapper")]
-pub(crate) fn run_soon() -> io::Result<()> {
+pub(crate) fn request_short_slice() -> io::Result<()> {
     /// The first version of `struct sched_attr`.
     #[repr(C)]
     struct Attributes {

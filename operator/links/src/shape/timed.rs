@@ -10,7 +10,7 @@ const MAGIC: u32 = 0x6e73_6c6b;
 /// The length of a probe in bytes, which is also the minimum length of a train's packet.
 pub const LENGTH: usize = 32;
 /// The bit that is set in the number of a train's packet.
-const OF_TRAIN: u64 = 1 << 63;
+const TRAIN_BIT: u64 = 1 << 63;
 pub(super) const UDP_HEADER: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl TimedProbe {
         length: usize,
     ) -> Vec<u8> {
         let headers = family.header_length() + UDP_HEADER;
-        let number = OF_TRAIN | u64::from(train) << 8 | u64::from(place);
+        let number = TRAIN_BIT | u64::from(train) << 8 | u64::from(place);
         let mut packet = Self { session, link, number, sent: 0 }.encode().to_vec();
         packet.resize(length.saturating_sub(headers).max(LENGTH), 0);
         packet
@@ -52,7 +52,7 @@ impl TimedProbe {
 
     /// Returns the number of this packet's train and its position there, if it belongs to a train.
     pub(crate) fn train(&self) -> Option<(u32, u8)> {
-        (self.number & OF_TRAIN != 0).then_some(((self.number >> 8) as u32, self.number as u8))
+        (self.number & TRAIN_BIT != 0).then_some(((self.number >> 8) as u32, self.number as u8))
     }
 
     /// Parses a probe. Only the packet of a train may be longer than [`LENGTH`].

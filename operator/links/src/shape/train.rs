@@ -13,9 +13,9 @@ use std::{
 /// a thread needs to wake.
 pub const FASTEST: u64 = 200_000_000;
 /// The time that a train should take on its link, as far as the limits on its size allow.
-const LASTS: Duration = Duration::from_millis(20);
+const TRAIN_DURATION: Duration = Duration::from_millis(20);
 /// The maximum number of packets in a train, so that they fit into a socket's receive buffer.
-const LONGEST: u64 = 64;
+const MAX_PACKETS: u64 = 64;
 /// The maximum size of a probe in bytes, including the IP header. It fits the MTU of pods behind a tunnel,
 /// such as 1,280, because some networks drop fragments.
 pub const LARGEST_PROBE: u64 = 1_200;
@@ -46,8 +46,8 @@ impl Train {
         if rate > FASTEST {
             return None;
         }
-        let bytes = rate * LASTS.as_millis() as u64 / 8_000;
-        let packets = (bytes / LENGTHS.1).clamp(2, LONGEST);
+        let bytes = rate * TRAIN_DURATION.as_millis() as u64 / 8_000;
+        let packets = (bytes / LENGTHS.1).clamp(2, MAX_PACKETS);
         let length = (bytes / packets).clamp(LENGTHS.0, LENGTHS.1);
         Some(Self { packets: packets as u8, length: length as usize })
     }
@@ -65,7 +65,7 @@ pub(crate) struct Arrivals {
 
 impl Arrivals {
     /// Records a packet of a train; `at` is in nanoseconds of any clock.
-    pub(crate) fn take(&mut self, of: Train, train: u32, place: u8, at: u64) {
+    pub(crate) fn record(&mut self, of: Train, train: u32, place: u8, at: u64) {
         if train != self.train || self.first.is_none() {
             (self.train, self.first) = (train, Some((place, at)));
         }
@@ -98,7 +98,7 @@ impl Arrivals {
 
 /// Chooses when each link with a rate sends its next train.
 #[derive(Debug, Default)]
-pub(crate) struct Timetable {
+pub(crate) struct TrainSchedule {
     /// For each link: the caller's index, the size of its trains, and the number and send time of its last
     /// train.
     links: Vec<(usize, Train, u32, Option<Instant>)>,
@@ -114,7 +114,7 @@ pub(crate) struct Departure {
     pub(crate) train: Train,
 }
 
-impl Timetable {
+impl TrainSchedule {
     /// Creates the timetable for these links, each given with its rate. Its trains get numbers above `last`.
     pub(crate) fn of(links: impl Iterator<Item = (usize, u64)>, last: u32) -> Self {
         let links = links.filter_map(|(link, rate)| Some((link, Train::of(rate)?, last, None)));
@@ -129,7 +129,7 @@ impl Timetable {
     /// Returns the next train to send, if one is due and the limit for all links allows it. `is_new` reports
     /// whether a link has too few measurements.
     pub(crate) fn next(&mut self, now: Instant, is_new: impl Fn(usize) -> bool) -> Option<Departure> {
-        let free_at = self.free_at.map_or(now, |at| at.max(now.checked_sub(LASTS).unwrap_or(now)));
+        let free_at = self.free_at.map_or(now, |at| at.max(now.checked_sub(TRAIN_DURATION).unwrap_or(now)));
         if now < free_at {
             return None;
         }
@@ -174,21 +174,21 @@ mod tests {
             assert_eq!(arrivals.rate(), None);
             // A packet arrives every 2 ms, and one packet of the second train is lost.
             for place in (0..5u8).filter(|place| train != 2 || *place != 1) {
-                arrivals.take(of, train, place, (u64::from(train) << 40) + u64::from(place) * 2_000_000);
+                arrivals.record(of, train, place, (u64::from(train) << 40) + u64::from(place) * 2_000_000);
             }
         }
         assert_eq!(arrivals.rate(), Some(4_000_000));
         // An incomplete train is ignored.
-        arrivals.take(of, 4, 0, 0);
-        arrivals.take(of, 5, 0, 10);
-        arrivals.take(of, 5, 4, 8_000_010);
+        arrivals.record(of, 4, 0, 0);
+        arrivals.record(of, 5, 0, 10);
+        arrivals.record(of, 5, 4, 8_000_010);
         assert_eq!(arrivals.rates.back(), Some(&4_000_000));
     }
 
     #[test]
     fn links_take_turns_and_new_ones_are_measured_sooner() {
         let start = Instant::now();
-        let mut table = Timetable::of([(7, 1_000_000), (9, 1_000_000), (11, FASTEST * 2)].into_iter(), 4);
+        let mut table = TrainSchedule::of([(7, 1_000_000), (9, 1_000_000), (11, FASTEST * 2)].into_iter(), 4);
         let mut left: Vec<(usize, u32)> = Vec::new();
         for ms in 0..2_000 {
             let departure = table.next(start + Duration::from_millis(ms), |link| link == 7);

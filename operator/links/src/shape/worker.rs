@@ -15,8 +15,8 @@ use super::{
     arrival,
     copies::{Copies, TWICE_MARK},
     header,
-    inlet::Inlet,
     link::{Arrival, Dropped, Fate},
+    probe_receiver::ProbeReceiver,
     queue::{Queues, Ticket},
     rules::{Matched, Rules},
     schedule::Schedule,
@@ -58,7 +58,7 @@ pub(super) struct Worker {
     queues: Queues,
     rules: Rules,
     /// The reader of the probes, if this thread is the one that reads them.
-    inlet: Option<Inlet>,
+    probe_receiver: Option<ProbeReceiver>,
     /// The rule that duplicates packets, or `None` if the kernel does not support it.
     copies: Option<Copies>,
     links: ShapedLinks,
@@ -71,7 +71,10 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    pub(super) fn open(options: ShapeOptions, inlet: Option<Inlet>) -> Result<Self, ShapeError> {
+    pub(super) fn open(
+        options: ShapeOptions,
+        probe_receiver: Option<ProbeReceiver>,
+    ) -> Result<Self, ShapeError> {
         let options = ShapeOptions { gate: options.gate.max(SHORTEST_GATE), ..options };
         let gso = options.first_queue..options.first_queue + QUEUES_PER_KIND;
         let exact: Range<u16> = gso.end..gso.end + QUEUES_PER_KIND;
@@ -91,7 +94,7 @@ impl Worker {
             options,
             queues,
             rules,
-            inlet,
+            probe_receiver,
             // Only links that duplicate packets need this rule, and `problems` reports if it is missing.
             copies: Copies::open(options.family, tables).ok(),
             links: ShapedLinks::new(),
@@ -108,7 +111,8 @@ impl Worker {
     /// Runs until the handle is gone.
     pub(super) fn run(&mut self, inbox: &Inbox) -> Result<(), ShapeError> {
         // Without a real-time priority packets are a little later under load.
-        self.report.in_time = system::run_in_time().or_else(|_| system::run_soon()).is_ok();
+        self.report.in_time =
+            system::set_realtime_priority().or_else(|_| system::request_short_slice()).is_ok();
         // Real-time threads have no timer slack, so this only matters for others.
         prctl::set_timerslack(1).ok();
         loop {
@@ -129,8 +133,8 @@ impl Worker {
             self.release_due();
             self.queues.flush();
             // Released probes are in the socket by now.
-            if let Some(inlet) = &mut self.inlet {
-                inlet.take();
+            if let Some(probe_receiver) = &mut self.probe_receiver {
+                probe_receiver.receive();
             }
             if self.wait(inbox) {
                 self.admit_all()?;
@@ -161,7 +165,11 @@ impl Worker {
             PollFd::new(self.queues.as_fd(), PollFlags::POLLIN),
             PollFd::new(inbox.woken.as_fd(), PollFlags::POLLIN),
         ];
-        fds.extend(self.inlet.as_ref().map(|inlet| PollFd::new(inlet.as_fd(), PollFlags::POLLIN)));
+        fds.extend(
+            self.probe_receiver
+                .as_ref()
+                .map(|probe_receiver| PollFd::new(probe_receiver.as_fd(), PollFlags::POLLIN)),
+        );
         // An interrupted wait counts as a timeout.
         let is_ready = matches!(ppoll(&mut fds, Some(timeout), None), Ok(ready) if ready > 0);
         if is_ready && fds[1].any().unwrap_or(true) {
@@ -234,7 +242,7 @@ impl Worker {
             return self.queues.drop(delayed.ticket);
         }
         if let Some(due) = delayed.due {
-            shaped.lateness.take(now.saturating_sub(due));
+            shaped.lateness.record(now.saturating_sub(due));
         }
         self.queues.accept(delayed.ticket, delayed.altered.as_deref(), delayed.twice.then_some(TWICE_MARK));
     }
@@ -302,7 +310,7 @@ impl Worker {
             queue_losses: losses.queue,
             buffer_losses: losses.buffer,
             failures: self.queues.refused(),
-            missed: self.inlet.as_ref().map_or(0, Inlet::missed),
+            missed: self.probe_receiver.as_ref().map_or(0, ProbeReceiver::missed),
             can_duplicate: self.copies.is_some(),
             problems: self.problems(),
             ..self.report.clone()

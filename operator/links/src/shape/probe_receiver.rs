@@ -13,7 +13,7 @@ use std::{net::IpAddr, net::UdpSocket, os::fd::AsFd, os::fd::BorrowedFd, sync::m
 use super::{arrival, timed::TimedProbe};
 
 /// The maximum number of probes read at a time, so that a flood cannot block the thread.
-const TAKEN_AT_ONCE: usize = 256;
+const READ_AT_ONCE: usize = 256;
 
 /// A probe that has passed its link. Both times come from the same clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,15 +28,15 @@ pub struct DelayedProbe {
 
 /// Receives probes that have passed their link.
 #[derive(Debug)]
-pub struct Inlet {
+pub struct ProbeReceiver {
     socket: UdpSocket,
     delayed: SyncSender<DelayedProbe>,
     /// The number of probes that were discarded because the `delayed` channel was full.
     missed: u64,
 }
 
-impl Inlet {
-    /// Creates an inlet. `socket` must come from [`arrival::open`], and nothing else may read from it.
+impl ProbeReceiver {
+    /// Creates a receiver. `socket` must come from [`arrival::open`], and nothing else may read from it.
     pub(crate) fn new(socket: UdpSocket, delayed: SyncSender<DelayedProbe>) -> Self {
         Self { socket, delayed, missed: 0 }
     }
@@ -50,8 +50,8 @@ impl Inlet {
     }
 
     /// Reads the probes that have arrived.
-    pub(super) fn take(&mut self) {
-        for _ in 0..TAKEN_AT_ONCE {
+    pub(super) fn receive(&mut self) {
+        for _ in 0..READ_AT_ONCE {
             let Some((probe, from, came)) = arrival::receive(&self.socket) else { return };
             let Ok(left) = arrival::clock() else { return };
             let delayed = DelayedProbe { probe, from, came, left };
