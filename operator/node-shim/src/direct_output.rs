@@ -62,7 +62,7 @@ impl DirectOutput {
         let end = LogEnd::read(&File::open(&self.log)?, self.offsets)?;
         let is_intact = self.watched.as_ref().map_or(Ok(true), WatchedLog::is_intact)?;
         let mut exit = Exit::new(MAIN_PROCESS, status, cause, &end.tail());
-        let is_whole = is_intact && !end.is_cut && !end.is_binary();
+        let is_whole = is_intact && !end.is_truncated && !end.is_binary();
         exit.may_hide_panic |=
             exit.is_unclean() && (!is_whole || (self.is_redirected && !exit.has_stop_code()));
         Ok(exit)

@@ -167,7 +167,7 @@ impl Journal {
 
     /// Returns the exit that best explains why the node ended: the exit that caused it, or else the first
     /// crash.
-    pub(crate) fn culprit(&self) -> Option<&Exit> {
+    pub(crate) fn decisive_exit(&self) -> Option<&Exit> {
         let cause = self.exits.iter().find(|exit| exit.cause == Cause::ByItself);
         cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash()))
     }
@@ -310,7 +310,7 @@ mod tests {
             journal.add(in_shutdown(code(0), &format!("panic: {long}{long}"))).unwrap();
         }
         let exits = decode(&read(folder.path()).unwrap()).unwrap();
-        assert_eq!((exits.len(), &exits[0], journal.culprit()), (MAX_EXITS, &crash, Some(&crash)));
+        assert_eq!((exits.len(), &exits[0], journal.decisive_exit()), (MAX_EXITS, &crash, Some(&crash)));
         assert!(exits.is_sorted_by(|earlier, later| earlier.id < later.id));
         assert_eq!(decode("line 1\nx"), None);
     }

@@ -37,9 +37,9 @@ pub const RECORDS: &str = ".netsplit";
 const READY: &str = ".netsplit/ready";
 /// The marker file that asks for the node's folder to be emptied, because of a fault or because `init` did
 /// not finish.
-const FORGET: &str = ".netsplit/forget";
+const WIPE_MARKER: &str = ".netsplit/forget";
 /// The folder with a copy of each file as the launch file last specified it.
-const GIVEN: &str = ".netsplit/given";
+const SPECIFIED_FILES: &str = ".netsplit/given";
 
 /// Everything that is needed to start a node.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -174,8 +174,8 @@ impl Launch {
         let cannot = |what: &'static str| {
             move |error: io::Error| format!("cannot {what} in {}: {error}", folder.display())
         };
-        if folder.join(FORGET).exists() {
-            empty(folder).map_err(cannot("delete the node's data"))?;
+        if folder.join(WIPE_MARKER).exists() {
+            wipe(folder).map_err(cannot("delete the node's data"))?;
             eprintln!("netsplit: this node starts without its data");
         }
         for below in [RECORDS, "data"] {
@@ -195,7 +195,7 @@ impl Launch {
                 return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")));
             }
         }
-        fs::rename(folder.join(FORGET), folder.join(READY)).map_err(cannot("end `init`"))
+        fs::rename(folder.join(WIPE_MARKER), folder.join(READY)).map_err(cannot("end `init`"))
     }
 
     fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
@@ -218,12 +218,13 @@ impl File {
     /// or the record of what the node has signed.
     fn write(&self, folder: &Path) -> io::Result<()> {
         let target = folder.join(&self.path);
-        let given = folder.join(GIVEN).join(&self.path);
+        let specified = folder.join(SPECIFIED_FILES).join(&self.path);
         let is_private = self.mode.trailing_zeros() >= 6;
-        if target.exists() && (is_private || fs::read(&given).is_ok_and(|before| before == self.contents)) {
+        if target.exists() && (is_private || fs::read(&specified).is_ok_and(|before| before == self.contents))
+        {
             return Ok(());
         }
-        for path in [&target].into_iter().chain((!is_private).then_some(&given)) {
+        for path in [&target].into_iter().chain((!is_private).then_some(&specified)) {
             fs::create_dir_all(path.parent().unwrap_or(folder))?;
             // Write the file atomically, and never with wider permissions than its mode.
             let new = folder.join(RECORDS).join("new");
@@ -271,20 +272,20 @@ fn remove(path: &Path) -> io::Result<()> {
 
 /// Deletes the node's data. The marker that requests this is removed last, so that the next launcher starts
 /// over if this one is killed in the middle.
-fn empty(folder: &Path) -> io::Result<()> {
+fn wipe(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_name() != RECORDS && entry.file_name() != "lost+found" {
             remove(&entry.path())?;
         }
     }
-    [READY, GIVEN, FORGET].into_iter().try_for_each(|record| remove(&folder.join(record)))
+    [READY, SPECIFIED_FILES, WIPE_MARKER].into_iter().try_for_each(|record| remove(&folder.join(record)))
 }
 
 /// Makes the node in this folder start without its data the next time.
 pub fn forget(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder.join(RECORDS))?;
-    fs::write(folder.join(FORGET), "")
+    fs::write(folder.join(WIPE_MARKER), "")
 }
 
 /// Launches the node of a launch file in the current folder. If the node is killed by a signal, this process

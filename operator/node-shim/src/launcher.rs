@@ -86,7 +86,7 @@ struct Launcher<'a> {
     /// Whether the grace period of the member that is being stopped has expired.
     is_overdue: bool,
     /// Whether the launcher had no descendant when it last reaped. This saves a scan of all processes.
-    is_alone: bool,
+    has_no_children: bool,
     /// The relays among the processes of the member that is being stopped.
     readers: Readers,
     /// Exits whose last lines may still be in a relay, or that wait for the status of an untraced child.
@@ -115,7 +115,7 @@ pub(crate) fn run(
         journal: Journal::new(folder),
         phase: Phase::Running,
         is_overdue: false,
-        is_alone: false,
+        has_no_children: false,
         readers: Readers::default(),
         postponed: Vec::new(),
         reported: Vec::new(),
@@ -158,7 +158,7 @@ impl Launcher<'_> {
         let suspensions =
             suspensions.map_err(|error| format!("cannot read the holds of processes: {error}"))?;
         for member in &mut self.members {
-            member.obey(suspensions.as_deref().unwrap_or_default());
+            member.apply_suspensions(suspensions.as_deref().unwrap_or_default());
         }
         // Start nothing while a process is kept down, since those that depend on it would exit again.
         if self
@@ -297,7 +297,7 @@ impl Launcher<'_> {
 
     /// Returns all processes of the node, parents first, except those of the members that are stopped later.
     fn processes_of(&self, index: usize) -> Vec<Pid> {
-        if self.is_alone {
+        if self.has_no_children {
             return Vec::new();
         }
         let table = ProcessTable::read();
@@ -360,7 +360,7 @@ impl Launcher<'_> {
             self.enter(Phase::ShuttingDown);
         }
         // While the node runs, a member may be started again.
-        self.is_alone = reaped.is_alone && self.phase != Phase::Running;
+        self.has_no_children = reaped.has_no_children && self.phase != Phase::Running;
         Ok(!reaped.exits.is_empty())
     }
 
@@ -394,14 +394,14 @@ impl Launcher<'_> {
 
     fn cause(&self, member: usize, status: ExitStatus) -> Cause {
         let is_sigkill = status.signal() == Some(SIGKILL);
-        let lacks_a_process =
+        let is_any_kept_down =
             self.members.iter().any(|member| member.suspension == Some(ProcessFault::Killed));
         match self.phase {
             _ if is_sigkill && self.members[member].is_killed => Cause::Killed,
             Phase::Killing if is_sigkill => Cause::Killed,
             Phase::ShuttingDown if is_sigkill && self.is_overdue => Cause::GraceExpired,
             Phase::ShuttingDown | Phase::Killing => Cause::Shutdown,
-            Phase::Running if lacks_a_process && !is_crash(status.code(), status.signal()) => {
+            Phase::Running if is_any_kept_down && !is_crash(status.code(), status.signal()) => {
                 Cause::Dependency
             }
             Phase::Running => Cause::ByItself,
@@ -429,6 +429,6 @@ impl Launcher<'_> {
     fn status(&self) -> ExitStatus {
         let killed = (self.phase == Phase::Killing).then(|| ExitStatus::from_raw(SIGKILL));
         let own = self.members.last().and_then(|node| node.status);
-        self.journal.culprit().map(|exit| exit.status).or(killed).or(own).unwrap_or_default()
+        self.journal.decisive_exit().map(|exit| exit.status).or(killed).or(own).unwrap_or_default()
     }
 }

@@ -103,15 +103,15 @@ pub struct Status {
 
 /// The error for a line that is not part of this version's protocol.
 #[derive(Debug, PartialEq, Eq)]
-pub struct WordError(String);
+pub struct ProtocolError(String);
 
-impl fmt::Display for WordError {
+impl fmt::Display for ProtocolError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-impl std::error::Error for WordError {}
+impl std::error::Error for ProtocolError {}
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -124,25 +124,27 @@ impl fmt::Display for Request {
 }
 
 impl FromStr for Request {
-    type Err = WordError;
+    type Err = ProtocolError;
 
-    fn from_str(line: &str) -> Result<Self, WordError> {
+    fn from_str(line: &str) -> Result<Self, ProtocolError> {
         let words: Vec<&str> = line.split(' ').collect();
         match words.as_slice() {
             ["free"] => Ok(Self::Free),
             ["status"] => Ok(Self::Status),
             ["hold", fault, lease] => {
                 let fault = ProcessFault::from_word(fault).ok_or_else(|| {
-                    WordError(format!("unknown hold {fault:?}: use kill, pause, restart or fail"))
+                    ProtocolError(format!("unknown hold {fault:?}: use kill, pause, restart or fail"))
                 })?;
                 let millis = lease.parse().ok().map(Duration::from_millis);
                 let lease = millis.filter(|lease| !lease.is_zero() && *lease <= MAX_LEASE);
                 let most = MAX_LEASE.as_millis();
-                let lease =
-                    lease.ok_or_else(|| WordError(format!("a lease must be 1 to {most} milliseconds")))?;
+                let lease = lease
+                    .ok_or_else(|| ProtocolError(format!("a lease must be 1 to {most} milliseconds")))?;
                 Ok(Self::Suspend { fault, lease })
             }
-            _ => Err(WordError("use `hold kill|pause|restart|fail LEASE_MS`, `free` or `status`".to_owned())),
+            _ => Err(ProtocolError(
+                "use `hold kill|pause|restart|fail LEASE_MS`, `free` or `status`".to_owned(),
+            )),
         }
     }
 }
@@ -185,9 +187,9 @@ impl fmt::Display for Status {
 }
 
 impl FromStr for Status {
-    type Err = WordError;
+    type Err = ProtocolError;
 
-    fn from_str(line: &str) -> Result<Self, WordError> {
+    fn from_str(line: &str) -> Result<Self, ProtocolError> {
         let fields: BTreeMap<&str, &str> =
             line.split(' ').filter_map(|field| field.split_once('=')).collect();
         let read = |name: &str| fields.get(name).copied();
@@ -211,7 +213,7 @@ impl FromStr for Status {
                 upgrade: read("upgrade").unwrap_or("0").parse().ok()?,
             })
         };
-        status().ok_or_else(|| WordError(format!("malformed status of a shim: {line:?}")))
+        status().ok_or_else(|| ProtocolError(format!("malformed status of a shim: {line:?}")))
     }
 }
 

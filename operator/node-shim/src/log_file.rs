@@ -30,7 +30,7 @@ pub(crate) struct LogEnd {
     pub earlier: Vec<u8>,
     pub in_shutdown: Vec<u8>,
     /// Whether the start of the shutdown's output is missing, for example because there was too much of it.
-    pub is_cut: bool,
+    pub is_truncated: bool,
 }
 
 impl LogEnd {
@@ -44,7 +44,7 @@ impl LogEnd {
         Ok(Self {
             earlier: read_between(file, earlier_from, shutdown)?,
             in_shutdown: read_between(file, shutdown_from, size)?,
-            is_cut: shutdown_from > shutdown,
+            is_truncated: shutdown_from > shutdown,
         })
     }
 

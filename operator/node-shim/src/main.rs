@@ -100,7 +100,8 @@ fn run() -> Result<u8, Failure> {
     let mut node = Node::new(program, Instant::now());
     loop {
         while let Some(info) = signals.read_signal().map_err(Failure::system("receive signals"))? {
-            // SIGCHLD only wakes the loop. The kernel merges several into one, so `tend` looks for all exits.
+            // SIGCHLD only wakes the loop. The kernel merges several into one, so `advance` looks for all
+            // exits.
             if let Ok(signal @ (Signal::SIGTERM | Signal::SIGINT)) =
                 Signal::try_from(info.ssi_signo.cast_signed())
             {
@@ -108,7 +109,7 @@ fn run() -> Result<u8, Failure> {
             }
         }
         socket.serve(|request| node.handle(request, Instant::now()))?;
-        if let Some(code) = node.tend(Instant::now())? {
+        if let Some(code) = node.advance(Instant::now())? {
             return Ok(code);
         }
         // The agent's requests wake this loop every second. Without the measurement, the node can still run.
@@ -116,7 +117,7 @@ fn run() -> Result<u8, Failure> {
             say(format_args!("cannot report how long the node waits for a processor: {error}"));
             meter = None;
         }
-        wait(&signals, &socket, node.wakes())?;
+        wait(&signals, &socket, node.next_deadline())?;
     }
 }
 

@@ -143,7 +143,7 @@ impl Member {
     }
 
     /// Applies the suspension that a fault requests for this process, or ends the current one.
-    pub fn obey(&mut self, suspensions: &[Suspension]) {
+    pub fn apply_suspensions(&mut self, suspensions: &[Suspension]) {
         let asked = suspensions.iter().find(|suspension| suspension.process == self.name);
         self.has_lapsed =
             asked.is_some_and(|suspension| self.has_lapsed || suspension.until <= SystemTime::now());

@@ -48,7 +48,7 @@ pub(super) struct Node {
     /// Whether the node must start once no fault keeps it down, either for the first time or after a fault.
     needs_start: bool,
     /// Whether the node's data is deleted before its next start.
-    forgets: bool,
+    must_wipe_data: bool,
     /// The time at which the node starts without a request. It is cleared by the first request.
     first_request_by: Option<Instant>,
     /// Whether a fault is ending the running process. Later requests take effect once it has exited.
@@ -71,7 +71,7 @@ impl Node {
             shutdown_limit: Duration::ZERO,
             suspension: None,
             needs_start: true,
-            forgets: false,
+            must_wipe_data: false,
             first_request_by: Some(now + FIRST_REQUEST),
             is_ending: false,
             kill_at: None,
@@ -79,7 +79,7 @@ impl Node {
         }
     }
 
-    /// Handles a request. The process may not reach the requested state until a later [`Self::tend`].
+    /// Handles a request. The process may not reach the requested state until a later [`Self::advance`].
     pub(super) fn handle(&mut self, request: Request, now: Instant) -> Result<Status, Failure> {
         let wanted = match request {
             Request::Status => return Ok(self.status(now)),
@@ -111,7 +111,7 @@ impl Node {
             return;
         }
         let action = self.fault().map(|fault| fault.action(self.program.is_launched()));
-        self.forgets |= action == Some(FaultAction::ShutDownAndWipe);
+        self.must_wipe_data |= action == Some(FaultAction::ShutDownAndWipe);
         match action {
             Some(FaultAction::Kill) => {
                 (self.needs_start, self.is_ending, self.kill_at) =
@@ -144,7 +144,7 @@ impl Node {
         if !may || !self.needs_start || self.fault().is_some_and(ProcessFault::is_down) {
             return Ok(());
         }
-        if std::mem::take(&mut self.forgets) {
+        if std::mem::take(&mut self.must_wipe_data) {
             let cannot = |error| {
                 Failure::new(Failure::SYSTEM, format!("cannot make the node forget its data: {error}"))
             };
@@ -189,14 +189,14 @@ impl Node {
         }
     }
 
-    /// Returns the time at which [`Self::tend`] has to be called, unless something happens earlier.
-    pub(super) fn wakes(&self) -> Option<Instant> {
+    /// Returns the time at which [`Self::advance`] has to be called, unless something happens earlier.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         let expires = self.suspension.as_ref().map(|suspension| suspension.lease.expires_at());
         [expires, self.first_request_by, self.kill_at].into_iter().flatten().min()
     }
 
     /// Reaps processes and handles expired deadlines. Returns the exit code once the node has ended for good.
-    pub(super) fn tend(&mut self, now: Instant) -> Result<Option<u8>, Failure> {
+    pub(super) fn advance(&mut self, now: Instant) -> Result<Option<u8>, Failure> {
         if self.first_request_by.is_some_and(|until| until <= now) {
             say("no request from the pod's agent: starting the node without it");
             self.first_request_by = None;

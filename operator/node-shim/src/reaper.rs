@@ -13,7 +13,7 @@ use nix::{errno::Errno, libc, unistd::Pid};
 pub(crate) struct Reaped {
     pub exits: Vec<(Pid, ExitStatus)>,
     /// Whether no child is left. The launcher adopts orphans, so it then has no descendant either.
-    pub is_alone: bool,
+    pub has_no_children: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -42,7 +42,7 @@ pub(crate) fn reap() -> Result<Reaped, Errno> {
         let pid = match Errno::result(result) {
             Ok(0) => return Ok(reaped),
             Ok(pid) => Pid::from_raw(pid),
-            Err(Errno::ECHILD) => return Ok(Reaped { is_alone: true, ..reaped }),
+            Err(Errno::ECHILD) => return Ok(Reaped { has_no_children: true, ..reaped }),
             Err(errno) => return Err(errno),
         };
         let status = ExitStatus::from_raw(raw);

@@ -172,7 +172,7 @@ impl ShutdownEvidence {
         }
         let ends = self.read_logs();
         let is_whole =
-            ends.as_ref().is_some_and(|ends| ends.iter().all(|end| !end.is_cut && !end.is_binary()));
+            ends.as_ref().is_some_and(|ends| ends.iter().all(|end| !end.is_truncated && !end.is_binary()));
         let ends = ends.unwrap_or_default();
         let is_replayed = exit.panic.take_if(|message| is_whole && is_replayed(&ends, message)).is_some();
         if exit.is_crash() {

@@ -89,7 +89,7 @@ impl WatchedLog {
         let mut ends =
             vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];
         // Whatever the shutdown wrote before the file was emptied is lost.
-        ends[0].is_cut |= !is_intact;
+        ends[0].is_truncated |= !is_intact;
         if Channel::of(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
             ends.push(LogEnd::read(&File::open(&self.path)?, since(0))?);
         }

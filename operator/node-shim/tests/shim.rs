@@ -33,16 +33,16 @@ fn waiting(on_term: &str) -> String {
 }
 
 /// Returns a script that logs SIGTERM and exits.
-fn orderly() -> String {
+fn graceful() -> String {
     waiting("echo term >> log; exit 0")
 }
 
-struct Kept {
+struct Fixture {
     folder: TempDir,
     shim: Child,
 }
 
-impl Kept {
+impl Fixture {
     /// Starts a shim whose node is a shell that runs this script.
     fn new(script: &str) -> Self {
         Self::program("sh", &["-c", script])
@@ -60,9 +60,9 @@ impl Kept {
 
     /// Works like [`Self::new`], and also makes the shim start the script.
     fn started(script: &str) -> Self {
-        let kept = Self::new(script);
-        assert_eq!(kept.send(Request::Free).state, State::Running);
-        kept
+        let fixture = Self::new(script);
+        assert_eq!(fixture.send(Request::Free).state, State::Running);
+        fixture
     }
 
     fn connect(&self) -> BufReader<UnixStream> {
@@ -107,7 +107,7 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for Fixture {
     fn drop(&mut self) {
         // The shim may have exited already. Its program exits with it.
         self.shim.kill().ok();
@@ -131,143 +131,143 @@ fn exists(pid: Option<u32>) -> bool {
 
 #[test]
 fn a_killed_node_stays_down_until_its_lease_ends() {
-    let kept = Kept::started(&orderly());
-    kept.until_logged("start\n");
-    let before = kept.suspend(ProcessFault::Killed, Duration::from_millis(1_500));
-    let killed = kept.until("it is killed", |status| status.state == State::Killed(9));
+    let fixture = Fixture::started(&graceful());
+    fixture.until_logged("start\n");
+    let before = fixture.suspend(ProcessFault::Killed, Duration::from_millis(1_500));
+    let killed = fixture.until("it is killed", |status| status.state == State::Killed(9));
     assert_eq!((killed.suspension, killed.restarts), (Some(ProcessFault::Killed), 0));
     assert!(!exists(before.pid));
     let renewed = Instant::now();
-    assert_eq!(kept.suspend(ProcessFault::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
-    let freed = kept.until("it runs again", |status| status.state == State::Running);
+    assert_eq!(fixture.suspend(ProcessFault::Killed, Duration::from_millis(1_500)).state, State::Killed(9));
+    let freed = fixture.until("it runs again", |status| status.state == State::Running);
     assert!(renewed.elapsed() >= Duration::from_millis(1_500), "{:?}", renewed.elapsed());
     assert_eq!((freed.suspension, freed.restarts), (None, 1));
     assert_ne!(freed.pid, before.pid);
-    kept.until_logged("start\nstart\n");
-    kept.signal(Signal::SIGTERM);
-    let (_, said) = kept.ended();
+    fixture.until_logged("start\nstart\n");
+    fixture.signal(Signal::SIGTERM);
+    let (_, said) = fixture.ended();
     assert!(said.contains("the lease of a fault (Killed) was not renewed: the node runs again"), "{said}");
 }
 
 #[test]
 fn a_paused_node_is_stopped_and_goes_on_when_its_lease_ends() {
-    let kept = Kept::started(&orderly());
-    let before = kept.suspend(ProcessFault::Paused, Duration::from_millis(500));
-    let paused = kept.until("it is stopped", |status| status.paused);
+    let fixture = Fixture::started(&graceful());
+    let before = fixture.suspend(ProcessFault::Paused, Duration::from_millis(500));
+    let paused = fixture.until("it is stopped", |status| status.paused);
     assert_eq!(
         (paused.state, paused.suspension, paused.pid),
         (State::Running, Some(ProcessFault::Paused), before.pid)
     );
-    let freed = kept.until("it goes on", |status| !status.paused);
+    let freed = fixture.until("it goes on", |status| !status.paused);
     assert_eq!((freed.suspension, freed.restarts, freed.pid), (None, 0, before.pid));
 }
 
 /// The status must show when another process has resumed a paused node, so a renewal must not pause it again.
 #[test]
 fn a_renewal_does_not_pause_a_node_that_was_resumed_from_outside() {
-    let kept = Kept::started(&orderly());
-    kept.suspend(ProcessFault::Paused, LONG);
-    let pid = kept.until("it is stopped", |status| status.paused).pid.unwrap();
+    let fixture = Fixture::started(&graceful());
+    fixture.suspend(ProcessFault::Paused, LONG);
+    let pid = fixture.until("it is stopped", |status| status.paused).pid.unwrap();
     killpg(Pid::from_raw(pid.cast_signed()), Signal::SIGCONT).unwrap();
-    kept.until("it goes on", |status| !status.paused);
-    assert!(!kept.suspend(ProcessFault::Paused, LONG).paused);
+    fixture.until("it goes on", |status| !status.paused);
+    assert!(!fixture.suspend(ProcessFault::Paused, LONG).paused);
     thread::sleep(Duration::from_millis(50));
-    assert!(!kept.send(Request::Status).paused);
+    assert!(!fixture.send(Request::Status).paused);
 }
 
 #[test]
-fn a_restart_ends_the_node_in_order_and_keeps_it_down() {
-    let kept = Kept::started(&orderly());
-    kept.until_logged("start\n");
-    kept.suspend(ProcessFault::Ended, LONG);
-    let ended = kept.until("it ends", |status| status.state == State::Exited(0));
+fn a_restart_shuts_the_node_down_gracefully_and_keeps_it_down() {
+    let fixture = Fixture::started(&graceful());
+    fixture.until_logged("start\n");
+    fixture.suspend(ProcessFault::Ended, LONG);
+    let ended = fixture.until("it ends", |status| status.state == State::Exited(0));
     assert_eq!(ended.suspension, Some(ProcessFault::Ended));
-    kept.until_logged("start\nterm\n");
-    assert_eq!(kept.send(Request::Free).state, State::Running);
-    kept.until_logged("start\nterm\nstart\n");
+    fixture.until_logged("start\nterm\n");
+    assert_eq!(fixture.send(Request::Free).state, State::Running);
+    fixture.until_logged("start\nterm\nstart\n");
 }
 
 /// Normally the agent sets the fault that makes the node exit. Here, the test ends the node itself.
 #[test]
 fn a_node_that_fails_by_itself_is_kept_down_and_one_that_has_not_yet_failed_is_restarted() {
-    let kept = Kept::started(&orderly());
-    kept.until_logged("start\n");
-    let pid = kept.suspend(ProcessFault::Failed, LONG).pid.unwrap();
-    assert_eq!(kept.send(Request::Status).state, State::Running, "it is sent no signal");
+    let fixture = Fixture::started(&graceful());
+    fixture.until_logged("start\n");
+    let pid = fixture.suspend(ProcessFault::Failed, LONG).pid.unwrap();
+    assert_eq!(fixture.send(Request::Status).state, State::Running, "it is sent no signal");
     kill(Pid::from_raw(pid.cast_signed()), Signal::SIGTERM).unwrap();
-    let ended = kept.until("it ends", |status| status.state == State::Exited(0));
+    let ended = fixture.until("it ends", |status| status.state == State::Exited(0));
     assert_eq!(ended.suspension, Some(ProcessFault::Failed));
-    assert_eq!(kept.send(Request::Free).state, State::Running);
-    kept.until_logged("start\nterm\nstart\n");
-    kept.suspend(ProcessFault::Failed, LONG);
-    kept.send(Request::Free);
-    kept.until_logged("start\nterm\nstart\nterm\nstart\n");
+    assert_eq!(fixture.send(Request::Free).state, State::Running);
+    fixture.until_logged("start\nterm\nstart\n");
+    fixture.suspend(ProcessFault::Failed, LONG);
+    fixture.send(Request::Free);
+    fixture.until_logged("start\nterm\nstart\nterm\nstart\n");
 }
 
 #[test]
 fn a_node_that_ignores_sigterm_is_killed_before_it_is_restarted() {
-    let kept = Kept::started(&waiting(""));
-    kept.until_logged("start\n");
+    let fixture = Fixture::started(&waiting(""));
+    fixture.until_logged("start\n");
     let began = Instant::now();
-    kept.suspend(ProcessFault::Ended, LONG);
-    let freed = kept.send(Request::Free);
+    fixture.suspend(ProcessFault::Ended, LONG);
+    let freed = fixture.send(Request::Free);
     assert_eq!((freed.state, freed.suspension), (State::Running, None), "it has not ended yet");
-    kept.until_logged("start\nstart\n");
+    fixture.until_logged("start\nstart\n");
     assert!(began.elapsed() >= Duration::from_secs(5), "{:?}", began.elapsed());
-    assert_eq!(kept.send(Request::Status).restarts, 1);
+    assert_eq!(fixture.send(Request::Status).restarts, 1);
 }
 
 #[test]
 fn a_node_starts_after_the_first_request_and_not_while_it_is_kept_down() {
-    let kept = Kept::new(&orderly());
-    assert_eq!(kept.send(Request::Status).state, State::Starting);
-    let suspended = kept.suspend(ProcessFault::Killed, LONG);
+    let fixture = Fixture::new(&graceful());
+    assert_eq!(fixture.send(Request::Status).state, State::Starting);
+    let suspended = fixture.suspend(ProcessFault::Killed, LONG);
     assert_eq!((suspended.state, suspended.pid), (State::Starting, None));
     // This is longer than the shim waits for a first request.
     thread::sleep(Duration::from_millis(3_200));
-    assert_eq!((kept.send(Request::Status).state, kept.log()), (State::Starting, String::new()));
+    assert_eq!((fixture.send(Request::Status).state, fixture.log()), (State::Starting, String::new()));
     // If another fault pauses the node instead, it gets a process, which is stopped.
-    kept.suspend(ProcessFault::Paused, LONG);
-    let paused = kept.until("it is stopped", |status| status.paused);
+    fixture.suspend(ProcessFault::Paused, LONG);
+    let paused = fixture.until("it is stopped", |status| status.paused);
     assert_eq!((paused.state, paused.restarts), (State::Running, 0));
-    assert!(!kept.send(Request::Free).paused);
-    kept.until_logged("start\n");
+    assert!(!fixture.send(Request::Free).paused);
+    fixture.until_logged("start\n");
 }
 
 #[test]
 fn a_node_starts_without_a_request_from_its_agent() {
-    let kept = Kept::new(&orderly());
-    kept.until_logged("start\n");
-    kept.signal(Signal::SIGTERM);
-    let (status, said) = kept.ended();
+    let fixture = Fixture::new(&graceful());
+    fixture.until_logged("start\n");
+    fixture.signal(Signal::SIGTERM);
+    let (status, said) = fixture.ended();
     assert_eq!(status.code(), Some(0), "it is the program's exit code");
     assert!(said.contains("no request from the pod's agent: starting the node without it"), "{said}");
 }
 
 #[test]
 fn the_shim_passes_sigterm_on_and_exits_with_the_nodes_code() {
-    let kept = Kept::started(&waiting("echo term >> log; exit 7"));
-    kept.until_logged("start\n");
+    let fixture = Fixture::started(&waiting("echo term >> log; exit 7"));
+    fixture.until_logged("start\n");
     // A stopped process handles no SIGTERM before it is resumed.
-    kept.suspend(ProcessFault::Paused, LONG);
-    kept.until("it is stopped", |status| status.paused);
-    kept.signal(Signal::SIGTERM);
-    assert_eq!(kept.ended().0.code(), Some(7));
+    fixture.suspend(ProcessFault::Paused, LONG);
+    fixture.until("it is stopped", |status| status.paused);
+    fixture.signal(Signal::SIGTERM);
+    assert_eq!(fixture.ended().0.code(), Some(7));
 
-    assert_eq!(Kept::started("exit 3").ended().0.code(), Some(3));
-    let killed = Kept::started("kill -KILL $$").ended().0;
+    assert_eq!(Fixture::started("exit 3").ended().0.code(), Some(3));
+    let killed = Fixture::started("kill -KILL $$").ended().0;
     assert_eq!((killed.code(), killed.signal()), (Some(137), None));
 
-    let kept = Kept::started(&orderly());
-    kept.suspend(ProcessFault::Killed, LONG);
-    kept.until("it is killed", |status| status.state == State::Killed(9));
-    kept.signal(Signal::SIGTERM);
-    assert_eq!(kept.ended().0.code(), Some(137));
+    let fixture = Fixture::started(&graceful());
+    fixture.suspend(ProcessFault::Killed, LONG);
+    fixture.until("it is killed", |status| status.state == State::Killed(9));
+    fixture.signal(Signal::SIGTERM);
+    assert_eq!(fixture.ended().0.code(), Some(137));
 }
 
 #[test]
 fn a_missing_program_and_one_that_cannot_start_are_reported() {
-    let (status, said) = Kept::program("no-such-program", &[]).ended();
+    let (status, said) = Fixture::program("no-such-program", &[]).ended();
     assert_eq!(status.code(), Some(127));
     assert!(said.contains("the image has no program no-such-program: put it at /no-such-program"), "{said}");
 
@@ -276,30 +276,30 @@ fn a_missing_program_and_one_that_cannot_start_are_reported() {
     let program: PathBuf = folder.path().join("program");
     fs::write(&program, "#!/no/such/shell\n").unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-    let kept = Kept::program(program.to_str().unwrap(), &[]);
-    let mut stream = kept.connect();
+    let fixture = Fixture::program(program.to_str().unwrap(), &[]);
+    let mut stream = fixture.connect();
     writeln!(stream.get_mut(), "free").unwrap();
-    let (status, said) = kept.ended();
+    let (status, said) = fixture.ended();
     assert_eq!(status.code(), Some(126), "{said}");
     assert!(said.contains("cannot start"), "{said}");
 }
 
 #[test]
 fn malformed_requests_and_idle_clients_do_not_disturb_others() {
-    let kept = Kept::started(&orderly());
-    let mut garbage = kept.connect();
+    let fixture = Fixture::started(&graceful());
+    let mut garbage = fixture.connect();
     garbage.get_mut().write_all(b"\xff\x00\nhold kill\nfree").unwrap();
     assert!(line(&mut garbage).starts_with("error use `hold"));
     assert!(line(&mut garbage).starts_with("error use `hold"));
     // The third line has not ended yet, and other requests are answered meanwhile.
-    kept.suspend(ProcessFault::Paused, LONG);
-    kept.until("it is stopped", |status| status.paused);
+    fixture.suspend(ProcessFault::Paused, LONG);
+    fixture.until("it is stopped", |status| status.paused);
     garbage.get_mut().write_all(b"\n").unwrap();
     assert!(line(&mut garbage).starts_with("state=running"));
-    kept.until("it goes on", |status| !status.paused);
+    fixture.until("it goes on", |status| !status.paused);
 
     // A client whose line is too long is disconnected.
-    let mut endless = kept.connect();
+    let mut endless = fixture.connect();
     endless.get_mut().write_all(&[b'x'; 4_096]).ok();
     let gone = until("it is disconnected", || match endless.read_line(&mut String::new()) {
         Ok(0) | Err(_) => Some(true),
@@ -307,17 +307,18 @@ fn malformed_requests_and_idle_clients_do_not_disturb_others() {
     });
     assert!(gone);
     // Idle connections do not keep others out.
-    let idle: Vec<_> = (0..20).map(|_| kept.connect()).collect();
-    assert_eq!(kept.send(Request::Status).state, State::Running);
+    let idle: Vec<_> = (0..20).map(|_| fixture.connect()).collect();
+    assert_eq!(fixture.send(Request::Status).state, State::Running);
     drop(idle);
 }
 
 #[test]
 fn orphans_of_a_node_are_reaped() {
     // The inner shell is an orphan once its parent has ended.
-    let kept = Kept::started("(sh -c 'sleep 0.3; echo orphan >> log' &) ; while :; do sleep 0.05; done");
-    kept.until_logged("orphan\n");
-    let shim = kept.shim.id();
+    let fixture =
+        Fixture::started("(sh -c 'sleep 0.3; echo orphan >> log' &) ; while :; do sleep 0.05; done");
+    fixture.until_logged("orphan\n");
+    let shim = fixture.shim.id();
     let children = || {
         let list = fs::read_to_string(format!("/proc/{shim}/task/{shim}/children")).unwrap();
         list.split_whitespace().count()
