@@ -72,8 +72,8 @@ impl NodeSetting {
     /// Starts a task that follows the node at this admin socket. It must be called inside a Tokio runtime.
     pub fn follow(socket: PathBuf) -> Self {
         let (desired, changes) = watch::channel(None);
-        let (sees, seen) = watch::channel(None);
-        let task = tokio::spawn(follow(socket, changes, sees));
+        let (seen_sender, seen) = watch::channel(None);
+        let task = tokio::spawn(follow(socket, changes, seen_sender));
         Self { desired, seen, _task: AbortOnDropHandle::new(task) }
     }
 
@@ -109,7 +109,7 @@ impl NodeSetting {
 async fn follow(
     socket: PathBuf,
     mut desired: watch::Receiver<Option<Desired>>,
-    sees: watch::Sender<Option<SettingSeen>>,
+    seen_sender: watch::Sender<Option<SettingSeen>>,
 ) {
     let mut last: Option<(SocketFile, Applied)> = None;
     loop {
@@ -117,11 +117,11 @@ async fn follow(
         if let Ok((file, stream)) = SocketFile::connect(&socket).await {
             let of_same_process = last.take().filter(|(earlier, _)| earlier.inode == file.inode);
             let mut applied = of_same_process.map(|(_, applied)| applied).unwrap_or_default();
-            if let Err(error) = converse(stream, &mut applied, &mut desired, &sees).await {
+            if let Err(error) = poll_process(stream, &mut applied, &mut desired, &seen_sender).await {
                 tracing::debug!(%error, "the node's admin socket does not answer");
             }
             last = Some((file, applied));
-            sees.send_if_modified(|seen| seen.take().is_some());
+            seen_sender.send_if_modified(|seen| seen.take().is_some());
         }
         sleep(CONNECT_PAUSE).await;
     }
@@ -148,22 +148,22 @@ impl SocketFile {
 #[derive(Default)]
 struct Applied {
     /// The latest setting that was sent to the process.
-    given: Option<Desired>,
+    sent: Option<Desired>,
     strayed: bool,
 }
 
 /// A client for one process of the node, over one connection.
-struct Conversation<'a> {
+struct AdminSession<'a> {
     admin: AdminClient<Channel>,
     applied: &'a mut Applied,
 }
 
 /// Polls and updates one process until it is gone or answers too late.
-async fn converse(
+async fn poll_process(
     stream: UnixStream,
     applied: &mut Applied,
     desired: &mut watch::Receiver<Option<Desired>>,
-    sees: &watch::Sender<Option<SettingSeen>>,
+    seen_sender: &watch::Sender<Option<SettingSeen>>,
 ) -> Result<(), Status> {
     let mut stream = Some(stream);
     // The connector works only once, since a second connection could reach a new process that has no setting
@@ -179,15 +179,15 @@ async fn converse(
         .map_err(|_| Status::deadline_exceeded("no connection"))?
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
-    let mut node = Conversation { admin, applied };
+    let mut node = AdminSession { admin, applied };
     loop {
         let now = *desired.borrow_and_update();
         let shown = match now {
             None => node.read().await?,
-            Some(now) => node.keep(now).await?,
+            Some(now) => node.enforce(now).await?,
         };
         let shown = Some(SettingSeen { strayed: node.applied.strayed, ..shown });
-        sees.send_if_modified(|seen| std::mem::replace(seen, shown) != shown);
+        seen_sender.send_if_modified(|seen| std::mem::replace(seen, shown) != shown);
         // A node without settings keeps the defaults even after a restart, so it is not polled until a
         // setting is desired.
         let is_unset = |desired: Desired| {
@@ -206,28 +206,28 @@ async fn converse(
     }
 }
 
-impl Conversation<'_> {
+impl AdminSession<'_> {
     /// Applies the desired setting unless the node has lost it, and returns the setting that the node has.
-    async fn keep(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
+    async fn enforce(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
         let left = desired.until.saturating_duration_since(Instant::now());
         let may_set = desired.setting == Setting::default() || left >= LEAST_LEASE;
-        let is_given = self.applied.given.is_some_and(|given| given.setting == desired.setting);
-        let shown = if is_given {
+        let is_sent = self.applied.sent.is_some_and(|sent| sent.setting == desired.setting);
+        let shown = if is_sent {
             let shown = self.read().await?;
-            let has_it = shown.setting() == desired.setting;
-            if has_it && !may_set {
+            let has_setting = shown.setting() == desired.setting;
+            if has_setting && !may_set {
                 // The node's own lease stands still while it is paused, so it can outlast this one.
                 self.set(Setting::default(), Duration::ZERO).await?
-            } else if has_it && self.applied.given != Some(desired) && !self.applied.strayed {
+            } else if has_setting && self.applied.sent != Some(desired) && !self.applied.strayed {
                 self.set(desired.setting, left).await?
             } else {
                 shown
             }
         } else {
-            self.end_given().await?;
+            self.retire_sent().await?;
             if may_set { self.set(desired.setting, left).await? } else { self.read().await? }
         };
-        self.applied.given = Some(desired);
+        self.applied.sent = Some(desired);
         self.applied.strayed |= shown.setting() != desired.setting;
         Ok(shown)
     }
@@ -235,11 +235,11 @@ impl Conversation<'_> {
     /// Reads the current setting once more before it is replaced. If it was lost, the loss is reported until
     /// the node has returned to the default setting. This is needed because the engine does not observe the
     /// node while it changes a setting, and may undo that change at once.
-    async fn end_given(&mut self) -> Result<(), Status> {
-        let Some(given) = self.applied.given else { return Ok(()) };
-        let is_lost = given.setting != Setting::default()
-            && (self.applied.strayed || (self.read().await?.setting() != given.setting && given.is_leased()));
-        *self.applied = Applied { given: None, strayed: is_lost };
+    async fn retire_sent(&mut self) -> Result<(), Status> {
+        let Some(sent) = self.applied.sent else { return Ok(()) };
+        let is_lost = sent.setting != Setting::default()
+            && (self.applied.strayed || (self.read().await?.setting() != sent.setting && sent.is_leased()));
+        *self.applied = Applied { sent: None, strayed: is_lost };
         Ok(())
     }
 
