@@ -33,7 +33,7 @@ use super::AGENT_COMMAND;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// The time for which an agent must have run before the delay is reset to `FIRST_PAUSE`.
-const PROVEN_LIFE: Duration = Duration::from_secs(10);
+const STABLE_UPTIME: Duration = Duration::from_secs(10);
 const QUEUE: usize = 64;
 /// The maximum number of namespaces that are sent in one message.
 const NODES_PER_MESSAGE: usize = 64;
@@ -41,7 +41,7 @@ const NODES_PER_MESSAGE: usize = 64;
 const ATTEMPTS: u32 = 3;
 
 #[derive(Debug)]
-enum Order {
+enum AgentCommand {
     AddNodes(Vec<(IpAddr, OwnedFd)>),
     SetCuts(Vec<Cut>),
     SetLinks(LinkUpdate),
@@ -64,7 +64,7 @@ type Reply = oneshot::Sender<Result<Answer, String>>;
 /// Sends commands to the task that owns the agent.
 #[derive(Debug, Clone)]
 pub(super) struct Agents {
-    commands: mpsc::Sender<(Order, Reply)>,
+    commands: mpsc::Sender<(AgentCommand, Reply)>,
 }
 
 impl Agents {
@@ -84,43 +84,43 @@ impl Agents {
     }
 
     pub(super) async fn add_nodes(&self, nodes: Vec<(IpAddr, OwnedFd)>) -> Result<(), String> {
-        self.ask(Order::AddNodes(nodes)).await.map(drop)
+        self.ask(AgentCommand::AddNodes(nodes)).await.map(drop)
     }
 
     pub(super) async fn set_cuts(&self, cuts: Vec<Cut>) -> Result<(), String> {
-        self.ask(Order::SetCuts(cuts)).await.map(drop)
+        self.ask(AgentCommand::SetCuts(cuts)).await.map(drop)
     }
 
     pub(super) async fn set_links(&self, update: LinkUpdate) -> Result<(), String> {
-        self.ask(Order::SetLinks(update)).await.map(drop)
+        self.ask(AgentCommand::SetLinks(update)).await.map(drop)
     }
 
     pub(super) async fn links(&self) -> Result<LinksEvidence, String> {
-        match self.ask(Order::Links).await? {
+        match self.ask(AgentCommand::Links).await? {
             Answer::Links(evidence) => Ok(evidence),
             other => Err(format!("the link agent answered {other:?}")),
         }
     }
 
     pub(super) async fn renew(&self) -> Result<(), String> {
-        self.ask(Order::Renew).await.map(drop)
+        self.ask(AgentCommand::Renew).await.map(drop)
     }
 
     pub(super) async fn evidence(&self) -> Result<Vec<CutEvidence>, String> {
-        match self.ask(Order::Evidence).await? {
+        match self.ask(AgentCommand::Evidence).await? {
             Answer::Evidence(evidence) => Ok(evidence),
             other => Err(format!("the link agent answered {other:?}")),
         }
     }
 
     pub(super) async fn pid(&self) -> Result<Option<u32>, String> {
-        match self.ask(Order::Pid).await? {
+        match self.ask(AgentCommand::Pid).await? {
             Answer::Pid(pid) => Ok(pid),
             other => Err(format!("the link agent answered {other:?}")),
         }
     }
 
-    async fn ask(&self, command: Order) -> Result<Answer, String> {
+    async fn ask(&self, command: AgentCommand) -> Result<Answer, String> {
         const GONE: &str = "the task of the link agent has ended";
         let (reply, answer) = oneshot::channel();
         self.commands.send((command, reply)).await.map_err(|_| GONE.to_owned())?;
@@ -180,7 +180,7 @@ impl Running {
 }
 
 /// Why a command failed.
-enum Broken {
+enum CommandError {
     /// The agent works, and refused the command.
     Refused(String),
     /// The agent must be replaced.
@@ -188,9 +188,9 @@ enum Broken {
 }
 
 impl AgentTask {
-    async fn run(mut self, mut queue: mpsc::Receiver<(Order, Reply)>) {
+    async fn run(mut self, mut queue: mpsc::Receiver<(AgentCommand, Reply)>) {
         let mut pause = FIRST_PAUSE;
-        let mut waiting: Option<(Order, Reply, u32)> = None;
+        let mut waiting: Option<(AgentCommand, Reply, u32)> = None;
         loop {
             let started = Instant::now();
             match self.start().await {
@@ -209,7 +209,7 @@ impl AgentTask {
                     }
                 }
             }
-            if started.elapsed() >= PROVEN_LIFE {
+            if started.elapsed() >= STABLE_UPTIME {
                 pause = FIRST_PAUSE;
             }
             sleep(pause).await;
@@ -254,8 +254,8 @@ impl AgentTask {
     async fn serve(
         &mut self,
         agent: &mut Running,
-        queue: &mut mpsc::Receiver<(Order, Reply)>,
-        waiting: &mut Option<(Order, Reply, u32)>,
+        queue: &mut mpsc::Receiver<(AgentCommand, Reply)>,
+        waiting: &mut Option<(AgentCommand, Reply, u32)>,
     ) -> Option<String> {
         loop {
             let (mut command, reply, attempt) = if let Some(again) = waiting.take() {
@@ -275,8 +275,8 @@ impl AgentTask {
             match self.perform(agent, &mut command).await {
                 // The caller may have cancelled the call.
                 Ok(answer) => drop(reply.send(Ok(answer))),
-                Err(Broken::Refused(sentence)) => drop(reply.send(Err(sentence))),
-                Err(Broken::Agent(reason)) => {
+                Err(CommandError::Refused(sentence)) => drop(reply.send(Err(sentence))),
+                Err(CommandError::Agent(reason)) => {
                     if attempt < ATTEMPTS {
                         *waiting = Some((command, reply, attempt + 1));
                     } else {
@@ -288,39 +288,43 @@ impl AgentTask {
         }
     }
 
-    async fn perform(&mut self, agent: &mut Running, command: &mut Order) -> Result<Answer, Broken> {
+    async fn perform(
+        &mut self,
+        agent: &mut Running,
+        command: &mut AgentCommand,
+    ) -> Result<Answer, CommandError> {
         match command {
-            Order::AddNodes(nodes) => {
+            AgentCommand::AddNodes(nodes) => {
                 // The originals are kept for later agents.
                 let copies: io::Result<Vec<_>> =
                     nodes.iter().map(|(address, namespace)| Ok((*address, namespace.try_clone()?))).collect();
-                let copies =
-                    copies.map_err(|error| Broken::Refused(format!("cannot share a namespace: {error}")))?;
+                let copies = copies
+                    .map_err(|error| CommandError::Refused(format!("cannot share a namespace: {error}")))?;
                 self.nodes.append(nodes);
                 let mut copies = copies.into_iter().peekable();
                 while copies.peek().is_some() {
                     let chunk = copies.by_ref().take(NODES_PER_MESSAGE).collect();
-                    let response = share_nodes(agent, chunk).await.map_err(Broken::Agent)?;
-                    done(response).map_err(Broken::Refused)?;
+                    let response = share_nodes(agent, chunk).await.map_err(CommandError::Agent)?;
+                    done(response).map_err(CommandError::Refused)?;
                 }
                 Ok(Answer::Done)
             }
-            Order::SetCuts(cuts) => {
+            AgentCommand::SetCuts(cuts) => {
                 let cuts = cuts.clone();
                 self.set(agent, cuts).await
             }
-            Order::SetLinks(update) => {
+            AgentCommand::SetLinks(update) => {
                 // As in `set`, the deadline is computed before the agent's lease starts.
                 let deadline = Instant::now() + update.lease();
                 // The agent has the unchanged part of the base from an earlier command, or from its start.
                 let request = Request::SetLinks { update: update.clone() };
-                let response = agent.call(&request, &[]).await.map_err(Broken::Agent)?;
-                done(response).map_err(Broken::Refused)?;
+                let response = agent.call(&request, &[]).await.map_err(CommandError::Agent)?;
+                done(response).map_err(CommandError::Refused)?;
                 let before = self.links.take().map(|links| links.table).unwrap_or_default();
                 self.links = Some(DesiredLinks { table: update.clone().onto(&before), deadline });
                 Ok(Answer::Done)
             }
-            Order::Renew => {
+            AgentCommand::Renew => {
                 self.renew_links(agent).await?;
                 let now = Instant::now();
                 let (live, ended): (Vec<_>, Vec<_>) =
@@ -331,55 +335,64 @@ impl AgentTask {
                 if ended.is_empty() {
                     Ok(Answer::Done)
                 } else {
-                    Err(Broken::Refused(format!("not renewed, the lease had ended: {}", ended.join(", "))))
+                    Err(CommandError::Refused(format!(
+                        "not renewed, the lease had ended: {}",
+                        ended.join(", ")
+                    )))
                 }
             }
-            Order::Evidence => match agent.call(&Request::Evidence, &[]).await.map_err(Broken::Agent)? {
-                Response::Evidence(evidence) => Ok(Answer::Evidence(self.complete(evidence))),
-                other => Err(Broken::Agent(format!("the link agent answered {other:?}"))),
-            },
-            Order::Links => match agent.call(&Request::Links, &[]).await.map_err(Broken::Agent)? {
-                Response::Links(mut evidence) => {
-                    if self.lost > 0 {
-                        evidence.faults.push(format!(
+            AgentCommand::Evidence => {
+                match agent.call(&Request::Evidence, &[]).await.map_err(CommandError::Agent)? {
+                    Response::Evidence(evidence) => Ok(Answer::Evidence(self.complete(evidence))),
+                    other => Err(CommandError::Agent(format!("the link agent answered {other:?}"))),
+                }
+            }
+            AgentCommand::Links => {
+                match agent.call(&Request::Links, &[]).await.map_err(CommandError::Agent)? {
+                    Response::Links(mut evidence) => {
+                        if self.lost > 0 {
+                            evidence.faults.push(format!(
                             "the link agent was restarted ({}): packets passed unshaped until it had its link table",
                             self.lost
                         ));
+                        }
+                        Ok(Answer::Links(evidence))
                     }
-                    Ok(Answer::Links(evidence))
+                    Response::Failed(sentence) => Err(CommandError::Refused(sentence)),
+                    other => Err(CommandError::Agent(format!("the link agent answered {other:?}"))),
                 }
-                Response::Failed(sentence) => Err(Broken::Refused(sentence)),
-                other => Err(Broken::Agent(format!("the link agent answered {other:?}"))),
-            },
-            Order::Pid => Ok(Answer::Pid(agent.child.id())),
+            }
+            AgentCommand::Pid => Ok(Answer::Pid(agent.child.id())),
         }
     }
 
-    async fn set(&mut self, agent: &mut Running, cuts: Vec<Cut>) -> Result<Answer, Broken> {
+    async fn set(&mut self, agent: &mut Running, cuts: Vec<Cut>) -> Result<Answer, CommandError> {
         // The time is read before the kernel's lease starts, so that the remainder of a lease is never too
         // long.
         let now = Instant::now();
         let response =
-            agent.call(&Request::SetCuts { cuts: cuts.clone() }, &[]).await.map_err(Broken::Agent)?;
-        done(response).map_err(Broken::Refused)?;
+            agent.call(&Request::SetCuts { cuts: cuts.clone() }, &[]).await.map_err(CommandError::Agent)?;
+        done(response).map_err(CommandError::Refused)?;
         self.notes.retain(|id, _| cuts.iter().any(|cut| cut.id == *id));
         self.desired = cuts.into_iter().map(|cut| Desired { deadline: now + cut.lease, cut }).collect();
         Ok(Answer::Done)
     }
 
     /// Renews the lease of the faulted links. An expired lease is not renewed, not even with a new agent.
-    async fn renew_links(&mut self, agent: &mut Running) -> Result<(), Broken> {
+    async fn renew_links(&mut self, agent: &mut Running) -> Result<(), CommandError> {
         let now = Instant::now();
         let Some(links) = self.links.as_mut().filter(|links| !links.table.faulted().is_empty()) else {
             return Ok(());
         };
         if links.deadline <= now {
-            return Err(Broken::Refused("not renewed, the lease of the faulted links had ended".to_owned()));
+            return Err(CommandError::Refused(
+                "not renewed, the lease of the faulted links had ended".to_owned(),
+            ));
         }
         let lease = links.table.lease();
-        let response = agent.call(&Request::RenewLinks { lease }, &[]).await.map_err(Broken::Agent)?;
+        let response = agent.call(&Request::RenewLinks { lease }, &[]).await.map_err(CommandError::Agent)?;
         links.deadline = now + lease;
-        done(response).map_err(Broken::Refused)
+        done(response).map_err(CommandError::Refused)
     }
 
     /// Adds evidence that the agent does not have: its restarts, and cuts that ended while no agent ran.

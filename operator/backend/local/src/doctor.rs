@@ -110,7 +110,7 @@ fn kernel() -> Check {
 
 fn files() -> Check {
     const NAME: &str = "open files";
-    let wanted = limits::files_of(MANY_NODES);
+    let wanted = limits::files_needed(MANY_NODES);
     match Limits::read().files {
         Some(limit) if limit >= wanted => check(NAME, CheckStatus::Ok, format!("up to {limit}"), ""),
         Some(limit) => {

@@ -38,7 +38,7 @@ pub(super) async fn exec(
         .map_err(|error| Failure::Failed(format!("cannot start {:?}: {error}", argv[0])))?;
     // This closes our copies of the streams, so that the reader at the other end sees the end of the file.
     drop(command);
-    let group = Reap(child.id());
+    let group = ProcessGroupGuard(child.id());
     let status = child
         .wait()
         .await
@@ -48,9 +48,9 @@ pub(super) async fn exec(
 }
 
 /// Kills what remains of a command's process group, also when the call is cancelled.
-struct Reap(Option<u32>);
+struct ProcessGroupGuard(Option<u32>);
 
-impl Drop for Reap {
+impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {
         if let Some(pid) = self.0 {
             // Usually the group is empty.

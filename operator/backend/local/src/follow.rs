@@ -12,7 +12,7 @@ use std::{
 use netsplit_backend::{BackendError, LOG_BEGINNING_BYTES, LogAsks, LogSink};
 use tokio::time::sleep;
 
-use super::{client::io_error, logs::aside};
+use super::{client::io_error, logs::rotated_path};
 
 /// The polling interval. A line gets its timestamp when it is read, so the timestamp is late by up to this
 /// much.
@@ -36,8 +36,8 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
             Err(TryLockError::Error(error)) => return Err(error),
         }
     }
-    let aside = aside(log);
-    let mut rotated = changed_at(&aside)?;
+    let rotated_path = rotated_path(log);
+    let mut rotated = changed_at(&rotated_path)?;
     let mut beginning = Vec::new();
     let mut offset = file.seek(SeekFrom::End(0))?;
     File::open(log)?.take(offset.min(LOG_BEGINNING_BYTES.into())).read_to_end(&mut beginning)?;
@@ -67,7 +67,7 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
             tokio::task::coop::consume_budget().await;
         }
         // At offset 0, the rotated file's modification time is the only sign of a rotation.
-        let newest = changed_at(&aside)?;
+        let newest = changed_at(&rotated_path)?;
         if std::mem::replace(&mut rotated, newest) != newest {
             sink.lost("its log was rotated".to_owned());
         }
@@ -104,13 +104,13 @@ mod tests {
     use crate::logs::rotate;
 
     #[derive(Default)]
-    struct Heard {
+    struct RecordingSink {
         text: Mutex<Vec<u8>>,
         lost: Mutex<Vec<String>>,
         whole: watch::Sender<u64>,
     }
 
-    impl LogSink for Heard {
+    impl LogSink for RecordingSink {
         fn opened(&self, _: Option<&[u8]>) {}
 
         fn text(&self, bytes: &[u8]) {
@@ -132,34 +132,34 @@ mod tests {
         let log = folder.path().join("n.log");
         let mut node = File::options().create(true).append(true).open(&log).unwrap();
         node.write_all(b"before\n").unwrap();
-        let heard = Heard::default();
+        let recorder = RecordingSink::default();
         let (ask, asks) = watch::channel(0);
         let test = async {
             let read = async |number| {
                 ask.send_replace(number);
-                heard.whole.subscribe().wait_for(|whole| *whole == number).await.unwrap();
+                recorder.whole.subscribe().wait_for(|whole| *whole == number).await.unwrap();
             };
             read(1).await;
             node.write_all(b"during\n").unwrap();
             assert!(!rotate(&log, 10).unwrap());
             read(2).await;
-            assert_eq!(*heard.text.lock().unwrap(), b"during\n");
-            assert!(heard.lost.lock().unwrap().is_empty());
+            assert_eq!(*recorder.text.lock().unwrap(), b"during\n");
+            assert!(recorder.lost.lock().unwrap().is_empty());
 
             // The log ends up longer than what was read, so its length does not reveal the loss.
             node.write_all(&[b'x'; 1_000]).unwrap();
             assert!(rotate(&log, 10).unwrap());
             node.write_all(&[b'y'; 100]).unwrap();
             read(3).await;
-            assert!(heard.lost.lock().unwrap().drain(..).any(|why| why == "its log was rotated"));
+            assert!(recorder.lost.lock().unwrap().drain(..).any(|why| why == "its log was rotated"));
 
             fs::write(&log, [b'z'; 200]).unwrap();
             read(4).await;
-            assert_eq!(*heard.lost.lock().unwrap(), ["its log was rotated or cut short"]);
-            assert!(heard.text.lock().unwrap().ends_with(&[b'z'; 200]));
+            assert_eq!(*recorder.lost.lock().unwrap(), ["its log was rotated or cut short"]);
+            assert!(recorder.text.lock().unwrap().ends_with(&[b'z'; 200]));
         };
         tokio::select! {
-            ended = follow(&log, asks, &heard) => panic!("{ended:?}"),
+            ended = follow(&log, asks, &recorder) => panic!("{ended:?}"),
             () = test => {}
         }
     }

@@ -40,7 +40,7 @@ impl Limits {
 
     /// Checks that a testnet with this number of nodes stays within the limits.
     pub(super) fn allow(self, nodes: usize) -> Result<(), Refusal> {
-        let files = files_of(nodes);
+        let files = files_needed(nodes);
         if let Some(limit) = self.files.filter(|limit| *limit < files) {
             let missing =
                 format!("{nodes} nodes need {files} open files in one process, and the limit is {limit}");
@@ -60,7 +60,7 @@ impl Limits {
 }
 
 /// Returns how many open files the most demanding process needs for this number of nodes.
-pub(super) fn files_of(nodes: usize) -> u64 {
+pub(super) fn files_needed(nodes: usize) -> u64 {
     FILES + FILES_OF_A_NODE * nodes as u64
 }
 
@@ -84,7 +84,7 @@ mod tests {
         let small = Limits { files: Some(1_024), net_namespaces: Some(100) };
         assert_eq!(small.allow(10), Ok(()));
         let text = small.allow(1_000).unwrap_err().to_string();
-        let needed = files_of(1_000).to_string();
+        let needed = files_needed(1_000).to_string();
         assert!(text.contains("the limit is 1024") && text.contains(&format!("nofile={needed}")), "{text}");
 
         let few_namespaces = Limits { files: None, ..small };

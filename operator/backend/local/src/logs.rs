@@ -23,7 +23,7 @@ const FOLLOWED_TIMES: u64 = 32;
 const EVERY: Duration = Duration::from_secs(5);
 
 /// Rotates these logs when they are too large. Runs forever.
-pub(super) async fn keep(logs: Vec<PathBuf>) {
+pub(super) async fn rotate_periodically(logs: Vec<PathBuf>) {
     let logs = Arc::new(logs);
     let mut every = tokio::time::interval(EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -45,7 +45,7 @@ pub(super) async fn keep(logs: Vec<PathBuf>) {
 }
 
 /// Returns the path to which a log is rotated.
-pub(super) fn aside(log: &Path) -> PathBuf {
+pub(super) fn rotated_path(log: &Path) -> PathBuf {
     log.with_added_extension("1")
 }
 
@@ -63,7 +63,7 @@ pub(super) fn rotate(log: &Path, limit: u64) -> io::Result<bool> {
     if is_followed && file.metadata()?.len() <= FOLLOWED_TIMES * limit {
         return Ok(false);
     }
-    let mut copy = File::create(aside(log))?;
+    let mut copy = File::create(rotated_path(log))?;
     // The copy is repeated until nothing is left, since the node may write during it.
     while io::copy(&mut file, &mut copy)? > 0 {}
     file.set_len(0)?;
@@ -79,7 +79,7 @@ mod tests {
     #[test]
     fn a_large_log_is_rotated_while_its_node_writes() {
         let dir = tempfile::tempdir().unwrap();
-        let (log, aside) = (dir.path().join("n.log"), dir.path().join("n.log.1"));
+        let (log, rotated_path) = (dir.path().join("n.log"), dir.path().join("n.log.1"));
         assert!(!rotate(&log, 10).unwrap(), "there is no log yet");
         let mut writer = File::options().create(true).append(true).open(&log).unwrap();
         for round in 0..3 {
@@ -88,7 +88,7 @@ mod tests {
             writer.write_all(b" and more").unwrap();
             assert!(rotate(&log, 10).unwrap());
             assert_eq!(fs::read_to_string(&log).unwrap(), "");
-            assert_eq!(fs::read_to_string(&aside).unwrap(), format!("round {round} and more"));
+            assert_eq!(fs::read_to_string(&rotated_path).unwrap(), format!("round {round} and more"));
         }
     }
 }

@@ -23,7 +23,8 @@ use super::{refusal, rights::Rights};
 pub(super) fn enter_hub() -> Result<bool, Refusal> {
     let rights = Rights::read();
     // Root in a container may be missing a capability or be refused, and still be allowed a user namespace.
-    if rights.is_root && rights.lacking().is_empty() && unshare(CloneFlags::CLONE_NEWNET).is_ok() {
+    if rights.is_root && rights.missing_capabilities().is_empty() && unshare(CloneFlags::CLONE_NEWNET).is_ok()
+    {
         return Ok(false);
     }
     let (user, group) = (geteuid(), getegid());

@@ -26,7 +26,7 @@ use super::{LocalError, ORPHAN_KILLER_COMMAND, control_socket};
 
 /// The maximum time for which killing is repeated. It is repeated because a process may start another one
 /// while it is being killed.
-const SWEEP_LIMIT: Duration = Duration::from_secs(5);
+const KILL_LIMIT: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(5);
 
 /// The sandbox's handle of the orphan killer.
@@ -55,7 +55,7 @@ impl OrphanKiller {
         let Self { socket, mut child } = self;
         drop(socket);
         // If the orphan killer hangs, it does its work when it runs again.
-        tokio::time::timeout(SWEEP_LIMIT, child.wait()).await?.map(drop)
+        tokio::time::timeout(KILL_LIMIT, child.wait()).await?.map(drop)
     }
 }
 
@@ -70,8 +70,9 @@ pub fn run_orphan_killer() -> Result<(), LocalError> {
     let numbers = held.iter().map(|namespace| Ok(namespace.metadata()?.ino()));
     let numbers: Vec<u64> =
         numbers.collect::<io::Result<_>>().map_err(LocalError::system("read a namespace"))?;
-    let until = Instant::now() + SWEEP_LIMIT;
-    while sweep(&numbers).map_err(LocalError::system("list processes"))? > 0 && Instant::now() < until {
+    let until = Instant::now() + KILL_LIMIT;
+    while kill_orphans(&numbers).map_err(LocalError::system("list processes"))? > 0 && Instant::now() < until
+    {
         std::thread::sleep(AGAIN);
     }
     Ok(())
@@ -79,7 +80,7 @@ pub fn run_orphan_killer() -> Result<(), LocalError> {
 
 /// Kills the processes in these namespaces, and returns how many there were. A process that has exited has no
 /// namespace, so it is not counted.
-fn sweep(namespaces: &[u64]) -> io::Result<usize> {
+fn kill_orphans(namespaces: &[u64]) -> io::Result<usize> {
     let pids =
         fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
     let is_inside = |pid: &i32| {

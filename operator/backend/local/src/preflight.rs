@@ -25,7 +25,7 @@ use super::{
 };
 
 /// The timeout of the trial, which takes about 50 ms.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TRIAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What a testnet needs of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,21 +50,21 @@ pub async fn preflight(demand: Demand) -> Result<(), Refusal> {
 /// Starts a sandbox for the trial, since only a process without threads can enter a user namespace.
 fn ask(demand: Demand) -> io::Result<Result<(), Refusal>> {
     let (ours, theirs) = frame::pair()?;
-    setsockopt(&ours, sockopt::ReceiveTimeout, &TimeVal::seconds(PATIENCE.as_secs() as i64))?;
+    setsockopt(&ours, sockopt::ReceiveTimeout, &TimeVal::seconds(TRIAL_TIMEOUT.as_secs() as i64))?;
     let mut sandbox = Command::new("/proc/self/exe")
         .arg0("netsplit")
         .arg(SANDBOX_COMMAND)
         .stdin(Stdio::from(theirs))
         .stdout(Stdio::null())
         .spawn()?;
-    let verdict = converse(&ours, demand);
+    let verdict = request_trial(&ours, demand);
     // The sandbox has either exited or hangs.
     sandbox.kill()?;
     sandbox.wait()?;
     verdict
 }
 
-fn converse(control: &OwnedFd, demand: Demand) -> io::Result<Result<(), Refusal>> {
+fn request_trial(control: &OwnedFd, demand: Demand) -> io::Result<Result<(), Refusal>> {
     let next = || frame::receive(control)?.ok_or_else(|| io::Error::other("the sandbox ended at once"));
     if let Hello::Refused(refusal) = frame::decode(&next()?.bytes)? {
         return Ok(Err(refusal));

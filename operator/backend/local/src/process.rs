@@ -62,9 +62,9 @@ struct Current {
     /// The fault that suspends the node, if any.
     suspension: Option<ProcessFault>,
     /// Whether a fault has ended the process, which must therefore be started again after the heal.
-    is_owed: bool,
+    needs_restart: bool,
     /// Whether the node's data is wiped before that start.
-    forgets: bool,
+    needs_wipe: bool,
     /// The way in which the latest process was asked to exit, if it was.
     ending: Option<Cause>,
     state: watch::Sender<NodeState>,
@@ -355,8 +355,8 @@ impl Nodes {
                 startup: spec.startup.clone(),
                 runs: Runs::default(),
                 suspension: None,
-                is_owed: false,
-                forgets: false,
+                needs_restart: false,
+                needs_wipe: false,
                 ending: None,
                 state: watch::Sender::new(NodeState::Starting),
             }),
@@ -413,13 +413,13 @@ async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>, grace: Duration) 
 
 pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     let _changing = node.changing.lock().await;
-    ensure_free(node)?;
+    ensure_not_suspended(node)?;
     node.end(grace).await.map_err(Failure::Failed)?;
     node.spawn().map_err(Failure::Failed)
 }
 
 /// Fails if the node is suspended, since only the heal may release it.
-fn ensure_free(node: &Node) -> Result<(), Failure> {
+fn ensure_not_suspended(node: &Node) -> Result<(), Failure> {
     if node.is_suspended() {
         return Err(Failure::Invalid(format!("a fault holds {}: heal it first", node.spec.name)));
     }
@@ -427,7 +427,7 @@ fn ensure_free(node: &Node) -> Result<(), Failure> {
 }
 
 pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
-    ensure_free(node)?;
+    ensure_not_suspended(node)?;
     let sent = match signal {
         NodeSignal::Terminate => node.request_shutdown(),
         NodeSignal::Kill => node.request_kill(),
@@ -454,8 +454,8 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         let action = fault.action(node.spec.is_launched);
         if node.is_running() {
             let mut current = node.current.lock();
-            current.is_owed = true;
-            current.forgets |= action == FaultAction::ShutDownAndWipe;
+            current.needs_restart = true;
+            current.needs_wipe |= action == FaultAction::ShutDownAndWipe;
         }
         let ended = match action {
             FaultAction::Kill => node.crash().await,
@@ -465,10 +465,10 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         return ended.map_err(Failure::Failed);
     }
     // A process that exited by itself stays down, as it would without a fault.
-    if std::mem::take(&mut node.current.lock().is_owed) {
+    if std::mem::take(&mut node.current.lock().needs_restart) {
         // A process that was expected to fail may still run.
         node.end(grace).await.map_err(Failure::Failed)?;
-        if std::mem::take(&mut node.current.lock().forgets) {
+        if std::mem::take(&mut node.current.lock().needs_wipe) {
             let cannot =
                 |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
             launch::forget(&node.spec.directory).map_err(cannot)?;

@@ -10,7 +10,7 @@ use super::rights::Rights;
 /// Builds the refusal for a process that can create a network namespace neither directly nor inside a user
 /// namespace.
 pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
-    let lacking = rights.lacking();
+    let missing_capabilities = rights.missing_capabilities();
     let Rights { is_root, is_filtered, forbidding, .. } = rights;
     let settings: Vec<_> =
         forbidding.iter().map(|setting| format!("{} is {}", setting.name, setting.forbids)).collect();
@@ -23,10 +23,10 @@ pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
         Errno::EPERM if *is_filtered => "a seccomp profile refuses them: EPERM".to_owned(),
         errno => format!("the kernel reports {errno}"),
     };
-    let missing = match (is_root, &lacking[..]) {
+    let missing = match (is_root, &missing_capabilities[..]) {
         (true, []) => format!("root cannot create a network namespace here ({reason})"),
         (true, _) => {
-            let names: Vec<_> = lacking.iter().map(|name| format!("CAP_{name}")).collect();
+            let names: Vec<_> = missing_capabilities.iter().map(|name| format!("CAP_{name}")).collect();
             format!(
                 "root lacks {} here, and user namespaces, the alternative, are refused ({reason})",
                 names.join(" and ")
@@ -37,12 +37,12 @@ pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
     let mut fixes = Vec::new();
     if !is_root {
         fixes.push("run it as root".to_owned());
-    } else if !lacking.is_empty() {
-        let flags: Vec<_> = lacking.iter().map(|name| format!("--cap-add {name}")).collect();
+    } else if !missing_capabilities.is_empty() {
+        let flags: Vec<_> = missing_capabilities.iter().map(|name| format!("--cap-add {name}")).collect();
         fixes.push(format!(
             "start the container with `{}` (docker, podman) or `securityContext: {{capabilities: {{add: [{}]}}}}` (Kubernetes)",
             flags.join(" "),
-            lacking.join(", ")
+            missing_capabilities.join(", ")
         ));
     }
     if !forbidding.is_empty() {
@@ -52,7 +52,7 @@ pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
     } else if matches!(errno, Errno::ENOSPC | Errno::EUSERS) {
         let more = "`sysctl -w user.max_user_namespaces=15000 user.max_net_namespaces=15000`";
         fixes.push(format!("allow more of them on the host: {more}"));
-    } else if *is_filtered && (!is_root || lacking.is_empty()) {
+    } else if *is_filtered && (!is_root || missing_capabilities.is_empty()) {
         fixes.push(
             "start the container with `--security-opt seccomp=unconfined` (docker, podman) or \
              `securityContext: {seccompProfile: {type: Unconfined}}` (Kubernetes)"

@@ -65,9 +65,9 @@ impl Rights {
     }
 
     /// Returns the names of the missing capabilities that a hub needs, without the `CAP_` prefix.
-    pub(super) fn lacking(&self) -> Vec<&'static str> {
-        let lacks = |(_, bit): &&(&str, u32)| self.capabilities & 1 << bit == 0;
-        NEEDED.iter().filter(lacks).map(|(name, _)| *name).collect()
+    pub(super) fn missing_capabilities(&self) -> Vec<&'static str> {
+        let is_missing = |(_, bit): &&(&str, u32)| self.capabilities & 1 << bit == 0;
+        NEEDED.iter().filter(is_missing).map(|(name, _)| *name).collect()
     }
 }
 
@@ -81,9 +81,9 @@ mod tests {
         let status =
             "CapBnd:\t00000000a80425fb\nCapEff:\t00000000a80425fb\nSeccomp:\t2\nSeccomp_filters:\t1\n";
         let rights = Rights::of_status(status);
-        assert_eq!(rights.lacking(), ["SYS_ADMIN", "NET_ADMIN"]);
+        assert_eq!(rights.missing_capabilities(), ["SYS_ADMIN", "NET_ADMIN"]);
         assert!(rights.is_filtered);
         let rights = Rights::of_status("CapEff:\t000001ffffffffff\nSeccomp:\t0\n");
-        assert_eq!((rights.lacking(), rights.is_filtered), (vec![], false));
+        assert_eq!((rights.missing_capabilities(), rights.is_filtered), (vec![], false));
     }
 }

@@ -101,7 +101,7 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
         stopped: tokio::sync::Notify::new(),
     });
     let shared = Arc::clone(&sandbox);
-    tokio::spawn(async move { shared.suspensions.keep().await });
+    tokio::spawn(async move { shared.suspensions.release_on_expiry().await });
     let mut assembly = Assembly::default();
     loop {
         let frame = tokio::select! {
@@ -175,7 +175,8 @@ impl Sandbox {
             }
             Request::Links => self.agents.links().await.map(Response::Links).map_err(Failure::Failed)?,
             Request::SetNodes { suspensions, lease, grace } => {
-                let changed = self.suspensions.take(&*self.nodes.lock().await, suspensions, lease, grace)?;
+                let changed =
+                    self.suspensions.set_desired(&*self.nodes.lock().await, suspensions, lease, grace)?;
                 self.suspensions.settle(changed, grace).await.map(|()| Response::Done)?
             }
             Request::Renew => {
@@ -223,7 +224,7 @@ impl Sandbox {
         Ok((response, Vec::new()))
     }
 
-    async fn sweep_later(&self, namespace: &OwnedFd) -> std::io::Result<()> {
+    async fn register_with_orphan_killer(&self, namespace: &OwnedFd) -> std::io::Result<()> {
         let mut orphan_killer = self.orphan_killer.lock().await;
         let running = orphan_killer.take().map_or_else(OrphanKiller::start, Ok)?;
         orphan_killer.insert(running).add(namespace.as_fd())
@@ -256,7 +257,7 @@ impl Sandbox {
             let copy = namespace
                 .try_clone()
                 .map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
-            self.sweep_later(&namespace)
+            self.register_with_orphan_killer(&namespace)
                 .await
                 .map_err(|error| Failure::Failed(format!("cannot tell the sweeper: {error}")))?;
             shared.push((spec.address, copy));
@@ -265,7 +266,7 @@ impl Sandbox {
         }
         if !shared.is_empty() {
             self.agents.add_nodes(shared).await.map_err(Failure::Failed)?;
-            tokio::spawn(logs::keep(new_logs));
+            tokio::spawn(logs::rotate_periodically(new_logs));
         }
         nodes.run_only(&specs, grace).await
     }

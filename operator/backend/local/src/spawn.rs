@@ -50,7 +50,7 @@ pub(super) fn confine(command: &mut Command, namespace: OwnedFd, group: Group) {
 
 /// Makes the command start in its own process group, and be killed when the thread that spawns it ends.
 #[allow(unsafe_code, reason = "std offers no other way to request the parent-death signal")]
-pub(super) fn tie(command: &mut Command) {
+pub(super) fn tie_to_parent(command: &mut Command) {
     use std::os::unix::process::CommandExt;
 
     command.process_group(0);

@@ -42,14 +42,14 @@ pub fn run_subreaper(words: &[String]) -> Result<(), LocalError> {
     let output = io::stderr().as_fd().try_clone_to_owned().map_err(LocalError::system("share the output"))?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(output);
-    spawn::tie(&mut command);
+    spawn::tie_to_parent(&mut command);
     let script = match command.spawn() {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
         Err(error) => return report(&ReaperEvent::NotStarted(format!("cannot start `{program}`: {error}"))),
     };
     let ended = report(&ReaperEvent::Started).and_then(|()| wait_for_script(script));
     let reported = ended.and_then(|code| report(&ReaperEvent::Ended(code)));
-    sweep(script).map_err(LocalError::system("end a script's processes"))?;
+    kill_descendants(script).map_err(LocalError::system("end a script's processes"))?;
     reported
 }
 
@@ -80,7 +80,7 @@ fn wait_for_script(script: Pid) -> Result<i32, LocalError> {
 
 /// Kills all remaining processes of the script. The children of each killed process are adopted by this one,
 /// and are killed in the next round.
-fn sweep(group: Pid) -> io::Result<()> {
+fn kill_descendants(group: Pid) -> io::Result<()> {
     // Usually the group is empty.
     killpg(group, Signal::SIGKILL).ok();
     let own = getpid().to_string();

@@ -20,7 +20,7 @@ use super::{
 
 /// The longest wait for nodes to change their state. A graceful shutdown may take longer, and continues in
 /// the background.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The suspended nodes, and their lease.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ struct ActiveFaults {
 impl Suspensions {
     /// Stores the desired suspensions; all other nodes are to run. Returns the changed nodes, which the
     /// caller passes to [`Self::settle`].
-    pub(super) fn take(
+    pub(super) fn set_desired(
         &self,
         nodes: &Nodes,
         suspensions: Vec<NodeSuspension>,
@@ -108,7 +108,7 @@ impl Suspensions {
     }
 
     /// Releases all nodes when their lease expires. Runs forever.
-    pub(super) async fn keep(&self) {
+    pub(super) async fn release_on_expiry(&self) {
         loop {
             let ends = self.active.lock().as_ref().map(|active| active.lease.expires_at());
             let Some(ends) = ends else {
@@ -138,7 +138,7 @@ impl Suspensions {
 async fn settle_all(nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failure> {
     let settled = nodes.into_iter().map(|node| tokio::spawn(async move { settle(&node, grace).await }));
     // After a timeout, the tasks continue, and their result is observed in the nodes' state.
-    let Ok(all) = timeout(PATIENCE, futures::future::join_all(settled)).await else { return Ok(()) };
+    let Ok(all) = timeout(SETTLE_TIMEOUT, futures::future::join_all(settled)).await else { return Ok(()) };
     all.into_iter().try_for_each(|one| {
         one.unwrap_or_else(|error| {
             Err(Failure::Failed(format!("the task that holds a node failed: {error}")))
