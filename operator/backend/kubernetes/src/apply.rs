@@ -31,7 +31,7 @@ use super::{
 };
 
 /// A resource version that no object has. Applying with it creates the object, or fails if the object exists.
-const OF_NONE: &str = "1";
+const NONEXISTENT_VERSION: &str = "1";
 /// The maximum number of attempts to apply an object that is created or deleted between the lookup and the
 /// write.
 const MAX_ATTEMPTS: u32 = 3;
@@ -76,7 +76,7 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
     // each other, so that a testnet with several groups of validators keeps finalizing.
     let mut rolling = false;
     for set in &objects.stateful_sets {
-        let applied = put(&sets, owner, &in_turn(set, rolling)).await?;
+        let applied = put(&sets, owner, &with_rollout_partition(set, rolling)).await?;
         versions.push(version_of(&applied));
         rolling |= !is_settled(&applied);
     }
@@ -91,7 +91,7 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
 
 /// Returns the StatefulSet to apply. If it `waits` for other sets, it is configured to replace none of its
 /// pods.
-fn in_turn(set: &StatefulSet, waits: bool) -> StatefulSet {
+fn with_rollout_partition(set: &StatefulSet, waits: bool) -> StatefulSet {
     let mut set = set.clone();
     let partition = if waits { set.spec.replicas } else { Some(0) };
     if let Some(strategy) = &mut set.spec.update_strategy {
@@ -120,7 +120,7 @@ where
     loop {
         let mut object = object.clone();
         match find(api, &name).await?.map(|found| holder(&found, owner)) {
-            None => object.meta_mut().resource_version = Some(OF_NONE.to_owned()),
+            None => object.meta_mut().resource_version = Some(NONEXISTENT_VERSION.to_owned()),
             // The UID makes the patch fail if another object has replaced this one.
             Some(Holder::Ours(uid)) => object.meta_mut().uid = Some(uid),
             Some(Holder::Earlier) => {
@@ -177,7 +177,7 @@ where
         matches!(holder(meta, owner), Holder::Ours(_))
             && !meta.name.as_ref().is_some_and(|name| kept.contains(name))
     };
-    delete_those(api, selector, is_ours).await
+    delete_matching(api, selector, is_ours).await
 }
 
 /// Deletes the objects of an earlier testnet with the same name. The caller must know that that testnet was
@@ -192,7 +192,7 @@ pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Resul
             meta.deletion_timestamp.is_none() && holder(meta, &config.owner) == Holder::Earlier
         };
         let api = Api::<K>::namespaced(client.clone(), &config.namespace);
-        delete_those(&api, &config.selector(), is_earlier).await.map(drop)
+        delete_matching(&api, &config.selector(), is_earlier).await.map(drop)
     }
     of::<StatefulSet>(client, config).await?;
     of::<PodDisruptionBudget>(client, config).await?;
@@ -202,10 +202,10 @@ pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Resul
 }
 
 /// Deletes the objects that match the selector and the predicate. Returns each as `Kind/name`.
-async fn delete_those<K>(
+async fn delete_matching<K>(
     api: &Api<K>,
     selector: &str,
-    is_one: impl Fn(&ObjectMeta) -> bool,
+    should_delete: impl Fn(&ObjectMeta) -> bool,
 ) -> Result<Vec<String>, BackendError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
@@ -214,7 +214,7 @@ where
     let found = api.list_metadata(&ListParams::default().labels(selector)).await;
     let found = found.map_err(|error| api_error(format!("list every {kind}"), error))?;
     let mut deleted = Vec::new();
-    for meta in found.items.into_iter().map(|object| object.metadata).filter(|meta| is_one(meta)) {
+    for meta in found.items.into_iter().map(|object| object.metadata).filter(|meta| should_delete(meta)) {
         let (name, uid) = (meta.name.unwrap_or_default(), meta.uid.unwrap_or_default());
         delete(api, &name, &only(&uid, DeleteParams::background())).await?;
         deleted.push(format!("{kind}/{name}"));
@@ -279,7 +279,11 @@ mod tests {
     #[test]
     fn a_waiting_set_replaces_no_pod() {
         let partition = |waits| {
-            in_turn(&set(1, &serde_json::json!({})), waits).spec.update_strategy?.rolling_update?.partition
+            with_rollout_partition(&set(1, &serde_json::json!({})), waits)
+                .spec
+                .update_strategy?
+                .rolling_update?
+                .partition
         };
         assert_eq!((partition(true), partition(false)), (Some(3), Some(0)));
     }

@@ -37,7 +37,7 @@ pub use self::{
     pods::{Pods, address, restarts, state},
     trouble::Trouble,
 };
-use self::{missing::Missing, trouble::Lasting, upgrades::Upgrades};
+use self::{missing::Missing, trouble::Debounce, upgrades::Upgrades};
 use super::{
     apply::{Applied, apply, delete, delete_ours},
     config::KubernetesConfig,
@@ -77,7 +77,7 @@ pub struct KubernetesBackend {
 #[derive(Debug, Default)]
 pub struct Troubles {
     missing: Missing,
-    lasting: Lasting,
+    debounce: Debounce,
 }
 
 impl std::fmt::Debug for KubernetesBackend {
@@ -112,10 +112,10 @@ impl KubernetesBackend {
             .clone()
             .map(|links| Arc::new(Upgrades::new(client.clone(), config.clone(), links, pods.clone())));
         if let Some(upgrades) = &upgrades {
-            tasks.spawn(Arc::clone(upgrades).keep());
+            tasks.spawn(Arc::clone(upgrades).reconcile_continuously());
         }
         tasks.spawn(machines::follow(pods.clone(), configs.clone(), links.clone(), found_lost));
-        tasks.spawn(script::sweep(
+        tasks.spawn(script::delete_leftovers(
             Api::namespaced(client.clone(), &config.namespace),
             config.owner.uid.clone(),
         ));
@@ -177,7 +177,7 @@ impl KubernetesBackend {
         let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
         let trouble = self.lost_machine().map(lost).or(missing);
         let trouble = trouble.or_else(|| self.pods.borrow().trouble(&self.config()));
-        seen.lasting.see(trouble, Instant::now())
+        seen.debounce.see(trouble, Instant::now())
     }
 
     /// Returns a machine on which none of the testnet's pods answers, whatever status Kubernetes reports for
@@ -191,7 +191,7 @@ impl KubernetesBackend {
     pub fn pods(&self) -> Option<BTreeMap<String, String>> {
         let config = self.config();
         let pods = self.pods.borrow();
-        pods.listed.then(|| pods.staying(&config))
+        pods.listed.then(|| pods.live_uids(&config))
     }
 
     /// Returns a receiver that is notified whenever a pod changes.

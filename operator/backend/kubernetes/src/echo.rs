@@ -23,7 +23,7 @@ pub const LIFE: Duration = Duration::from_mins(2);
 /// The test packet. With its IPv6 and UDP headers, it is as long as the largest probe of a link.
 const PACKET: [u8; LARGEST_PROBE as usize - 48] = [b'n'; _];
 const ASK_EVERY: Duration = Duration::from_millis(100);
-const PATIENCE: Duration = Duration::from_secs(4);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Debug, thiserror::Error)]
 pub enum EchoError {
@@ -65,7 +65,7 @@ async fn echo(socket: UdpSocket) -> io::Result<()> {
 
 /// Tests all [`ports`] of the pod at this address. The error lists the ports on which it does not answer.
 pub async fn ask(address: IpAddr) -> Result<(), EchoError> {
-    ask_on(address, &ports(), PATIENCE).await
+    ask_on(address, &ports(), ANSWER_TIMEOUT).await
 }
 
 async fn ask_on(address: IpAddr, ports: &[u16], patience: Duration) -> Result<(), EchoError> {

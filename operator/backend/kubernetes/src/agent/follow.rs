@@ -28,7 +28,7 @@ use crate::tables::wire;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LAST_PAUSE: Duration = Duration::from_secs(2);
 /// The time for which a stream must have lasted before the pause is reset to `FIRST_PAUSE`.
-const PROVEN_LIFE: Duration = Duration::from_secs(5);
+const STABLE_STREAM_DURATION: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time limit from the request to the first response, which has to wait for a token review.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(10);
@@ -141,7 +141,7 @@ impl Follower {
                     End::Agent(error) => return error,
                     End::Stream(reason) => tracing::debug!(%address, %reason, "the announced leader is gone"),
                 }
-                if began.elapsed() >= PROVEN_LIFE {
+                if began.elapsed() >= STABLE_STREAM_DURATION {
                     pause = FIRST_PAUSE;
                 }
             }
@@ -158,7 +158,7 @@ impl Follower {
                     End::Agent(error) => return error,
                     End::Stream(why) => reason = format!("{address}: {why}"),
                 }
-                if began.elapsed() >= PROVEN_LIFE {
+                if began.elapsed() >= STABLE_STREAM_DURATION {
                     pause = FIRST_PAUSE;
                 }
                 self.give_up_waiting();

@@ -136,14 +136,14 @@ where
 
 /// Objects that use names which the testnet needs.
 #[derive(Debug, Default)]
-struct InTheWay {
+struct Conflicts {
     /// The objects, as they are named in a message.
     named: Vec<String>,
     /// The objects, as arguments of `kubectl`.
     arguments: Vec<String>,
 }
 
-impl InTheWay {
+impl Conflicts {
     fn add(&mut self, kind: &str, name: &str, owner: Option<String>) {
         let owner = owner.map(|owner| format!(" (of {owner})")).unwrap_or_default();
         self.named.push(format!("{kind} {name}{owner}"));
@@ -155,8 +155,8 @@ impl InTheWay {
 #[derive(Debug, Default)]
 struct Survey {
     earlier: Vec<String>,
-    restored: InTheWay,
-    taken: InTheWay,
+    restored: Conflicts,
+    taken: Conflicts,
 }
 
 impl Survey {
@@ -257,11 +257,11 @@ pub async fn recorded_rules(
     let marked = ListParams::default().labels(&format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", testnet.name));
     let mut found = all(&Api::<ConfigMap>::namespaced(client.clone(), namespace), marked.clone()).await?;
     found.extend(all(&Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), marked).await?);
-    let is_its_own = |meta: &&ObjectMeta| {
+    let belongs_to_testnet = |meta: &&ObjectMeta| {
         meta.deletion_timestamp.is_none()
             && matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored)
     };
-    let Some(meta) = found.iter().find(is_its_own) else { return Ok(None) };
+    let Some(meta) = found.iter().find(belongs_to_testnet) else { return Ok(None) };
     let label = meta.labels.as_ref().and_then(|labels| labels.get(RULES_LABEL)).map_or("1", String::as_str);
     label.parse().map(Some).map_err(|_| {
         let name = meta.name.as_deref().unwrap_or_default();

@@ -93,14 +93,14 @@ pub(super) async fn follow(
         let Ok(heard) = links.as_ref().map(|links| links.heard()).transpose() else { return };
         let placed = pods.borrow().placed(&configs.borrow());
         let port = configs.borrow().ports.api;
-        let doubted = unheard_machines(placed, &heard.unwrap_or_default());
+        let suspects = unheard_machines(placed, &heard.unwrap_or_default());
         let asked = Instant::now();
-        let answers = join_all(doubted.values().map(|pods| any_answers(pods, port))).await;
-        let silent = doubted.keys().zip(answers).filter(|(_, answers)| !answers);
+        let answers = join_all(suspects.values().map(|pods| any_answers(pods, port))).await;
+        let silent = suspects.keys().zip(answers).filter(|(_, answers)| !answers);
         let silent: Vec<&str> = silent.map(|(name, _)| name.as_str()).collect();
         let machine = |(name, since): (&str, Instant)| LostMachine {
             name: name.to_owned(),
-            nodes: doubted[name].iter().map(|pod| pod.node.clone()).collect(),
+            nodes: suspects[name].iter().map(|pod| pod.node.clone()).collect(),
             port,
             since,
         };
@@ -172,8 +172,8 @@ mod tests {
             pod("v-3", "b", false),
             pod("v-4", "c", false),
         ];
-        let doubted = unheard_machines(placed, &["v-1".to_owned()].into());
-        let nodes: Vec<&str> = doubted.values().flatten().map(|pod| pod.node.as_str()).collect();
+        let suspects = unheard_machines(placed, &["v-1".to_owned()].into());
+        let nodes: Vec<&str> = suspects.values().flatten().map(|pod| pod.node.as_str()).collect();
         assert_eq!(nodes, ["v-2"]);
     }
 

@@ -168,7 +168,7 @@ impl Pods {
 
     /// Returns the UID of each node's pod, by node name. A pod that is being deleted is left out, so a
     /// deletion is known before the node exits.
-    pub(super) fn staying(&self, config: &KubernetesConfig) -> BTreeMap<String, String> {
+    pub(super) fn live_uids(&self, config: &KubernetesConfig) -> BTreeMap<String, String> {
         let uid = |node: String| {
             let pod = self.by_name.get(&config.pod_name(&node))?;
             Some((node, pod.uid().filter(|_| pod.metadata.deletion_timestamp.is_none())?))

@@ -38,7 +38,7 @@ const PROCESS_LABEL: &str = "netsplit.dev/attended-by";
 const START_LIMIT: Duration = Duration::from_mins(2);
 /// The time limit for the last output to arrive, and for deleting the pod.
 const END_LIMIT: Duration = Duration::from_secs(5);
-const SWEEP_AGAIN: Duration = Duration::from_secs(5);
+const CLEANUP_RETRY: Duration = Duration::from_secs(5);
 /// The resources for which a quota may require a request or a limit in every container.
 const COUNTED: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];
 
@@ -52,17 +52,17 @@ pub(super) async fn run(
 ) -> Result<ScriptExit, BackendError> {
     let pod = render(config, script)?;
     let name = pod.name_any();
-    let over = CancellationToken::new();
-    let guard = over.clone().drop_guard();
-    let (tell, made) = tokio::sync::oneshot::channel();
-    let keeper = keep(api.clone(), pod, tell, over);
+    let finished = CancellationToken::new();
+    let guard = finished.clone().drop_guard();
+    let (created_sender, made) = tokio::sync::oneshot::channel();
+    let pod_task = manage_pod(api.clone(), pod, created_sender, finished);
     let made = made.await.map_err(|_| BackendError::Gone("the operator is ending".to_owned()))?;
     made.map_err(|error| {
         BackendError::Refused(format!("cannot make the script's pod: {}", error_chain(&error)))
     })?;
     let ended = wait_for_script(api, &name, script.deadline, sink).await;
     drop(guard);
-    if !matches!(timeout(END_LIMIT, keeper).await, Ok(Ok(()))) {
+    if !matches!(timeout(END_LIMIT, pod_task).await, Ok(Ok(()))) {
         tracing::warn!(pod = name, "the deletion of a script's pod is not confirmed");
     }
     ended
@@ -70,16 +70,16 @@ pub(super) async fn run(
 
 /// Creates the pod, and deletes it once the token is cancelled. A separate task does both, so that a
 /// cancelled caller leaves no pod behind.
-fn keep(
+fn manage_pod(
     api: Api<Pod>,
     pod: Pod,
-    tell: tokio::sync::oneshot::Sender<kube::Result<()>>,
-    over: CancellationToken,
+    created_sender: tokio::sync::oneshot::Sender<kube::Result<()>>,
+    finished: CancellationToken,
 ) -> JoinHandle<()> {
     tokio::spawn(async move {
         // The caller may have been cancelled. The pod may exist even after an error.
-        drop(tell.send(api.create(&PostParams::default(), &pod).await.map(drop)));
-        over.cancelled().await;
+        drop(created_sender.send(api.create(&PostParams::default(), &pod).await.map(drop)));
+        finished.cancelled().await;
         if let Err(error) = delete(&api, &pod.name_any(), &DeleteParams::default()).await {
             tracing::warn!(pod = pod.name_any(), %error, "cannot delete a script's pod");
         }
@@ -87,7 +87,7 @@ fn keep(
 }
 
 /// Deletes the script pods that an earlier operator has left behind.
-pub(super) async fn sweep(api: Api<Pod>, testnet_uid: String) {
+pub(super) async fn delete_leftovers(api: Api<Pod>, testnet_uid: String) {
     let left =
         ListParams::default().labels(&format!("{OWNER_LABEL}={testnet_uid},{PROCESS_LABEL}!={}", *PROCESS));
     let once = async || {
@@ -102,7 +102,7 @@ pub(super) async fn sweep(api: Api<Pod>, testnet_uid: String) {
     };
     while let Err(why) = once().await {
         tracing::warn!(why, "cannot delete the scripts of an earlier operator yet");
-        sleep(SWEEP_AGAIN).await;
+        sleep(CLEANUP_RETRY).await;
     }
 }
 

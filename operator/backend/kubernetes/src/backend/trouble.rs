@@ -27,13 +27,13 @@ pub struct Trouble {
 
 /// The time for which a problem must last to be reported. Shorter ones are normal, such as a volume that is
 /// being created or a pod that is being scheduled.
-const LASTS: Duration = Duration::from_secs(2);
+const MIN_DURATION: Duration = Duration::from_secs(2);
 
 /// The reason code of the current problem, and the time since which it has been the same.
 #[derive(Debug, Default)]
-pub(super) struct Lasting(Option<(&'static str, Instant)>);
+pub(super) struct Debounce(Option<(&'static str, Instant)>);
 
-impl Lasting {
+impl Debounce {
     /// Returns the problem if its reason has been the same for long enough.
     pub(super) fn see(&mut self, trouble: Option<Trouble>, now: Instant) -> Option<Trouble> {
         let reason = trouble.as_ref().map(|trouble| trouble.reason);
@@ -41,7 +41,7 @@ impl Lasting {
             self.0 = reason.map(|reason| (reason, now));
         }
         let (_, since) = self.0?;
-        trouble.filter(|_| now.saturating_duration_since(since) >= LASTS)
+        trouble.filter(|_| now.saturating_duration_since(since) >= MIN_DURATION)
     }
 }
 
@@ -275,7 +275,7 @@ mod tests {
     fn short_problems_are_not_reported() {
         let trouble = |reason, text: &str| Some(Trouble { reason, message: text.to_owned() });
         let start = Instant::now();
-        let mut seen = Lasting::default();
+        let mut seen = Debounce::default();
         let mut at = |ms: u64, trouble| seen.see(trouble, start + Duration::from_millis(ms));
         assert_eq!(at(0, trouble("VolumePending", "a")), None);
         assert_eq!(at(1_999, trouble("VolumePending", "a")), None);

@@ -48,7 +48,7 @@ struct Record {
 }
 
 #[derive(Debug, Clone, Default)]
-struct OfNode {
+struct UpgradeState {
     to: Upgrade,
     /// The previous upgrade, which is kept until the node has started with this one.
     before: Option<Upgrade>,
@@ -61,7 +61,7 @@ pub(super) struct Upgrades {
     config: KubernetesConfig,
     links: Arc<TestnetLinks>,
     pods: watch::Receiver<Pods>,
-    nodes: Mutex<BTreeMap<String, OfNode>>,
+    nodes: Mutex<BTreeMap<String, UpgradeState>>,
     /// A cell that is set once the records have been read.
     loaded: OnceCell<()>,
     /// The lock that serializes changes.
@@ -118,7 +118,9 @@ impl Upgrades {
         for Record { over, nodes, to } in records {
             for node in nodes {
                 if self.over(&node).as_ref() == Some(&over) {
-                    self.nodes.lock().insert(node, OfNode { to: to.clone(), ..OfNode::default() });
+                    self.nodes
+                        .lock()
+                        .insert(node, UpgradeState { to: to.clone(), ..UpgradeState::default() });
                 } else {
                     has_dropped = true;
                 }
@@ -128,12 +130,12 @@ impl Upgrades {
             let kept = self.nodes.lock().clone();
             self.store(&kept).await?;
         }
-        self.tell()
+        self.publish()
     }
 
-    async fn store(&self, nodes: &BTreeMap<String, OfNode>) -> Result<(), BackendError> {
+    async fn store(&self, nodes: &BTreeMap<String, UpgradeState>) -> Result<(), BackendError> {
         let mut records: Vec<Record> = Vec::new();
-        for (node, OfNode { to, .. }) in nodes {
+        for (node, UpgradeState { to, .. }) in nodes {
             let Some(over) = self.over(node) else { continue };
             match records.iter_mut().find(|record| record.over == over && record.to == *to) {
                 Some(record) => record.nodes.push(node.clone()),
@@ -156,11 +158,11 @@ impl Upgrades {
         for name in names {
             self.config.known(name)?;
             let before = nodes.remove(name).map(|node| node.to).unwrap_or_default();
-            nodes.insert(name.clone(), OfNode { to: to.clone(), before: Some(before), refusal: None });
+            nodes.insert(name.clone(), UpgradeState { to: to.clone(), before: Some(before), refusal: None });
         }
         self.store(&nodes).await?;
         *self.nodes.lock() = nodes;
-        self.tell()?;
+        self.publish()?;
         self.write_images().await
     }
 
@@ -172,15 +174,15 @@ impl Upgrades {
     }
 
     /// Sends the upgrades to the agents.
-    fn tell(&self) -> Result<(), BackendError> {
+    fn publish(&self) -> Result<(), BackendError> {
         let pods = self.pods.borrow().clone();
-        let told = |(name, node): (&String, &OfNode)| {
+        let node_upgrade = |(name, node): (&String, &UpgradeState)| {
             let pod = pods.get(&self.config.pod_name(name));
             let images = self.images(name, &node.to, pod)?;
-            let awaits_image = images.wanted != images.given || !pod.is_none_or(runs_its_image);
+            let awaits_image = images.wanted != images.given || !pod.is_none_or(runs_assigned_image);
             Some((name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image }))
         };
-        let upgrades = self.nodes.lock().iter().filter_map(told).collect();
+        let upgrades = self.nodes.lock().iter().filter_map(node_upgrade).collect();
         self.links.set_upgrades(upgrades)
     }
 
@@ -216,7 +218,7 @@ impl Upgrades {
 
     /// Rolls back each upgrade whose image cannot start, and which the node has therefore never run. Returns
     /// whether there was one.
-    fn take_back(&self) -> Result<bool, BackendError> {
+    fn roll_back(&self) -> Result<bool, BackendError> {
         let pods = self.pods.borrow().clone();
         let observed = self.links.nodes()?;
         let mut is_changed = false;
@@ -229,21 +231,21 @@ impl Upgrades {
             if let NodeState::Failed { reason } = state(pod)
                 && let Some(before) = node.before.take_if(|_| is_given)
             {
-                *node = OfNode { to: before, before: None, refusal: Some(reason) };
+                *node = UpgradeState { to: before, before: None, refusal: Some(reason) };
                 is_changed = true;
             }
         }
         Ok(is_changed)
     }
 
-    async fn tend(&self, is_stored: &mut bool) -> Result<(), BackendError> {
+    async fn reconcile(&self, is_stored: &mut bool) -> Result<(), BackendError> {
         self.load().await?;
         let _changing = self.changing.lock().await;
         if self.nodes.lock().is_empty() {
             return Ok(());
         }
-        *is_stored &= !self.take_back()?;
-        self.tell()?;
+        *is_stored &= !self.roll_back()?;
+        self.publish()?;
         if !*is_stored {
             let nodes = self.nodes.lock().clone();
             self.store(&nodes).await?;
@@ -253,14 +255,14 @@ impl Upgrades {
     }
 
     /// Keeps the right image in each pod, until the backend is dropped.
-    pub(super) async fn keep(self: Arc<Self>) {
+    pub(super) async fn reconcile_continuously(self: Arc<Self>) {
         let mut pods = self.pods.clone();
         let mut is_stored = true;
         while !matches!(timeout(AGAIN, pods.changed()).await, Ok(Err(_))) {
             if !pods.borrow_and_update().listed {
                 continue;
             }
-            match self.tend(&mut is_stored).await {
+            match self.reconcile(&mut is_stored).await {
                 Ok(()) => {}
                 // Another operator leads now.
                 Err(BackendError::Gone(_)) => return,
@@ -296,7 +298,7 @@ fn has_started(pod: &Pod) -> bool {
 
 /// Checks whether the node's container runs the image that was last written into its pod. The kubelet may
 /// report that image under another of its names.
-fn runs_its_image(pod: &Pod) -> bool {
+fn runs_assigned_image(pod: &Pod) -> bool {
     let Some(image) = pod.annotations().get(IMAGE) else { return true };
     let before = pod.annotations().get(RESTARTS).and_then(|count| count.parse::<u32>().ok());
     let is_named =

@@ -22,7 +22,7 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
     PodDisruptionBudget {
         metadata: meta(config, config.testnet.clone(), None),
         spec: Some(PodDisruptionBudgetSpec {
-            max_unavailable: Some(IntOrString::Int(may_be_away(
+            max_unavailable: Some(IntOrString::Int(max_unavailable_validators(
                 voters.iter().map(|group| group.count).sum(),
             ))),
             selector: Some(LabelSelector {
@@ -41,7 +41,7 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
 /// Returns how many validators may be unavailable. A block needs more than two thirds of the validators,
 /// which is all of them if there are fewer than four. One may be evicted even then, since a budget of zero
 /// would block every drain forever.
-fn may_be_away(validators: u32) -> i32 {
+fn max_unavailable_validators(validators: u32) -> i32 {
     i32::try_from(validators.saturating_sub(1) / 3).unwrap_or(i32::MAX).max(1)
 }
 
@@ -52,10 +52,10 @@ mod tests {
     #[test]
     fn a_drain_leaves_more_than_two_thirds_of_four_or_more() {
         for validators in 4..=128 {
-            let away = u32::try_from(may_be_away(validators)).unwrap();
+            let away = u32::try_from(max_unavailable_validators(validators)).unwrap();
             assert!((validators - away) * 3 > validators * 2, "{away} of {validators}");
             assert!((validators - away - 1) * 3 <= validators * 2, "{away} of {validators} are too few");
         }
-        assert_eq!([1, 2, 3].map(may_be_away), [1, 1, 1]);
+        assert_eq!([1, 2, 3].map(max_unavailable_validators), [1, 1, 1]);
     }
 }

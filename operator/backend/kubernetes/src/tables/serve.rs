@@ -55,9 +55,9 @@ impl Tables for TablesService {
         let first =
             first.ok_or_else(|| Status::invalid_argument("the stream ended before its first report"))?;
         let newcomer = newcomer(&identity, &first)?;
-        let seat = self.hub.join(&identity, newcomer)?;
+        let joined = self.hub.join(&identity, newcomer)?;
         let hub = Arc::clone(&self.hub);
-        let Seat { key, registration, node, stream, tables } = seat;
+        let JoinedStream { key, registration, node, stream, tables } = joined;
         tokio::spawn(async move {
             // If the agent is lost, its stream ends when the keepalive times out, at the latest.
             while let Ok(Some(report)) = reports.message().await {
@@ -76,7 +76,7 @@ impl Tables for TablesService {
 }
 
 /// The registration of an agent's stream in the hub.
-struct Seat {
+struct JoinedStream {
     key: Key,
     registration: u64,
     node: String,
@@ -89,7 +89,7 @@ impl TableHub {
         self.state.lock().term.map(drop).ok_or_else(|| Status::unavailable("not the leader"))
     }
 
-    fn join(&self, identity: &PodIdentity, newcomer: Newcomer) -> Result<Seat, Status> {
+    fn join(&self, identity: &PodIdentity, newcomer: Newcomer) -> Result<JoinedStream, Status> {
         let mut state = self.state.lock();
         let of_pod = state.testnets.iter_mut().filter(|((namespace, _), _)| *namespace == identity.namespace);
         let mut found = None;
@@ -111,7 +111,7 @@ impl TableHub {
                     Status::unavailable(error.to_string())
                 }
             })?;
-        Ok(Seat { key, registration, node, stream, tables })
+        Ok(JoinedStream { key, registration, node, stream, tables })
     }
 
     /// Changes a testnet if its registration is still the same; otherwise returns `false`.

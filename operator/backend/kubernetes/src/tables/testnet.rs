@@ -164,7 +164,7 @@ pub(super) struct TestnetState {
     term: u64,
     sequence: u64,
     /// Whether the cuts are known: a new leader must not heal faults that it has not adopted yet.
-    opened: bool,
+    are_cuts_known: bool,
     desired: Vec<Desired>,
     /// The shaped links, or `None` while they are unknown.
     shaped: Option<Shaped>,
@@ -197,7 +197,7 @@ impl TestnetState {
             session,
             term,
             sequence: 0,
-            opened: false,
+            are_cuts_known: false,
             desired: Vec::new(),
             shaped: None,
             suspensions: None,
@@ -219,7 +219,7 @@ impl TestnetState {
 
     /// Checks whether every part of a table is known.
     fn is_known(&self) -> bool {
-        self.opened && self.shaped.is_some() && self.suspensions.is_some() && self.settings.is_some()
+        self.are_cuts_known && self.shaped.is_some() && self.suspensions.is_some() && self.settings.is_some()
     }
 
     pub(super) fn cpu_waits(&self) -> BTreeMap<String, CpuWait> {

@@ -71,7 +71,7 @@ impl TestnetState {
     /// leases to renew.
     pub(super) fn publish(&mut self, now: Instant, renew: bool) {
         let (Some(shaped), Some(suspensions), Some(settings), true) =
-            (&self.shaped, &self.suspensions, &self.settings, self.opened)
+            (&self.shaped, &self.suspensions, &self.settings, self.are_cuts_known)
         else {
             return;
         };

@@ -21,7 +21,7 @@ impl TestnetState {
         self.check(&requests)?;
         self.observe(now);
         let before = std::mem::take(&mut self.desired);
-        let was_opened = std::mem::replace(&mut self.opened, true);
+        let were_cuts_known = std::mem::replace(&mut self.are_cuts_known, true);
         let mut changed = Changed::default();
         let mut started = Vec::new();
         for request in requests {
@@ -46,13 +46,13 @@ impl TestnetState {
         changed.ended = ended.map(|old| old.request.id.clone()).collect();
         let cuts: Vec<Cut> = self.desired.iter().map(|desired| self.links_cut(&desired.request)).collect();
         self.tracker.changed(&mut self.pairs, &cuts, &changed, now);
-        if was_opened && !changed.started.is_empty() {
+        if were_cuts_known && !changed.started.is_empty() {
             self.begin_together(now);
         }
         self.publish(now, true);
         // Agents get no table before every part is known. The last part then waits for all agents.
         let awaited = if self.is_known() { self.awaited(&started) } else { Awaited::default() };
-        let before = was_opened.then(|| before.into_iter().map(|old| old.request).collect());
+        let before = were_cuts_known.then(|| before.into_iter().map(|old| old.request).collect());
         Ok((before, awaited))
     }
 

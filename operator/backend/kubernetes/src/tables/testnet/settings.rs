@@ -56,12 +56,12 @@ impl TestnetState {
         // is awaited.
         let is_suspended =
             |node: &str| self.suspensions.as_ref().is_none_or(|suspensions| suspensions.of(node).is_some());
-        let is_news = |(node, setting): &(&String, &Setting)| {
+        let is_changed = |(node, setting): &(&String, &Setting)| {
             let known = before.as_ref().and_then(|before| before.of(node));
             self.is_known() && known != Some(**setting) && !is_suspended(node)
         };
         let desired = self.settings.iter().flat_map(|settings| &settings.wanted);
-        let settings = desired.filter(is_news).map(|(node, setting)| (node.clone(), *setting)).collect();
+        let settings = desired.filter(is_changed).map(|(node, setting)| (node.clone(), *setting)).collect();
         self.publish(now, true);
         let before = before.map(|before| (before.wanted, before.lasts));
         Ok((before, Awaited { settings, ..Awaited::default() }))

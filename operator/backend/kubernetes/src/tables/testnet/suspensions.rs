@@ -154,10 +154,10 @@ impl TestnetState {
         let was_known = self.is_known();
         let before = self.suspensions.replace(Suspensions::new(wanted, now));
         let desired = self.suspensions.iter().flat_map(|suspensions| &suspensions.wanted);
-        let is_news = |(node, fault): &(&String, &ProcessFault)| {
+        let is_changed = |(node, fault): &(&String, &ProcessFault)| {
             before.as_ref().is_none_or(|before| before.of(node) != Some(**fault))
         };
-        let suspensions = desired.filter(is_news).map(|(node, fault)| (node.clone(), *fault)).collect();
+        let suspensions = desired.filter(is_changed).map(|(node, fault)| (node.clone(), *fault)).collect();
         self.publish(now, true);
         // If this call completes the known parts, all agents get their first table and must confirm it.
         let tables = if !was_known && self.is_known() { self.newest(|_| true) } else { BTreeMap::new() };
