@@ -180,11 +180,11 @@ impl TestnetDir {
 /// a user's home, and that user's next run must still have access.
 pub fn make_root() -> Result<PathBuf> {
     let root = state_root()?;
-    make_below_owner(&root).map_err(|error| not_ours(&root, error))?;
+    create_with_parent_owner(&root).map_err(|error| not_ours(&root, error))?;
     Ok(root)
 }
 
-fn make_below_owner(directory: &Path) -> io::Result<()> {
+fn create_with_parent_owner(directory: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = directory.ancestors().take_while(|one| !one.exists()).collect();
     for one in missing.into_iter().rev() {
         match DirBuilder::new().mode(0o700).create(one) {
@@ -234,13 +234,13 @@ pub fn obstacle(directory: &Path) -> Result<Option<String>> {
     if geteuid().is_root() {
         return Ok(None);
     }
-    let found = foreign(directory, geteuid().as_raw());
+    let found = first_other_owner(directory, geteuid().as_raw());
     let found = found.with_context(|| format!("cannot look into {}", directory.display()))?;
     Ok(found.map(|owner| belongs_to(directory, owner)))
 }
 
 /// Returns the owner of the first file at or below `path` that does not belong to `user`.
-fn foreign(path: &Path, user: u32) -> io::Result<Option<u32>> {
+fn first_other_owner(path: &Path, user: u32) -> io::Result<Option<u32>> {
     let found = match path.symlink_metadata() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         found => found?,
@@ -250,7 +250,7 @@ fn foreign(path: &Path, user: u32) -> io::Result<Option<u32>> {
     }
     if found.is_dir() {
         for entry in std::fs::read_dir(path)? {
-            if let Some(owner) = foreign(&entry?.path(), user)? {
+            if let Some(owner) = first_other_owner(&entry?.path(), user)? {
                 return Ok(Some(owner));
             }
         }
@@ -301,8 +301,8 @@ mod tests {
     fn missing_directories_are_made_for_this_user_alone() {
         let around = tempfile::tempdir().unwrap();
         let root = around.path().join("state/netsplit");
-        make_below_owner(&root).unwrap();
-        make_below_owner(&root).unwrap();
+        create_with_parent_owner(&root).unwrap();
+        create_with_parent_owner(&root).unwrap();
         let made = root.metadata().unwrap();
         assert_eq!((made.mode() & 0o777, made.uid()), (0o700, around.path().metadata().unwrap().uid()));
     }
@@ -313,12 +313,12 @@ mod tests {
         let us = around.path().metadata().unwrap().uid();
         std::fs::create_dir_all(around.path().join("nodes/a")).unwrap();
         std::fs::write(around.path().join("nodes/a/log"), "").unwrap();
-        assert_eq!(foreign(around.path(), us).unwrap(), None);
-        assert_eq!(foreign(&around.path().join("nothing"), us).unwrap(), None);
-        assert_eq!(foreign(around.path(), us + 1).unwrap(), Some(us));
+        assert_eq!(first_other_owner(around.path(), us).unwrap(), None);
+        assert_eq!(first_other_owner(&around.path().join("nothing"), us).unwrap(), None);
+        assert_eq!(first_other_owner(around.path(), us + 1).unwrap(), Some(us));
         if geteuid().is_root() {
             chown(around.path().join("nodes/a/log"), Some(us + 1), None).unwrap();
-            assert_eq!(foreign(around.path(), us).unwrap(), Some(us + 1));
+            assert_eq!(first_other_owner(around.path(), us).unwrap(), Some(us + 1));
         }
     }
 
