@@ -28,7 +28,7 @@ pub struct Experiment {
     pub testnet: String,
     /// The faults to inject, at most 100.
     #[serde(default)]
-    #[field(form = list("faults", MAX_FAULTS, || Fault::form().or(read::stand_in)), or = Vec::new())]
+    #[field(form = list("faults", MAX_FAULTS, || Fault::form().or(read::placeholder)), or = Vec::new())]
     pub faults: Vec<Fault>,
     /// The expectations that the chain must meet for the run to pass, at most 100.
     #[serde(default)]

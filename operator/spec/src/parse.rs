@@ -23,21 +23,25 @@ const MAX_DOCUMENTS: usize = 200;
 
 /// The inputs from outside a text: the files and chains that the caller has found for it, and the overrides.
 #[derive(Clone, Copy)]
-pub(crate) struct Beside<'a> {
+pub(crate) struct ExternalInputs<'a> {
     pub files: &'a Files,
     pub chains: &'a [Arc<Declaration>],
     pub overrides: &'a Overrides,
 }
 
-pub(crate) fn parse(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Document>, Problems> {
-    let problems = match read(text, file, beside) {
+pub(crate) fn parse(
+    text: &str,
+    file: &str,
+    external: Option<ExternalInputs<'_>>,
+) -> Result<Vec<Document>, Problems> {
+    let problems = match read(text, file, external) {
         Ok(documents) => return Ok(documents),
         Err(problems) => problems,
     };
     // Invisible characters cause misleading problems. So report the characters themselves, together with the
     // problems that remain without them.
     let Some((cleaned, removed)) = characters::clean(text) else { return Err(Problems::of(problems)) };
-    let others = read(&cleaned, file, beside).err().unwrap_or_default();
+    let others = read(&cleaned, file, external).err().unwrap_or_default();
     if others == problems {
         return Err(Problems::of(problems));
     }
@@ -47,11 +51,11 @@ pub(crate) fn parse(text: &str, file: &str, beside: Option<Beside<'_>>) -> Resul
     Err(Problems::of(report.problems))
 }
 
-fn read(text: &str, file: &str, beside: Option<Beside<'_>>) -> Result<Vec<Document>, Vec<Problem>> {
+fn read(text: &str, file: &str, external: Option<ExternalInputs<'_>>) -> Result<Vec<Document>, Vec<Problem>> {
     let (nodes, problems) = tree::read(text);
     let mut report = Report::reading(file);
     report.text(problems);
-    documents_of(report, nodes, beside)
+    documents_of(report, nodes, external)
 }
 
 /// Reads the `spec` of a Kubernetes object.
@@ -105,9 +109,9 @@ fn object(kind: &str, name: &str, spec: &impl Serialize) -> Result<Document, Pro
 fn documents_of(
     mut report: Report,
     nodes: Vec<Node>,
-    beside: Option<Beside<'_>>,
+    external: Option<ExternalInputs<'_>>,
 ) -> Result<Vec<Document>, Vec<Problem>> {
-    let tables = beside.map(|beside| Tables::of(beside.files));
+    let tables = external.map(|external| Tables::of(external.files));
     let nodes: Vec<Node> = nodes.into_iter().filter(|node| !matches!(node.value, Value::Null)).collect();
     if nodes.is_empty() && report.problems.is_empty() {
         report.at(None, "", "has no document: write a Testnet, or run `netsplit init` for an example");
@@ -125,13 +129,13 @@ fn documents_of(
     problems.append(&mut report.take_problems());
     let mut drafts: Vec<(Report, Draft)> = Vec::new();
     for item in items.iter().take(MAX_DOCUMENTS) {
-        match document::read(&report, item, tables.as_ref(), beside.map(|beside| beside.overrides)) {
+        match document::read(&report, item, tables.as_ref(), external.map(|external| external.overrides)) {
             (report, Some(draft)) => drafts.push((report, draft)),
             (mut report, None) => problems.append(&mut report.take_problems()),
         }
     }
     unique_names(&mut drafts);
-    find_chains(&mut drafts, beside);
+    find_chains(&mut drafts, external);
     let testnets = check_testnets(&mut drafts, tables.as_ref());
     let documents = finish(drafts, &testnets, &mut problems);
     if problems.is_empty() { Ok(documents) } else { Err(problems) }
@@ -163,7 +167,7 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
 
 /// Gives each testnet a copy of the chain that it names. The chain comes from the same file, from a sibling
 /// file, or from the bundled chains.
-fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
+fn find_chains(drafts: &mut [(Report, Draft)], external: Option<ExternalInputs<'_>>) {
     let mut known = Vec::new();
     // Checking a testnet against a chain with errors would report problems that the testnet does not have.
     let mut broken = Vec::new();
@@ -176,8 +180,8 @@ fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
             broken.push(chain.name.clone());
         }
     }
-    if let Some(beside) = beside {
-        known.extend_from_slice(beside.chains);
+    if let Some(external) = external {
+        known.extend_from_slice(external.chains);
     }
     for (report, draft) in drafts {
         let Draft::Testnet(draft) = draft else { continue };
@@ -186,9 +190,9 @@ fn find_chains(drafts: &mut [(Report, Draft)], beside: Option<Beside<'_>>) {
         if testnet.chain == Chain::Netsplit || broken.iter().any(|one| one == name) {
             continue;
         }
-        let bundled = || beside.and(bundled::find(name)).map(bundled::Bundled::declaration);
+        let bundled = || external.and(bundled::find(name)).map(bundled::Bundled::declaration);
         testnet.declaration = known.iter().find(|chain| chain.name == name).cloned().or_else(bundled);
-        if beside.is_some() && testnet.declaration.is_none() {
+        if external.is_some() && testnet.declaration.is_none() {
             let names =
                 known.iter().map(|chain| chain.name.as_str()).chain(bundled::ALL.iter().map(|one| one.name));
             let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
@@ -221,8 +225,8 @@ fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -
             };
             let with_nodes = draft.nodes_known || !testnet.nodes.is_empty();
             let table = check_testnet::check(report, testnet, with_nodes, file.as_deref());
-            let table = table.filter(|_| draft.nodes_known && !testnet.lacks_declaration());
-            regions::keep_named(report, testnet, file.as_deref());
+            let table = table.filter(|_| draft.nodes_known && !testnet.is_declaration_missing());
+            regions::retain_used_rows(report, testnet, file.as_deref());
             let block_time = testnet.consensus.block_time();
             known.push(KnownTestnet {
                 name: testnet.name.clone(),

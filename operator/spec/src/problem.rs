@@ -68,8 +68,8 @@ impl Problems {
         found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
         found.dedup();
         // Once the allowance is spent, everything later is refused for the same reason.
-        let mut is_said = false;
-        found.retain(|problem| problem.message != EXCEEDED || !std::mem::replace(&mut is_said, true));
+        let mut is_reported = false;
+        found.retain(|problem| problem.message != EXCEEDED || !std::mem::replace(&mut is_reported, true));
         if found.len() > Self::MAX {
             let left = found.len() - Self::MAX;
             found.truncate(Self::MAX);

@@ -153,7 +153,7 @@ impl Testnet {
     }
 
     /// Returns whether the testnet names a chain whose declaration it does not have.
-    pub fn lacks_declaration(&self) -> bool {
+    pub fn is_declaration_missing(&self) -> bool {
         self.chain != Chain::Netsplit && self.declared().is_none()
     }
 

@@ -100,9 +100,9 @@ fn parts(fields: &Fields, constructor: &TokenStream) -> Result<Parts> {
     for field in fields {
         let field = Field::of(field)?;
         let ident = &field.ident;
-        let Reading { value, may_lack } = reading(&field, &mut parts);
+        let Reading { value, can_fail } = reading(&field, &mut parts);
         parts.read.extend(quote!(let #ident = #value;));
-        values.push(if may_lack { quote!(#ident: #ident?) } else { quote!(#ident) });
+        values.push(if can_fail { quote!(#ident: #ident?) } else { quote!(#ident) });
     }
     parts.read.extend(quote!(Some(#constructor { #(#values),* })));
     Ok(parts)
@@ -111,7 +111,7 @@ fn parts(fields: &Fields, constructor: &TokenStream) -> Result<Parts> {
 struct Reading {
     value: TokenStream,
     /// Whether `value` is an `Option` that must be `Some` for the section to be constructed.
-    may_lack: bool,
+    can_fail: bool,
 }
 
 /// Generates the expression that reads a field, and adds the field's name and schema to `parts`.
@@ -119,7 +119,7 @@ fn reading(field: &Field, parts: &mut Parts) -> Reading {
     let Field { ident, name, ty, optional, attributes } = field;
     let Attributes { about, need, or, .. } = attributes;
     if attributes.is_skipped {
-        return Reading { value: quote!(Default::default()), may_lack: false };
+        return Reading { value: quote!(Default::default()), can_fail: false };
     }
     let read = if let Some(flattened) = &attributes.flatten {
         let flattened = flattened.as_ref().unwrap_or(ty);
@@ -145,7 +145,7 @@ fn reading(field: &Field, parts: &mut Parts) -> Reading {
         }
     };
     match or {
-        Some(or) => Reading { value: quote!(#read.unwrap_or_else(|| #or)), may_lack: false },
-        None => Reading { value: read, may_lack: optional.is_none() },
+        Some(or) => Reading { value: quote!(#read.unwrap_or_else(|| #or)), can_fail: false },
+        None => Reading { value: read, can_fail: optional.is_none() },
     }
 }

@@ -141,8 +141,8 @@ impl Place<'_> {
         let in_turn: Vec<NodeIndex> = all.iter().filter_map(turn_of).collect();
         // In a rolling upgrade, a node only has to log the line in its own turn.
         let valid = |seen: Option<Seen>| {
-            let owes = |node: &NodeIndex| turn_of(&seen) == Some(*node) || !in_turn.contains(node);
-            let of: Vec<NodeIndex> = of.iter().copied().filter(owes).collect();
+            let must_log = |node: &NodeIndex| turn_of(&seen) == Some(*node) || !in_turn.contains(node);
+            let of: Vec<NodeIndex> = of.iter().copied().filter(must_log).collect();
             (!of.is_empty()).then(|| ValidCheck::Log(ValidLog { pattern: pattern.to_owned(), of, seen }))
         };
         Some(all.into_iter().filter_map(valid).collect())

@@ -68,7 +68,7 @@ pub(crate) fn check(
                 && to.program.is_none()
                 && upgrade.iter().any(|node| table.drops_args(*node))
             {
-                report.problem(&format!("{path}.to.args"), super::shell::DROPPED);
+                report.problem(&format!("{path}.to.args"), super::shell::ARGS_DROPPED);
             }
             // Drop variables that all nodes already have with the same value. They would otherwise count as a
             // change, and so prove the upgrade.

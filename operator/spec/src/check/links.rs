@@ -26,7 +26,7 @@ pub(crate) fn check_base(report: &mut Report, path: &str, links: &Links) {
 
 /// Checks a testnet's links whose latency depends on regions. netsplit caps each link's jitter at its
 /// latency.
-pub(crate) fn check_beside_rows(report: &mut Report, path: &str, links: &Links) {
+pub(crate) fn check_regional(report: &mut Report, path: &str, links: &Links) {
     report_all(report, path, links.problems_above(LONGEST_BASE));
 }
 

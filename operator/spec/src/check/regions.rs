@@ -28,7 +28,7 @@ pub(crate) fn check(report: &mut Report, testnet: &Testnet, with_nodes: bool, fi
         (Some(_), None) => "regions",
         (_, Some(_)) => "matrix",
     };
-    links::check_beside_rows(report, "spec.links", &base.links);
+    links::check_regional(report, "spec.links", &base.links);
     if base.links.latency.is_some() {
         report.problem(
             "spec.links.latency",
@@ -138,7 +138,7 @@ fn nodes(report: &mut Report, testnet: &Testnet, field: &str, table: &Table) {
 
 /// Keeps only the matrix rows of the regions that the testnet's groups use, so that the stored testnet stays
 /// small. `file` is the table from the testnet's matrix file, if that was read.
-pub(crate) fn keep_named(report: &mut Report, testnet: &mut Testnet, file: Option<&Table>) {
+pub(crate) fn retain_used_rows(report: &mut Report, testnet: &mut Testnet, file: Option<&Table>) {
     let Some(BaseLinks { matrix: Some(matrix), .. }) = &mut testnet.links else { return };
     let written = match matrix {
         Matrix::Rows(rows) => Some(Table::of(std::mem::take(rows))),

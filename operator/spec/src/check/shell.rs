@@ -6,7 +6,7 @@ const SHELL_OPERATORS: [&str; 9] = ["|", "||", "&&", ";", ">", ">>", "<", "&", "
 const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
 
 /// The message for `args` that the chain's command [would drop](drops_arguments).
-pub(super) const DROPPED: &str =
+pub(super) const ARGS_DROPPED: &str =
     "would not reach the node, since the chain's `command` is a shell: write it as `sh -c '... \"$@\"' sh`";
 
 /// The reason why a command cannot be run without a shell.

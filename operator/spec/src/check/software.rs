@@ -20,26 +20,31 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     for (n, group) in testnet.nodes.iter().enumerate() {
         let path = format!("spec.nodes[{n}]");
         let own = &group.software;
-        runs(report, &path, own.program.as_deref(), own.image.as_deref());
+        program_and_image(report, &path, own.program.as_deref(), own.image.as_deref());
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
         sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
         if !own.args.is_empty() && drops_args(testnet, group) {
-            report.problem(&format!("{path}.args"), shell::DROPPED);
+            report.problem(&format!("{path}.args"), shell::ARGS_DROPPED);
         }
-        if chain.is_some() || testnet.lacks_declaration() {
+        if chain.is_some() || testnet.is_declaration_missing() {
             continue;
         }
         let why = "the built-in chain has no templates";
-        plain(report, &format!("{path}.args"), &own.args, why);
-        plain(report, &format!("{path}.env"), own.env.values(), why);
-        plain(
+        refuse_templates(report, &format!("{path}.args"), &own.args, why);
+        refuse_templates(report, &format!("{path}.env"), own.env.values(), why);
+        refuse_templates(
             report,
             &format!("{path}.files"),
             own.files.values().filter_map(|file| file.template.as_ref()),
             why,
         );
-        plain(report, &format!("{path}.sidecars"), own.sidecars.iter().map(|sidecar| &sidecar.command), why);
+        refuse_templates(
+            report,
+            &format!("{path}.sidecars"),
+            own.sidecars.iter().map(|sidecar| &sidecar.command),
+            why,
+        );
     }
 }
 
@@ -51,14 +56,14 @@ pub(super) fn drops_args(testnet: &Testnet, group: &NodeGroup) -> bool {
 
 /// Checks the target of an upgrade. `path` is the path of the fault's `to`.
 pub(super) fn upgrade(report: &mut Report, path: &str, to: &Upgrade) {
-    runs(report, path, to.program.as_deref(), to.image.as_deref());
+    program_and_image(report, path, to.program.as_deref(), to.image.as_deref());
     identifiers(report, &format!("{path}.env"), to.env.keys());
     let why = "an upgrade has no templates";
-    plain(report, &format!("{path}.args"), &to.args, why);
-    plain(report, &format!("{path}.env"), to.env.values(), why);
+    refuse_templates(report, &format!("{path}.args"), &to.args, why);
+    refuse_templates(report, &format!("{path}.env"), to.env.values(), why);
 }
 
-fn runs(report: &mut Report, path: &str, program: Option<&str>, image: Option<&str>) {
+fn program_and_image(report: &mut Report, path: &str, program: Option<&str>, image: Option<&str>) {
     if program.is_some_and(|program| program.trim().is_empty() || program.contains('\0')) {
         report.problem(
             &format!("{path}.program"),
@@ -78,7 +83,12 @@ fn runs(report: &mut Report, path: &str, program: Option<&str>, image: Option<&s
     }
 }
 
-fn plain<'a>(report: &mut Report, path: &str, texts: impl IntoIterator<Item = &'a String>, why: &str) {
+fn refuse_templates<'a>(
+    report: &mut Report,
+    path: &str,
+    texts: impl IntoIterator<Item = &'a String>,
+    why: &str,
+) {
     if texts.into_iter().any(|text| text.contains("{{") || text.contains("{%")) {
         report.problem(path, format!("{why}: write the value itself"));
     }
@@ -146,7 +156,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
             (Place::OneMachine, None, Some(_)) if are_mixed => {
                 report.problem(&format!("{path}.image"), NEEDS_PROGRAM);
             }
-            (Place::Pods, Some(program), None) if is_of_this_machine(program, testnet, [group]) => {
+            (Place::Pods, Some(program), None) if is_local_file(program, testnet, [group]) => {
                 report.problem(&format!("{path}.program"), NEEDS_IMAGE);
             }
             _ => {}
@@ -159,7 +169,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
             let path = format!("spec.faults[{n}].to");
             match (place, &to.program, &to.image) {
                 (Place::OneMachine, None, Some(_)) => report.problem(&format!("{path}.image"), NEEDS_PROGRAM),
-                (Place::Pods, Some(program), None) if is_of_this_machine(program, testnet, &testnet.nodes) => {
+                (Place::Pods, Some(program), None) if is_local_file(program, testnet, &testnet.nodes) => {
                     report.problem(&format!("{path}.program"), NEEDS_IMAGE);
                 }
                 (Place::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
@@ -177,7 +187,7 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
 const NEEDS_PROGRAM: &str = "one machine runs no image: add `program` with the same version";
 const NEEDS_IMAGE: &str = "is a file of this machine, which no pod has: add `image` with the same version";
 
-fn is_of_this_machine<'a>(
+fn is_local_file<'a>(
     program: &str,
     testnet: &Testnet,
     groups: impl IntoIterator<Item = &'a NodeGroup>,

@@ -24,8 +24,8 @@ impl Standing {
             .iter()
             .flat_map(|group| std::iter::repeat_n(group, group.count as usize))
             .enumerate();
-        let are_told = testnet.capabilities().has(Feature::Validators);
-        let validators = nodes.filter(|(_, group)| group.role == Role::Validator && are_told);
+        let reports_validators = testnet.capabilities().has(Feature::Validators);
+        let validators = nodes.filter(|(_, group)| group.role == Role::Validator && reports_validators);
         let mut powers: Vec<_> = validators
             .map(|(node, group)| (node, group.stake.unwrap_or(NodeGroup::DEFAULT_STAKE).into()))
             .collect();
@@ -53,12 +53,12 @@ impl Standing {
         let mut ranked = self.powers.clone();
         ranked.sort_by_key(|(node, power)| (Reverse(*power), *node));
         let total: u128 = ranked.iter().map(|(_, power)| u128::from(*power)).sum();
-        let (mut nodes, mut lacking) = (Vec::new(), (total * u128::from(part)).div_ceil(whole.into()));
+        let (mut nodes, mut remaining) = (Vec::new(), (total * u128::from(part)).div_ceil(whole.into()));
         for (node, power) in ranked {
-            if lacking > 0 {
+            if remaining > 0 {
                 nodes.push(node);
             }
-            lacking = lacking.saturating_sub(power.into());
+            remaining = remaining.saturating_sub(power.into());
         }
         nodes.sort_unstable();
         Ok(nodes)

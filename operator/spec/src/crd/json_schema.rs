@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::API_VERSION;
 use crate::form::{TEXT, TEXT_OR_ZERO};
-use crate::read::{document::SERVED, fault::FAULT_KINDS, topology::KINDS};
+use crate::read::{document::SERVER_METADATA, fault::FAULT_KINDS, topology::KINDS};
 
 /// Returns the schema of one document. It uses draft 7, which most editors support.
 pub fn json_schema() -> Value {
@@ -70,7 +70,7 @@ fn metadata() -> Value {
         },
     });
     // The server's fields are given as a pattern, so that editors do not suggest them.
-    metadata["patternProperties"][format!("^({})$", SERVED.join("|"))] = json!({});
+    metadata["patternProperties"][format!("^({})$", SERVER_METADATA.join("|"))] = json!({});
     metadata
 }
 

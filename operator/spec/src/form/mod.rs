@@ -73,12 +73,12 @@ impl<T: 'static> Form<T> {
     }
 
     /// Substitutes a placeholder for a value that cannot be read.
-    pub fn or(self, stand_in: fn() -> T) -> Self {
+    pub fn or(self, placeholder: fn() -> T) -> Self {
         let Self { read, schema } = self;
         let read = move |report: &mut Report, node: &Node, path: &str| {
             Some(read(report, node, path).unwrap_or_else(|| {
                 report.not_read(path);
-                stand_in()
+                placeholder()
             }))
         };
         Self { read: Box::new(read), schema }

@@ -35,7 +35,7 @@ fn with_unit<T: 'static>(
 impl<T: 'static> Form<T> {
     /// Makes the schema's type allow a bare number, so that `rule` can refuse it with a message about the
     /// missing unit.
-    fn without_unit(self, rule: &'static str, message: &'static str) -> Self {
+    fn refuse_bare_number(self, rule: &'static str, message: &'static str) -> Self {
         let Self { read, schema } = self;
         let schema = move || {
             let mut schema = schema();
@@ -57,7 +57,10 @@ fn time() -> String {
 impl HasForm for Duration {
     fn form() -> Form<Self> {
         with_unit("a duration such as `20s`", units::parse_duration, || format!("0|{}", time()))
-            .without_unit(TEXT_OR_ZERO, "a duration needs a unit: write for example 500ms, 20s or 1m30s")
+            .refuse_bare_number(
+                TEXT_OR_ZERO,
+                "a duration needs a unit: write for example 500ms, 20s or 1m30s",
+            )
     }
 }
 
@@ -86,7 +89,7 @@ impl HasForm for Share {
 /// Returns the form of a share, such as `2%` or `0.05%`. Zero needs no unit.
 pub(crate) fn share(expected: &'static str) -> Form<Share> {
     with_unit(expected, units::parse_share, || format!("0|{NUMBER}{SPACE}(%|percent|pct)"))
-        .without_unit(TEXT_OR_ZERO, "a share needs its sign: write for example 2%")
+        .refuse_bare_number(TEXT_OR_ZERO, "a share needs its sign: write for example 2%")
 }
 
 /// Returns the form of a bit rate, such as `10mbit` or `10 Mbit/s`.
@@ -96,7 +99,7 @@ pub(crate) fn bits(expected: &'static str) -> Form<u64> {
         format!("{NUMBER}{SPACE}([kmg]?bits?{a_second}?|[kmg]b{a_second})")
     };
     with_unit(expected, units::parse_bits, pattern)
-        .without_unit(TEXT, "a rate needs a unit: write for example 10mbit")
+        .refuse_bare_number(TEXT, "a rate needs a unit: write for example 10mbit")
 }
 
 /// Returns the form of a rate, such as `500/s`, `500` or `120/m`.

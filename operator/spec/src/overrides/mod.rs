@@ -193,7 +193,8 @@ impl Overrides {
         files: &Files,
         chains: &[Arc<Declaration>],
     ) -> Result<Vec<Document>, Problems> {
-        let parse = |overrides| parse::parse(text, file, Some(parse::Beside { files, chains, overrides }));
+        let parse =
+            |overrides| parse::parse(text, file, Some(parse::ExternalInputs { files, chains, overrides }));
         let none = Self::default();
         parse(self).map_err(|problems| {
             if self.is_empty() || parse(&none).is_err() {

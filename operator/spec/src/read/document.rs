@@ -2,7 +2,7 @@
 //! prints it.
 
 use super::tables::Tables;
-use super::{choice, declaration, experiment, fields, fields_beside, list, testnet, text};
+use super::{choice, declaration, experiment, fields, fields_ignoring, list, testnet, text};
 use crate::overrides::{Overridden, Overrides};
 use crate::report::Report;
 use crate::tree::{Node, Value};
@@ -58,7 +58,7 @@ impl Item<'_> {
 }
 
 /// The fields that the API server adds to an object's metadata. The reader ignores them.
-pub(crate) const SERVED: [&str; 12] = [
+pub(crate) const SERVER_METADATA: [&str; 12] = [
     "uid",
     "resourceVersion",
     "generation",
@@ -135,7 +135,7 @@ pub(crate) fn read(
     }
     report.record_line("", item.node.line);
     let known = ["apiVersion", "kind", "metadata", "spec"];
-    let Some(root) = fields_beside(&mut report, node, "", &known, &["status"]) else {
+    let Some(root) = fields_ignoring(&mut report, node, "", &known, &["status"]) else {
         return (report, None);
     };
     let kind = match item.kind {
@@ -147,7 +147,7 @@ pub(crate) fn read(
     };
     let metadata = root.need(&mut report, "metadata", "metadata: {name: quickstart}").and_then(|node| {
         let known = ["name", "namespace", "labels", "annotations"];
-        fields_beside(&mut report, node, "metadata", &known, &SERVED)
+        fields_ignoring(&mut report, node, "metadata", &known, &SERVER_METADATA)
     });
     let name = metadata
         .and_then(|metadata| metadata.need(&mut report, "name", "name: quickstart"))

@@ -133,9 +133,10 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
 
 /// Reports fields that have no effect without another field.
 fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
-    let lacks = |given: &str, wanted: &str| fault.get(given).is_some() && fault.get(wanted).is_none();
+    let is_set_without =
+        |given: &str, wanted: &str| fault.get(given).is_some() && fault.get(wanted).is_none();
     for (given, wanted, example) in [("every", "repeat", "repeat: 5"), ("repeat", "every", "every: 30s")] {
-        if lacks(given, wanted) {
+        if is_set_without(given, wanted) {
             let message = format!("needs `{wanted}`, too: write for example `{example}`");
             report.problem(&fault.path(given), message);
         }
@@ -146,10 +147,10 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         ("delay", "disk", ""),
         ("full", "disk", ""),
     ];
-    for given in ["to", "inTurn"].into_iter().filter(|given| has_kind && lacks(given, "upgrade")) {
+    for given in ["to", "inTurn"].into_iter().filter(|given| has_kind && is_set_without(given, "upgrade")) {
         report.problem(&fault.path(given), format!("only an `upgrade` has `{given}`: remove it"));
     }
-    if has_kind && lacks("process", "kill") && lacks("process", "pause") {
+    if has_kind && is_set_without("process", "kill") && is_set_without("process", "pause") {
         report.problem(&fault.path("process"), "only a `kill` or a `pause` has a `process`: remove it");
     }
     if fault.get("upgrade").is_some() && fault.get("repeat").is_some() {
@@ -159,7 +160,7 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         );
     }
     for (given, kind, article) in options {
-        if has_kind && lacks(given, kind) {
+        if has_kind && is_set_without(given, kind) {
             report.problem(&fault.path(given), format!("only a `{kind}` has {article}`{given}`: remove it"));
         }
     }

@@ -52,7 +52,7 @@ impl<'n> Fields<'n> {
 
 /// Returns a placeholder for a section that could not be read. Each of its fields must be optional or have an
 /// `or`.
-pub(crate) fn stand_in<T: Section>() -> T {
+pub(crate) fn placeholder<T: Section>() -> T {
     let nothing = Fields { path: String::new(), entries: &[], misspelled: Vec::new() };
     T::read(&mut Report::reading(""), &nothing).expect("each field has a stand-in")
 }
@@ -62,7 +62,7 @@ pub(crate) fn stand_in<T: Section>() -> T {
 fn spec<T: Section + HasForm + 'static>(report: &mut Report, node: Option<&Node>) -> T {
     node.and_then(|node| T::form().read(report, node, "spec")).unwrap_or_else(|| {
         report.not_read("spec");
-        stand_in()
+        placeholder()
     })
 }
 
@@ -77,16 +77,16 @@ pub(crate) fn fields<'n>(
     path: &str,
     known: &[&str],
 ) -> Option<Fields<'n>> {
-    fields_beside(report, node, path, known, &[])
+    fields_ignoring(report, node, path, known, &[])
 }
 
-/// Like [`fields`], but ignores the fields that an API server adds (`served`).
-pub(crate) fn fields_beside<'n>(
+/// Works like [`fields`], but also allows the fields in `ignored`, which an API server adds.
+pub(crate) fn fields_ignoring<'n>(
     report: &mut Report,
     node: &'n Node,
     path: &str,
     known: &[&str],
-    served: &[&str],
+    ignored: &[&str],
 ) -> Option<Fields<'n>> {
     let Value::Map(entries) = &node.value else {
         wrong_shape(report, node, path, &format!("fields ({})", quoted_list(known)));
@@ -95,7 +95,7 @@ pub(crate) fn fields_beside<'n>(
     let mut misspelled = Vec::new();
     for entry in entries {
         report.record_line(&join(path, &clip(&entry.key)), entry.line);
-        if !known.contains(&entry.key.as_str()) && !served.contains(&entry.key.as_str()) {
+        if !known.contains(&entry.key.as_str()) && !ignored.contains(&entry.key.as_str()) {
             let near = report.allowance.nearest(&entry.key, known);
             report.at(Some(entry.line), path, suggest::unknown_near("field", &entry.key, near, known));
             // If only one field is known, the unknown one must stand for it.

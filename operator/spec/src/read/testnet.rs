@@ -113,7 +113,7 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
 }
 
 pub(crate) fn groups() -> Form<Vec<NodeGroup>> {
-    list("node groups", MAX_GROUPS, || NodeGroup::form().or(super::stand_in))
+    list("node groups", MAX_GROUPS, || NodeGroup::form().or(super::placeholder))
         .with("minItems", 1)
         .with("x-kubernetes-list-type", "map")
         .with("x-kubernetes-list-map-keys", vec!["name"])

@@ -103,7 +103,7 @@ impl Graph {
                 self.join_ring(&nodes);
                 if detail == Detail::Whole {
                     afford_random(&nodes, degree)?;
-                    self.lay(&Self::regular(nodes.len(), degree, random), &nodes);
+                    self.add_mapped(&Self::regular(nodes.len(), degree, random), &nodes);
                 }
             }
             Layer::SmallWorld { nodes, degree, rewire } => {
@@ -113,7 +113,7 @@ impl Graph {
                 self.join_ring(&nodes);
                 if detail == Detail::Whole {
                     afford_random(&nodes, degree)?;
-                    self.lay(&Self::small_world(nodes.len(), degree, *rewire, random), &nodes);
+                    self.add_mapped(&Self::small_world(nodes.len(), degree, *rewire, random), &nodes);
                 }
             }
             Layer::SuperPeers { nodes, hubs, uplinks } => {
@@ -161,8 +161,8 @@ impl Graph {
             let (one, other) = (random.below(chords.len()), random.below(chords.len()));
             let ((a, b), (c, d)) = (chords[one], chords[other]);
             if one != other && graph.is_free(a, c) && graph.is_free(b, d) {
-                graph.part(a, b);
-                graph.part(c, d);
+                graph.disconnect(a, b);
+                graph.disconnect(c, d);
                 graph.join(a, c);
                 graph.join(b, d);
                 (chords[one], chords[other]) = ((a, c), (d, b));
@@ -181,7 +181,7 @@ impl Graph {
             let start = random.below(size);
             let mut free = (start..size).chain(0..start).filter(|far| graph.is_free(node, *far));
             if is_rewired && let Some(far) = free.next() {
-                graph.part(node, near);
+                graph.disconnect(node, near);
                 graph.join(node, far);
             }
         }
@@ -210,7 +210,7 @@ impl Graph {
     }
 
     /// Adds a graph whose node `n` is `nodes[n]`.
-    fn lay(&mut self, other: &Self, nodes: &[NodeIndex]) {
+    fn add_mapped(&mut self, other: &Self, nodes: &[NodeIndex]) {
         other.edges().for_each(|(a, b)| self.join(nodes[a], nodes[b]));
     }
 
@@ -241,7 +241,7 @@ impl Graph {
         }
     }
 
-    fn part(&mut self, a: NodeIndex, b: NodeIndex) {
+    fn disconnect(&mut self, a: NodeIndex, b: NodeIndex) {
         self.0[a].remove(b);
         self.0[b].remove(a);
     }

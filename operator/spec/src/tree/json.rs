@@ -22,21 +22,16 @@ pub(super) fn read(text: &str) -> Option<Reading> {
         return None;
     }
     let start = Place { line: 1, column: 1 };
-    let mut reader = Reader {
-        rest: text,
-        here: start,
-        value_end: start,
-        builder: Builder::default(),
-        mistakes: Vec::new(),
-    };
+    let mut reader =
+        Reader { rest: text, here: start, value_end: start, builder: Builder::default(), errors: Vec::new() };
     match reader.documents() {
         Ok(Ended::AtYaml) => return None,
         Ok(Ended::AtEnd) => {}
-        Err(last) => reader.mistakes.push(last),
+        Err(last) => reader.errors.push(last),
     }
-    let is_well_formed = reader.mistakes.is_empty();
+    let is_well_formed = reader.errors.is_empty();
     let mut problems = reader.builder.problems;
-    problems.append(&mut reader.mistakes);
+    problems.append(&mut reader.errors);
     Some(Reading { documents: reader.builder.documents, problems, is_well_formed })
 }
 
@@ -54,7 +49,7 @@ struct Place {
 
 const COLON: &str = "a colon is only allowed between a field's name and its value, in `{}`";
 
-fn mistake(at: Place, message: impl AsRef<str>) -> TextProblem {
+fn syntax_error(at: Place, message: impl AsRef<str>) -> TextProblem {
     let message = format!("not valid JSON: {}", message.as_ref());
     TextProblem { line: at.line, column: Some(at.column), message }
 }
@@ -67,7 +62,7 @@ struct Reader<'t> {
     /// The position at which the last value ended.
     value_end: Place,
     builder: Builder,
-    mistakes: Vec<TextProblem>,
+    errors: Vec<TextProblem>,
 }
 
 impl<'t> Reader<'t> {
@@ -86,7 +81,7 @@ impl<'t> Reader<'t> {
             } else if self.rest.starts_with('{') {
                 self.value()?;
             } else {
-                return Err(mistake(
+                return Err(syntax_error(
                     self.here,
                     "the document has ended with the last `}`: remove what follows",
                 ));
@@ -104,9 +99,9 @@ impl<'t> Reader<'t> {
                 let text = self.quoted()?;
                 self.builder.scalar(Value::Scalar { text, quoted: true }, 0, here.line)?;
             }
-            Some(':') => return Err(mistake(here, COLON)),
+            Some(':') => return Err(syntax_error(here, COLON)),
             Some(next @ (',' | '}' | ']')) => {
-                self.mistakes.push(mistake(here, format!("a value is missing before this `{next}`")));
+                self.errors.push(syntax_error(here, format!("a value is missing before this `{next}`")));
                 self.builder.scalar(Value::Null, 0, here.line)?;
             }
             // `collection` reports the missing bracket where it was opened.
@@ -119,8 +114,8 @@ impl<'t> Reader<'t> {
                 };
                 if serde_json::from_str::<serde::de::IgnoredAny>(word).is_err() {
                     let word = clip(word.trim_matches(['"', '\'']));
-                    self.mistakes
-                        .push(mistake(here, format!("text needs double quotes: write `\"{word}\"`")));
+                    self.errors
+                        .push(syntax_error(here, format!("text needs double quotes: write `\"{word}\"`")));
                 }
                 self.builder.scalar(value, 0, here.line)?;
             }
@@ -145,14 +140,14 @@ impl<'t> Reader<'t> {
         loop {
             self.blanks();
             // Further errors would not even be counted.
-            if self.mistakes.len() > Problems::MOST_COUNTED {
-                return Err(self.mistakes.swap_remove(Problems::MOST_COUNTED));
+            if self.errors.len() > Problems::MOST_COUNTED {
+                return Err(self.errors.swap_remove(Problems::MOST_COUNTED));
             }
             let here = self.here;
             match self.peek() {
                 Some(c) if c == close => {
                     if let Some(comma) = comma {
-                        self.mistakes.push(mistake(
+                        self.errors.push(syntax_error(
                             comma,
                             format!("a comma before `{close}` is not allowed: remove it"),
                         ));
@@ -165,23 +160,26 @@ impl<'t> Reader<'t> {
                     let line = opened.line;
                     let message =
                         format!("`{c}` cannot close the `{open}` of line {line}: write `{close}` before it");
-                    return Err(mistake(here, message));
+                    return Err(syntax_error(here, message));
                 }
                 None => {
-                    return Err(mistake(opened, format!("this `{open}` is never closed: write `{close}`")));
+                    return Err(syntax_error(
+                        opened,
+                        format!("this `{open}` is never closed: write `{close}`"),
+                    ));
                 }
                 Some(',') => {
                     if is_empty || comma.is_some() {
-                        self.mistakes.push(mistake(here, "this comma has no value before it: remove it"));
+                        self.errors.push(syntax_error(here, "this comma has no value before it: remove it"));
                     }
                     comma = Some(here);
                     self.next();
                 }
-                Some(':') => return Err(mistake(here, COLON)),
+                Some(':') => return Err(syntax_error(here, COLON)),
                 Some(_) => {
                     if !is_empty && comma.is_none() {
                         let message = "a comma is missing after this value: write `,`";
-                        self.mistakes.push(mistake(self.value_end, message));
+                        self.errors.push(syntax_error(self.value_end, message));
                     }
                     (comma, is_empty) = (None, false);
                     if is_map {
@@ -201,10 +199,13 @@ impl<'t> Reader<'t> {
         } else {
             let word = self.word().to_owned();
             if word.is_empty() {
-                return Err(mistake(here, "a field's name is missing: write for example `\"name\": \"t\"`"));
+                return Err(syntax_error(
+                    here,
+                    "a field's name is missing: write for example `\"name\": \"t\"`",
+                ));
             }
             let message = format!("a field's name needs double quotes: write `\"{}\"`", clip(&word));
-            self.mistakes.push(mistake(here, message));
+            self.errors.push(syntax_error(here, message));
             word
         };
         self.builder.scalar(Value::Scalar { text, quoted: true }, 0, here.line)?;
@@ -213,7 +214,7 @@ impl<'t> Reader<'t> {
         if self.peek() == Some(':') {
             self.next();
         } else {
-            self.mistakes.push(mistake(name_end, "a colon is missing after the field's name: write `:`"));
+            self.errors.push(syntax_error(name_end, "a colon is missing after the field's name: write `:`"));
         }
         Ok(())
     }
@@ -225,7 +226,7 @@ impl<'t> Reader<'t> {
         loop {
             match self.next() {
                 None | Some('\n') => {
-                    return Err(mistake(here, "the quote that opens here is not closed on this line"));
+                    return Err(syntax_error(here, "the quote that opens here is not closed on this line"));
                 }
                 Some('\\') if self.peek() != Some('\n') => self.skip(1),
                 closing if closing == quote => break,
@@ -236,13 +237,13 @@ impl<'t> Reader<'t> {
         let inside = &whole[1..whole.len() - 1];
         if quote == Some('\'') {
             let message = format!("text needs double quotes: write `\"{}\"`", clip(inside));
-            self.mistakes.push(mistake(here, message));
+            self.errors.push(syntax_error(here, message));
             return Ok(inside.to_owned());
         }
         // JSON forbids tabs within text, but they are harmless.
         serde_json::from_str(&whole.replace('\t', "\\t")).or_else(|_| {
             let message = "this text has an escape that JSON does not know: write `\\\\` for a backslash";
-            self.mistakes.push(mistake(here, message));
+            self.errors.push(syntax_error(here, message));
             Ok(inside.to_owned())
         })
     }
@@ -271,8 +272,8 @@ impl<'t> Reader<'t> {
                 }
                 _ => return,
             };
-            if self.mistakes.len() < Problems::MOST_COUNTED {
-                self.mistakes.push(mistake(here, "JSON has no comments: remove it"));
+            if self.errors.len() < Problems::MOST_COUNTED {
+                self.errors.push(syntax_error(here, "JSON has no comments: remove it"));
             }
             self.skip(self.rest[..end].chars().count());
         }

@@ -14,7 +14,7 @@ fn file(testnet: &str, check: &str) -> String {
 }
 
 #[test]
-fn each_mistake_is_named_with_its_line() {
+fn each_error_is_named_with_its_line() {
     for (testnet, check, words) in [
         ("", "log: {never: 'a('}", "log.never: is not a regular expression: unclosed group"),
         ("", "log: {seen: 'a|', within: 1s}", "log.seen: matches every line"),

@@ -158,7 +158,7 @@ fn json_is_read_with_its_tabs() {
 /// Each row introduces one error. It has the text to replace, its replacement, the line and column of the
 /// error, and a part of the message.
 #[test]
-fn a_mistake_in_json_is_reported_as_such() {
+fn an_error_in_json_is_reported_as_such() {
     let rows = [
         ("\"Testnet\",", "\"Testnet\"", "3:19", "a comma is missing after this value: write `,`"),
         ("\"v\",", "\"v\"", "11:16", "a comma is missing after this value"),

@@ -110,7 +110,7 @@ fn settings_of_a_group_override_those_of_all_nodes() {
 
 /// Each row has a text with one problem, the problem's path, and a part of its message.
 #[test]
-fn each_kind_of_mistake_in_pod_settings() {
+fn each_kind_of_error_in_pod_settings() {
     let rows = [
         ("tolerations: {key: a}", "tolerations", "expected a list of entries, found a map"),
         ("tolerations: [{key: a, operater: Exists}]", "tolerations[0]", "did you mean `operator`?"),

@@ -144,7 +144,7 @@ fn linked(links: &str) -> String {
 }
 
 #[test]
-fn each_kind_of_mistake_in_links_by_region() {
+fn each_kind_of_error_in_links_by_region() {
     let both = "{from: eu, to: us, latency: 9ms}, {from: us, to: eu, latency: 9ms}";
     let at = "a.yaml:6: Testnet/t: spec.links";
     let rows: Vec<(String, String, &str)> = vec![

@@ -21,7 +21,7 @@ fn read([a, b]: [&str; 2], more: &str, spec: &str) -> Result<(Testnet, Experimen
 const SIDECAR: &str = "sidecars: [{name: app, command: app}]";
 
 #[test]
-fn mistakes_are_named() {
+fn errors_are_named() {
     let fault = |fields: &str| format!("faults: [{{{fields}}}]");
     let fine = || "expect: [agreement]".to_owned();
     for (group, spec, words) in [

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::sheet::{Line, Sheet, plain};
-use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_ways_back, is_absent, list, problems, read_value};
+use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_reverse_rows, is_absent, list, problems, read_value};
 use crate::check::region_name;
 use crate::links::{Links, MatrixRow};
 use crate::units::{clip, parse_duration, parse_milliseconds};
@@ -69,7 +69,7 @@ pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<Ma
         }
     }
     if time == ROUND_TRIP {
-        add_ways_back(&mut rows);
+        add_reverse_rows(&mut rows);
     }
     rows
 }

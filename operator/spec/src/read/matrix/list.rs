@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::sheet::{Line, Sheet, plain};
-use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_ways_back, is_absent, problems, read_value};
+use super::{LATENCY, MAX_ROWS, ROUND_TRIP, add_reverse_rows, is_absent, problems, read_value};
 use crate::check::region_name;
 use crate::form::names_of;
 use crate::links::MatrixRow;
@@ -71,7 +71,7 @@ pub(super) fn read(sheet: &Sheet, report: &mut dyn FnMut(u32, String)) -> Vec<Ma
         rows.push(row);
     }
     if columns.iter().any(|column| column == ROUND_TRIP) {
-        add_ways_back(&mut rows);
+        add_reverse_rows(&mut rows);
     }
     rows
 }

@@ -86,7 +86,7 @@ fn read_value(column: &str, cell: &str, links: &mut Links) -> Result<(), String>
 
 /// Adds the reverse of each row whose opposite direction is missing, because a round trip takes equally long
 /// from both ends. A row that sets anything besides the time is not reversed.
-fn add_ways_back(rows: &mut Vec<MatrixRow>) {
+fn add_reverse_rows(rows: &mut Vec<MatrixRow>) {
     let given: BTreeSet<(&str, &str)> = rows.iter().map(|row| (row.from.as_str(), row.to.as_str())).collect();
     let is_time_alone = |links: &Links| *links == Links { latency: links.latency, ..Links::default() };
     let alone = rows

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn each_kind_of_mistake_in_an_experiment() {
+fn each_kind_of_error_in_an_experiment() {
     let all = "[[validator], [full]]";
     let f = |fields: &str| fault(fields);
     let at = "a.yaml:14: Experiment/e: spec.faults[0]";

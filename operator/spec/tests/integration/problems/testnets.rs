@@ -4,7 +4,7 @@ use super::*;
 
 /// Each row has a text with one problem, the problem's line and path, and a part of its message.
 #[test]
-fn each_kind_of_mistake_in_a_testnet() {
+fn each_kind_of_error_in_a_testnet() {
     let ok = "  consensus: {bft: {blockTime: 500ms}}\n";
     let nodes = "  nodes: [{name: v, role: validator}]\n";
     let rows: &[(String, &str, &str)] = &[
