@@ -9,18 +9,18 @@ use std::collections::BTreeMap;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{ConductObserved, Observed, State};
 
-use crate::collectors::{Collector, Look};
+use crate::collectors::{Collector, Snapshot};
 
 /// The counter of each Byzantine node, by node name.
 #[derive(Default)]
 pub(crate) struct Attacks(BTreeMap<String, Counter>);
 
 impl Collector for Attacks {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        for (view, seen) in look.views.iter().zip(&mut observed.nodes) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        for (view, seen) in snapshot.views.iter().zip(&mut observed.nodes) {
             if let ConductObserved::Byzantine(acts) = &mut seen.conduct {
                 let counter = self.0.entry(view.name.clone());
-                let counter = counter.or_insert_with(|| Counter::new(look.valid.begins_with_testnet));
+                let counter = counter.or_insert_with(|| Counter::new(snapshot.valid.begins_with_testnet));
                 *acts = counter.see(view, state.started_ms());
             }
         }

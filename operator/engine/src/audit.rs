@@ -28,22 +28,22 @@ pub(crate) struct Auditor(mpsc::Receiver<Vec<Audited>>);
 impl Auditor {
     /// Starts auditing. If `with_states` is true, the states after the older blocks are compared as well.
     pub fn start(session: &Arc<Session>, with_states: bool) -> Self {
-        let (tell, told) = mpsc::channel(1);
+        let (sender, receiver) = mpsc::channel(1);
         let session = Arc::clone(session);
         tokio::spawn(async move {
             let mut histories = vec![History::Unread; session.plan.nodes.len()];
             loop {
                 let answers = tokio::select! {
                     answers = audit(&session, &mut histories, with_states) => answers,
-                    () = tell.closed() => return,
+                    () = sender.closed() => return,
                 };
-                if tell.send(answers).await.is_err() {
+                if sender.send(answers).await.is_err() {
                     return;
                 }
                 sleep(PAUSE).await;
             }
         });
-        Self(told)
+        Self(receiver)
     }
 
     /// Returns the answers of an audit that has finished since the last call.

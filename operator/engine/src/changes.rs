@@ -51,10 +51,10 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
         new.remove("folder");
     }
     // If the chain has a setup step, every node has taken part in it.
-    let has_ceremony = current.declared().is_some_and(|chain| chain.setup.is_some());
+    let has_setup = current.declared().is_some_and(|chain| chain.setup.is_some());
     let validates = |group: &str| {
         let groups = current.nodes.iter().chain(&wanted.nodes);
-        has_ceremony || groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
+        has_setup || groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
     };
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let mut differences: Vec<Difference> = names

@@ -15,18 +15,18 @@ use crate::{
     audit::Auditor,
     cost::Meter,
     cpu_waits::CpuWaits,
-    download::Trial,
+    download::ActiveDownload,
     faults::Fault,
     forks::{FINALS, Tree, branch},
     graph::Graph,
     honest_peer,
     memory::PeakMemory,
     outcome::RunOutcome,
-    standing::Aim,
+    standing::LiveSelectors,
 };
 
 /// One observation of the testnet, which all collectors share.
-pub(crate) struct Look<'a> {
+pub(crate) struct Snapshot<'a> {
     pub session: &'a Arc<Session>,
     pub valid: &'a ValidExperiment,
     /// The state of each node, in the order of the plan's nodes.
@@ -36,7 +36,7 @@ pub(crate) struct Look<'a> {
     pub accepted: Option<Accepted>,
 }
 
-impl<'a> Look<'a> {
+impl<'a> Snapshot<'a> {
     pub async fn take(session: &'a Arc<Session>, valid: &'a ValidExperiment) -> Self {
         let is_about_load = |expected: &ValidExpectation| {
             matches!(expected, ValidExpectation::Latency(_) | ValidExpectation::Throughput { .. })
@@ -57,7 +57,7 @@ impl<'a> Look<'a> {
 
 pub(crate) trait Collector: Send {
     /// Adds this collector's observations to `observed`. It is called before each step.
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed);
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed);
 
     /// Adds the data that only appears in the report.
     fn report(&self, _session: &Session, _outcome: &mut RunOutcome) {}
@@ -72,7 +72,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(OtherFaults),
         Box::new(HonestPeers),
         Box::new(Attacks::default()),
-        Box::new(Aim::new(session, valid)),
+        Box::new(LiveSelectors::new(session, valid)),
         Box::new(Tree::default()),
         Box::new(Meter::default()),
         Box::new(PeakMemory::default()),
@@ -86,11 +86,11 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
 struct Load;
 
 impl Collector for Load {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
-        observed.accepted.clone_from(&look.accepted);
+    fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, observed: &mut Observed) {
+        observed.accepted.clone_from(&snapshot.accepted);
         observed.committed_by_height =
-            look.load.as_ref().map(|load| load.committed_by_height.clone()).unwrap_or_default();
-        observed.load = look.load.as_ref().map(|load| LoadObserved {
+            snapshot.load.as_ref().map(|load| load.committed_by_height.clone()).unwrap_or_default();
+        observed.load = snapshot.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             failed: load.failed,
             latencies: load.latencies.clone(),
@@ -115,18 +115,18 @@ impl Collector for Load {
 struct UnusableAnswers;
 
 impl Collector for UnusableAnswers {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         // An experiment without expectations only applies faults, and says nothing about the chain.
-        if look.valid.expect.is_empty() || observed.spoiled.is_some() {
+        if snapshot.valid.expect.is_empty() || observed.spoiled.is_some() {
             return;
         }
         let counts = |view: &&NodeView| {
             view.unusable
                 .as_ref()
-                .is_some_and(|complaint| !was_suspended(look.session, &view.name, complaint.at_ms))
+                .is_some_and(|complaint| !was_suspended(snapshot.session, &view.name, complaint.at_ms))
         };
-        let views: Vec<NodeView> = look.views.iter().filter(counts).cloned().collect();
-        let mut complaints = look.session.complaints(&views).into_iter();
+        let views: Vec<NodeView> = snapshot.views.iter().filter(counts).cloned().collect();
+        let mut complaints = snapshot.session.complaints(&views).into_iter();
         let first =
             complaints.find(|complaint| complaint.is_unusable && complaint.at_ms >= state.started_ms());
         observed.spoiled = first.map(|complaint| Problem::new(Reason::AnswerUnusable, complaint.text));
@@ -148,62 +148,63 @@ fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
 struct OtherFaults;
 
 impl Collector for OtherFaults {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, observed: &mut Observed) {
         let other = |fault: &Fault| {
             Some(OtherFault {
-                applied_at_ms: fault.applied_at_ms.filter(|_| fault.owner != look.valid.name)?,
+                applied_at_ms: fault.applied_at_ms.filter(|_| fault.owner != snapshot.valid.name)?,
                 healed_at_ms: fault.healed_at_ms,
                 description: fault.description.clone(),
             })
         };
-        observed.other_faults = look.session.faults.watch().borrow().iter().filter_map(other).collect();
+        observed.other_faults = snapshot.session.faults.watch().borrow().iter().filter_map(other).collect();
     }
 }
 
 struct HonestPeers;
 
 impl Collector for HonestPeers {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         let mut wanted = BTreeSet::new();
-        for expected in &look.valid.expect {
+        for expected in &snapshot.valid.expect {
             if let ValidExpectation::HonestPeer { of, .. } = expected {
-                wanted.extend(of.iter().map(|node| &look.valid.nodes[*node]));
+                wanted.extend(of.iter().map(|node| &snapshot.valid.nodes[*node]));
             }
         }
         if !wanted.is_empty() && observed.spoiled.is_none() {
-            observed.spoiled = honest_peer::shared_identity(&look.views);
+            observed.spoiled = honest_peer::shared_identity(&snapshot.views);
         }
         // At the end of a run, a node that attackers have isolated need not catch up.
-        if state.wants_audit() && look.session.plan.nodes.iter().any(|node| !node.is_honest()) {
-            wanted.extend(&look.valid.nodes);
+        if state.wants_audit() && snapshot.session.plan.nodes.iter().any(|node| !node.is_honest()) {
+            wanted.extend(&snapshot.valid.nodes);
         }
         let mute = observed.nodes.iter().filter(|seen| seen.is_mute);
         let mute: Vec<String> = mute.map(|seen| seen.name.clone()).collect();
-        for view in look.views.iter().filter(|view| wanted.contains(&view.name)) {
+        for view in snapshot.views.iter().filter(|view| wanted.contains(&view.name)) {
             if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
-                seen.has_honest_peer = honest_peer::has_one(look.session, view, &mute);
+                seen.has_honest_peer = honest_peer::has_one(snapshot.session, view, &mute);
             }
         }
     }
 }
 
-impl Collector for Aim<'_> {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        self.take(&look.honest(), state, observed);
+impl Collector for LiveSelectors<'_> {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        self.take(&snapshot.honest(), state, observed);
     }
 }
 
 impl Collector for Tree {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         // Until the run has recorded blocks, the observer may still be following a chain that the nodes have
         // lost.
         if !state.has_blocks() {
             *self = Self::default();
         }
-        let chain = look.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
-        observed.branches = self.see(&look.honest(), &chain.blocks);
-        if look.valid.expect.iter().any(|expected| matches!(expected, ValidExpectation::Converge { .. })) {
-            for view in look.honest() {
+        let chain = snapshot.session.observer().map(|observer| observer.chain(FINALS)).unwrap_or_default();
+        observed.branches = self.see(&snapshot.honest(), &chain.blocks);
+        if snapshot.valid.expect.iter().any(|expected| matches!(expected, ValidExpectation::Converge { .. }))
+        {
+            for view in snapshot.honest() {
                 let blocks = branch(view).map(|block| BranchBlock { height: block.height, id: block.id.0 });
                 if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
                     seen.branch = blocks.collect();
@@ -219,8 +220,8 @@ impl Collector for Tree {
 }
 
 impl Collector for Meter {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
-        self.see(&look.views);
+    fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, _: &mut Observed) {
+        self.see(&snapshot.views);
     }
 
     fn report(&self, _: &Session, outcome: &mut RunOutcome) {
@@ -230,14 +231,15 @@ impl Collector for Meter {
 
 /// Runs the expected download, which begins after the baseline.
 #[derive(Default)]
-struct Download(Option<Trial>);
+struct Download(Option<ActiveDownload>);
 
 impl Collector for Download {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         if !state.awaits_download() {
             self.0 = None;
         } else if state.phase().is_after_baseline() {
-            observed.downloaded = self.0.get_or_insert_with(|| Trial::start(look.session, look.valid)).news();
+            observed.downloaded =
+                self.0.get_or_insert_with(|| ActiveDownload::start(snapshot.session, snapshot.valid)).news();
         }
     }
 }
@@ -246,12 +248,12 @@ impl Collector for Download {
 struct Audit(Option<Auditor>);
 
 impl Collector for Audit {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         if state.wants_audit() {
             // Only a `validity` expectation indicates that the chain's states can be compared.
-            let with_states = look.valid.expect.contains(&ValidExpectation::Validity);
+            let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity);
             observed.audit =
-                self.0.get_or_insert_with(|| Auditor::start(look.session, with_states)).answers();
+                self.0.get_or_insert_with(|| Auditor::start(snapshot.session, with_states)).answers();
         } else {
             // Answers from the baseline say nothing about the end of the run.
             self.0 = None;
@@ -264,16 +266,18 @@ impl Collector for Audit {
 struct BeforeFaults(Option<Vec<NodeView>>);
 
 impl Collector for BeforeFaults {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, _: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, _: &mut Observed) {
         let watched = |views: &[NodeView]| views.iter().filter(|view| view.following).count();
-        let has_lost_nodes = self.0.as_deref().is_some_and(|before| watched(&look.views) < watched(before));
+        let has_lost_nodes =
+            self.0.as_deref().is_some_and(|before| watched(&snapshot.views) < watched(before));
         if state.faults().next().is_none() && !has_lost_nodes {
-            self.0 = Some(look.views.clone());
+            self.0 = Some(snapshot.views.clone());
         }
     }
 
     fn report(&self, session: &Session, outcome: &mut RunOutcome) {
-        let are_told = session.spec.capabilities().has(Feature::Peers);
-        outcome.graph = self.0.as_ref().filter(|_| are_told).map(|views| Graph::of(&session.plan, views));
+        let reports_peers = session.spec.capabilities().has(Feature::Peers);
+        outcome.graph =
+            self.0.as_ref().filter(|_| reports_peers).map(|views| Graph::of(&session.plan, views));
     }
 }

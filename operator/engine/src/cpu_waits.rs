@@ -6,7 +6,7 @@ use netsplit_backend::{Backend, CpuWait};
 use netsplit_plan::experiment::{self, Observed, State};
 use tokio::{sync::mpsc, time::sleep};
 
-use crate::collectors::{Collector, Look};
+use crate::collectors::{Collector, Snapshot};
 
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -21,12 +21,12 @@ pub(crate) struct CpuWaits {
 }
 
 impl Collector for CpuWaits {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         if !state.is_watching() {
             *self = Self::default();
             return;
         }
-        let samples = self.samples.get_or_insert_with(|| start(Arc::clone(&look.session.backend)));
+        let samples = self.samples.get_or_insert_with(|| start(Arc::clone(&snapshot.session.backend)));
         let Ok(totals) = samples.try_recv() else { return };
         for seen in &mut observed.nodes {
             seen.cpu_wait = growth(self.before.get(&seen.name), totals.get(&seen.name)).unwrap_or_default();

@@ -19,7 +19,7 @@ use crate::{
     RunView, Session,
     actions::{ActionRunner, by_name},
     checks::Checks,
-    collectors::{self, Look},
+    collectors::{self, Snapshot},
     faults::{Adopted, Fault},
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
@@ -29,7 +29,7 @@ use crate::{
 /// The interval between two steps, which is well below the shortest useful `within`.
 const STEP_EVERY: Duration = Duration::from_millis(50);
 /// How long a run that has its verdict waits for the final measurements of its links.
-const LAST_LOOK: Duration = Duration::from_secs(3);
+const FINAL_LINKS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What a run reports to its caller.
 #[derive(Clone, Debug)]
@@ -130,11 +130,11 @@ async fn drive(
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let look = Look::take(session, valid).await;
-        let mut observed = session.observe(&mut watch, &look.views, &valid.name).await;
+        let snapshot = Snapshot::take(session, valid).await;
+        let mut observed = session.observe(&mut watch, &snapshot.views, &valid.name).await;
         journal.add_to(&mut observed);
         for collector in &mut collectors {
-            collector.collect(&look, &mut state, &mut observed);
+            collector.collect(&snapshot, &mut state, &mut observed);
         }
         if events.is_closed() {
             observed.abort = Some("aborted by the user".to_owned());
@@ -142,7 +142,7 @@ async fn drive(
         let at_ms = unix_ms().saturating_sub(started_ms);
         if recorder.is_due(at_ms) {
             let load = session.load.report().await;
-            recorder.look(at_ms, &look.views, load.as_ref());
+            recorder.add_point(at_ms, &snapshot.views, load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
@@ -166,7 +166,7 @@ async fn drive(
                 Action::Finish(verdict) => {
                     // A user who aborts a run does not want to wait for measurements.
                     if verdict.phase != Phase::Aborted {
-                        look_back(session, &valid.name, &mut recorder, started_ms, events).await;
+                        record_final_links(session, &valid.name, &mut recorder, started_ms, events).await;
                     }
                     let load = session.load.report().await;
                     let mut outcome = outcome(session, valid, &state, recorder, verdict, load)?;
@@ -184,14 +184,14 @@ async fn drive(
 
 /// Records the links after the run. Links that were just healed need a few probes before their quality is
 /// known.
-async fn look_back(
+async fn record_final_links(
     session: &Session,
     owner: &str,
     recorder: &mut Recorder,
     started_ms: u64,
     events: &mpsc::Sender<Progress>,
 ) {
-    let until = Instant::now() + LAST_LOOK;
+    let until = Instant::now() + FINAL_LINKS_TIMEOUT;
     let mut tick = tokio::time::interval(STEP_EVERY);
     while Instant::now() < until && !events.is_closed() {
         tick.tick().await;

@@ -9,7 +9,7 @@ use tokio::{sync::watch, task::JoinSet, time::sleep};
 use crate::{
     Session,
     checks::script::{self, Output},
-    collectors::{Collector, Look},
+    collectors::{Collector, Snapshot},
     outcome::{RunOutcome, ScriptOutput},
     unix_ms,
 };
@@ -41,15 +41,15 @@ impl LoadScript {
     pub fn start(session: &Session) -> Option<Self> {
         let request =
             script::request(session, session.spec.load_script.as_ref()?, session.spec.folder.clone());
-        let (tell, seen) = watch::channel(Seen::default());
+        let (sender, seen) = watch::channel(Seen::default());
         let mut task = JoinSet::new();
-        task.spawn(keep(Arc::clone(&session.backend), request, tell));
+        task.spawn(keep(Arc::clone(&session.backend), request, sender));
         Some(Self { seen, _task: task })
     }
 }
 
-async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Sender<Seen>) {
-    let output = Arc::clone(&tell.borrow().output);
+async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, sender: watch::Sender<Seen>) {
+    let output = Arc::clone(&sender.borrow().output);
     let mut pause = PAUSE;
     loop {
         let why = match output.end(backend.run_script(&request, output.as_ref()).await) {
@@ -65,7 +65,7 @@ async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Se
         pause = if why.is_some() { (2 * pause).min(30 * PAUSE) } else { PAUSE };
         if let Some(why) = why {
             tracing::warn!(testnet = request.testnet, why, "the load's script has failed");
-            tell.send_modify(|seen| seen.failure = Some(Failure { at_ms: unix_ms(), why }));
+            sender.send_modify(|seen| seen.failure = Some(Failure { at_ms: unix_ms(), why }));
             output.forget_start();
         }
         sleep(pause).await;
@@ -77,11 +77,11 @@ async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, tell: watch::Se
 pub(crate) struct UnderLoadScript;
 
 impl Collector for UnderLoadScript {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
-        if look.valid.expect.is_empty() || look.session.spec.load_script.is_none() {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        if snapshot.valid.expect.is_empty() || snapshot.session.spec.load_script.is_none() {
             return;
         }
-        let script = look.session.load_script();
+        let script = snapshot.session.load_script();
         let Some(seen) = script.as_ref().map(|script| script.seen.borrow()) else {
             observed.is_preparing = true;
             return;

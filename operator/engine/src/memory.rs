@@ -11,7 +11,7 @@ use tokio::{
 
 use crate::{
     Session,
-    collectors::{Collector, Look},
+    collectors::{Collector, Snapshot},
     http,
     outcome::RunOutcome,
 };
@@ -31,11 +31,11 @@ type Bytes = BTreeMap<String, u64>;
 pub(crate) struct PeakMemory(Option<watch::Receiver<Bytes>>);
 
 impl Collector for PeakMemory {
-    fn collect(&mut self, look: &Look<'_>, _: &mut State, _: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, _: &mut Observed) {
         // Any number of experiments without expectations may be running, and `compare` does not use their
         // figures.
-        if !look.valid.expect.is_empty() {
-            self.0.get_or_insert_with(|| start(Arc::clone(look.session)));
+        if !snapshot.valid.expect.is_empty() {
+            self.0.get_or_insert_with(|| start(Arc::clone(snapshot.session)));
         }
     }
 
@@ -49,21 +49,21 @@ impl Collector for PeakMemory {
 }
 
 fn start(session: Arc<Session>) -> watch::Receiver<Bytes> {
-    let (tell, told) = watch::channel(Bytes::new());
+    let (sender, receiver) = watch::channel(Bytes::new());
     tokio::spawn(async move {
         let measure_on = async {
             loop {
                 let now = measure(&session).await;
-                tell.send_modify(|peaks| raise(peaks, now));
+                sender.send_modify(|peaks| raise(peaks, now));
                 sleep(PAUSE).await;
             }
         };
         tokio::select! {
             () = measure_on => {}
-            () = tell.closed() => {}
+            () = sender.closed() => {}
         }
     });
-    told
+    receiver
 }
 
 fn raise(peaks: &mut Bytes, now: Bytes) {

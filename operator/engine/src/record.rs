@@ -42,7 +42,7 @@ impl Recorder {
         self.points.last().is_none_or(|last| at_ms >= last.at_ms + self.every_ms)
     }
 
-    pub fn look(&mut self, at_ms: u64, nodes: &[NodeView], load: Option<&LoadReport>) {
+    pub fn add_point(&mut self, at_ms: u64, nodes: &[NodeView], load: Option<&LoadReport>) {
         let latency_ms = load.and_then(|load| self.latency_since(load));
         self.points.push(Point {
             at_ms,
@@ -125,7 +125,7 @@ mod tests {
         let hour_ms = 3_600_000;
         for at_ms in (0..hour_ms).step_by(50) {
             if recorder.is_due(at_ms) {
-                recorder.look(at_ms, &[], None);
+                recorder.add_point(at_ms, &[], None);
             }
         }
         let (series, _) = recorder.finish();
@@ -143,9 +143,9 @@ mod tests {
             ..LoadReport::default()
         };
         let mut recorder = Recorder::new();
-        recorder.look(0, &[], Some(&load(10, 100.0)));
-        recorder.look(250, &[], Some(&load(20, 150.0)));
-        recorder.look(500, &[], Some(&load(20, 150.0)));
+        recorder.add_point(0, &[], Some(&load(10, 100.0)));
+        recorder.add_point(250, &[], Some(&load(20, 150.0)));
+        recorder.add_point(500, &[], Some(&load(20, 150.0)));
         let (series, _) = recorder.finish();
         let seen: Vec<Option<f64>> = series.points.iter().map(|point| point.latency_ms).collect();
         assert_eq!(seen, [Some(100.0), Some(200.0), None]);

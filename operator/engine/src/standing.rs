@@ -11,22 +11,22 @@ use netsplit_spec::{Standing, ValidExperiment};
 
 use crate::Session;
 
-pub(crate) struct Aim<'a> {
+pub(crate) struct LiveSelectors<'a> {
     session: &'a Session,
     valid: &'a ValidExperiment,
     by_address: HashMap<String, NodeIndex>,
     /// The faults whose selectors could not be resolved at the last attempt, each with the reason.
-    misfits: BTreeMap<&'a str, String>,
+    unresolved: BTreeMap<&'a str, String>,
 }
 
-impl<'a> Aim<'a> {
+impl<'a> LiveSelectors<'a> {
     pub fn new(session: &'a Session, valid: &'a ValidExperiment) -> Self {
         let voters = session
             .plan
             .nodes
             .iter()
             .filter_map(|node| Some((session.chain.voter(&session.plan, node)?, node.index)));
-        Self { session, valid, by_address: voters.collect(), misfits: BTreeMap::new() }
+        Self { session, valid, by_address: voters.collect(), unresolved: BTreeMap::new() }
     }
 
     /// Records the current validators, and resolves the selectors of faults that have not begun. Call this
@@ -44,15 +44,17 @@ impl<'a> Aim<'a> {
         }
         for (place, fault) in self.valid.faults.iter().enumerate() {
             let Some(live) = &fault.live else { continue };
-            let misfit = self.misfits.remove(fault.id.as_str());
+            let last_error = self.unresolved.remove(fault.id.as_str());
             if state.faults().any(|requested| requested.plan.id == fault.id) {
-                observed.spoiled =
-                    observed.spoiled.take().or(misfit.map(|why| Problem::new(Reason::FaultNotApplied, why)));
+                observed.spoiled = observed
+                    .spoiled
+                    .take()
+                    .or(last_error.map(|why| Problem::new(Reason::FaultNotApplied, why)));
                 continue;
             }
             match netsplit_spec::resolve(live, &self.session.spec, &standing) {
                 Ok(kind) => state.aim(place, Effect::of(&kind, fault.ramp)),
-                Err(problems) => drop(self.misfits.insert(&fault.id, problems.to_string())),
+                Err(problems) => drop(self.unresolved.insert(&fault.id, problems.to_string())),
             }
         }
     }

@@ -20,7 +20,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 use self::{logs::Logs, script::Output};
 use crate::{
     Session,
-    collectors::{Collector, Look},
+    collectors::{Collector, Snapshot},
     network,
     outcome::{RunOutcome, ScriptOutput},
     unix_ms,
@@ -31,7 +31,7 @@ use crate::{
 const SAMPLE_PAUSE: Duration = Duration::from_millis(500);
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 /// The number of results that one check can queue between two steps. Its task waits while the queue is full.
-const PENDING_NEWS: usize = 1_024;
+const MAX_PENDING_RESULTS: usize = 1_024;
 
 /// The checks of one run. Dropping this cancels all of their tasks.
 pub(crate) struct Checks {
@@ -46,7 +46,7 @@ pub(crate) struct Checks {
 }
 
 struct Work {
-    news: mpsc::Receiver<Checked>,
+    results: mpsc::Receiver<Checked>,
     task: JoinSet<()>,
     has_been_due: bool,
 }
@@ -75,42 +75,43 @@ impl Checks {
     }
 
     fn begin(&mut self, session: &Arc<Session>, index: usize, check: &ValidCheck) -> Work {
-        let (tell, news) = mpsc::channel(PENDING_NEWS);
+        let (sender, results) = mpsc::channel(MAX_PENDING_RESULTS);
         let session = Arc::clone(session);
         let mut task = JoinSet::new();
         // If a result cannot be sent, nobody is waiting for it any more.
         match (check.clone(), self.inspector.clone(), self.finals.clone()) {
             (ValidCheck::Metric(metric), Some(inspector), _) => {
-                task.spawn(sample(inspector, metric, tell));
+                task.spawn(sample(inspector, metric, sender));
             }
             (ValidCheck::Query(query), Some(inspector), _) => {
-                task.spawn(ask(inspector, query, tell));
+                task.spawn(ask(inspector, query, sender));
             }
             (ValidCheck::Script(wanted), ..) => {
                 let output = Arc::clone(self.outputs.entry(index).or_default());
                 task.spawn(async move {
-                    tell.send(Checked::Script(script::check(&session, &wanted, &output).await)).await.ok();
+                    sender.send(Checked::Script(script::check(&session, &wanted, &output).await)).await.ok();
                 });
             }
             (ValidCheck::Durability, _, Some(finals)) => {
                 task.spawn(async move {
-                    tell.send(Checked::Recount(durability::recount(&session, finals.so_far()).await))
+                    sender
+                        .send(Checked::Recount(durability::recount(&session, finals.so_far()).await))
                         .await
                         .ok();
                 });
             }
             _ => unreachable!("`start` has made what each check needs, and logs are followed by themselves"),
         }
-        Work { news, task, has_been_due: false }
+        Work { results, task, has_been_due: false }
     }
 }
 
 impl Collector for Checks {
-    fn collect(&mut self, look: &Look<'_>, state: &mut State, observed: &mut Observed) {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         let due = state.due_checks();
         let is_running = state.phase().is_after_baseline();
         observed.is_preparing |= self.logs.are_opening();
-        for (index, check) in of(look.valid) {
+        for (index, check) in of(snapshot.valid) {
             let is_due = due.contains(&index);
             if matches!(check, ValidCheck::Log(_)) {
                 observed.checks.insert(index, self.logs.read(index, is_due));
@@ -118,7 +119,7 @@ impl Collector for Checks {
             }
             let is_sampled = matches!(check, ValidCheck::Metric(metric) if metric.when == When::Always);
             if !self.working.contains_key(&index) && (is_due || is_sampled && is_running) {
-                let work = self.begin(look.session, index, check);
+                let work = self.begin(snapshot.session, index, check);
                 self.working.insert(index, work);
             }
             let Some(work) = self.working.get_mut(&index) else { continue };
@@ -127,18 +128,18 @@ impl Collector for Checks {
             }
             work.has_been_due |= is_due;
             // Check this before reading the results, because a task may send a result and exit in between.
-            let has_ended = work.news.is_closed();
-            let mut news: Vec<Checked> = std::iter::from_fn(|| work.news.try_recv().ok()).collect();
-            if has_ended && news.is_empty() {
+            let has_ended = work.results.is_closed();
+            let mut results: Vec<Checked> = std::iter::from_fn(|| work.results.try_recv().ok()).collect();
+            if has_ended && results.is_empty() {
                 continue;
             }
             if let Some(output) = self.outputs.get(&index) {
                 output.allow_overrun(state.may_overrun(index));
                 // Check this after reading the results, so that a script that finished late never appears to
                 // be on time.
-                news.extend(output.overrun());
+                results.extend(output.overrun());
             }
-            observed.checks.insert(index, news);
+            observed.checks.insert(index, results);
         }
     }
 
@@ -155,14 +156,14 @@ impl Collector for Checks {
 }
 
 /// Samples each node's metrics independently, so that a hung node does not delay the others.
-async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, tell: mpsc::Sender<Checked>) {
+async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, sender: mpsc::Sender<Checked>) {
     let of_node = async |node: usize| {
         loop {
             let at_ms = unix_ms();
             let scrape = inspector.scrape(node).await;
             let values =
                 scrape.map(|scrape| metric.series.values(&scrape)).map_err(|error| error.with_causes());
-            if tell.send(Checked::Sample(Sample { node, at_ms, values })).await.is_err() {
+            if sender.send(Checked::Sample(Sample { node, at_ms, values })).await.is_err() {
                 return;
             }
             sleep(SAMPLE_PAUSE).await;
@@ -172,11 +173,11 @@ async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, tell: mpsc::
     join_all(all).await;
 }
 
-async fn ask(inspector: Arc<dyn Inspector>, query: ValidQuery, tell: mpsc::Sender<Checked>) {
+async fn ask(inspector: Arc<dyn Inspector>, query: ValidQuery, sender: mpsc::Sender<Checked>) {
     loop {
         let at_ms = unix_ms();
         let answers = inspector.evaluate(&query.expression, &query.of).await;
-        if tell.send(Checked::Round(Round { at_ms, answers })).await.is_err() {
+        if sender.send(Checked::Round(Round { at_ms, answers })).await.is_err() {
             return;
         }
         sleep(ROUND_PAUSE).await;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     FaultTable,
-    settings::{Given, is_up},
+    settings::{SentSetting, is_up},
 };
 
 /// How long a node has to confirm its setting. A node that has just been resumed needs about a second to
@@ -62,7 +62,7 @@ impl FaultTable {
     ///
     /// The table is not locked while waiting, so leases are still renewed and other faults end on time.
     pub(crate) async fn confirm_settings(&self, nodes: &[String]) {
-        let mut awaited: BTreeMap<&String, (Given, Reports)> = {
+        let mut awaited: BTreeMap<&String, (SentSetting, Reports)> = {
             let entries = self.entries.lock().await;
             let given = |node| entries.given.get(node).copied().filter(|given| given.process.must_confirm());
             nodes.iter().filter_map(|node| Some((node, (given(node)?, Reports::default())))).collect()

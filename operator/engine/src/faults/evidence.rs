@@ -8,7 +8,7 @@ use super::{Entries, Fault, FaultTable, LinksSeen, changes};
 use crate::links::{Review, emulation_fault};
 
 /// Updates the faults that cut links with new evidence, and returns the ids of expired faults.
-pub(super) fn take_cuts(entries: &mut Entries, all: Vec<CutEvidence>) -> Vec<String> {
+pub(super) fn judge_cuts(entries: &mut Entries, all: Vec<CutEvidence>) -> Vec<String> {
     let mut expired = Vec::new();
     for evidence in all {
         if let Some(fault) = entries.active.iter_mut().find(|fault| fault.id == evidence.id) {
@@ -37,18 +37,18 @@ pub(super) fn take_cuts(entries: &mut Entries, all: Vec<CutEvidence>) -> Vec<Str
 
 impl FaultTable {
     /// Updates the links, and the faults that change them, with new measurements.
-    pub(super) async fn take_measures(&self, entries: &mut Entries, seen: LinksEvidence) {
+    pub(super) async fn judge_links(&self, entries: &mut Entries, seen: LinksEvidence) {
         let book = self.book();
         let active = changes(&entries.active);
         let cuts = self.cuts(entries);
         // Links on a ramp change too quickly to be measured.
-        let growing: Vec<LinkFault> = entries
+        let ramping: Vec<LinkFault> = entries
             .active
             .iter()
-            .filter(|fault| fault.is_growing())
+            .filter(|fault| fault.is_ramping())
             .filter_map(|f| f.change.clone())
             .collect();
-        let cuts = [cuts, growing].concat();
+        let cuts = [cuts, ramping].concat();
         for fault in &mut entries.active {
             let Some(change) = fault.change.clone() else { continue };
             if seen.lease_ended {
@@ -61,7 +61,7 @@ impl FaultTable {
             let earlier = fault.earlier_faults.get_or_insert_with(|| seen.faults.clone());
             let proof = match emulation_fault(earlier, &seen) {
                 Some(problem) => Proof::Unproven(problem),
-                None if fault.is_growing() => {
+                None if fault.is_ramping() => {
                     Proof::Unproven(format!("its ramp has reached {}", change.links))
                 }
                 None => book.judge(&change, &active, &cuts, &seen),

@@ -135,14 +135,14 @@ impl Fault {
     }
 
     /// Advances the fault's ramp, and returns whether that changed its links.
-    pub(super) fn grow(&mut self, now_ms: u64) -> bool {
+    pub(super) fn advance_ramp(&mut self, now_ms: u64) -> bool {
         let (Some(link), Some(change)) = (self.effect.link(), self.change.as_mut()) else { return false };
         let links = link.links_after(now_ms.saturating_sub(self.applied_at_ms.unwrap_or(now_ms)));
         std::mem::replace(&mut change.links, links) != links
     }
 
     /// Returns whether the fault's ramp is still in progress.
-    pub(super) fn is_growing(&self) -> bool {
+    pub(super) fn is_ramping(&self) -> bool {
         self.change.as_ref().is_some_and(|change| self.quality() != Some(change.links))
     }
 

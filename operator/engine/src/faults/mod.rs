@@ -69,7 +69,7 @@ struct Entries {
     /// Whether links are shaped or measured.
     shaped: bool,
     /// The setting that was sent to each node. It is kept until the node reports that it is unset.
-    given: BTreeMap<String, settings::Given>,
+    given: BTreeMap<String, settings::SentSetting>,
     /// The reason why each node did not confirm its setting before a suspension. The next observation counts
     /// this against the node's faults.
     losses: BTreeMap<String, String>,
@@ -195,10 +195,10 @@ impl FaultTable {
     pub async fn adopt(&self, left: Vec<Adopted>) -> Result<()> {
         let mut entries = self.entries.lock().await;
         let now_ms = unix_ms();
-        self.doubt(left.iter().filter_map(|fault| fault.effect.clock()))?;
+        self.ignore_timestamps(left.iter().filter_map(|fault| fault.effect.clock()))?;
         for mut fault in adopt::faults(&left, self.lease, now_ms) {
             fault.change = self.change(&fault.effect)?;
-            fault.grow(now_ms);
+            fault.advance_ramp(now_ms);
             if fault.healed_at_ms.is_some() { entries.healed.push(fault) } else { entries.active.push(fault) }
         }
         self.apply_all(&mut entries).await?;
@@ -207,7 +207,7 @@ impl FaultTable {
             fault.applied_at_ms = fault.applied_at_ms.or(applied);
         }
         self.publish(&entries);
-        self.tell_ends(&entries)
+        self.send_ends(&entries)
     }
 
     /// Applies either all of these faults together, or none of them.
@@ -224,7 +224,7 @@ impl FaultTable {
         for fault in &mut faults {
             fault.change = self.change(&fault.effect)?;
             fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
-            fault.grow(unix_ms());
+            fault.advance_ramp(unix_ms());
         }
         for fault in faults.iter_mut().filter(|fault| fault.effect.upgrade().is_some()) {
             let own =
@@ -246,10 +246,10 @@ impl FaultTable {
             fault.begin(now, now_ms);
         }
         self.publish(entries);
-        self.tell_ends(entries)
+        self.send_ends(entries)
     }
 
-    fn tell_ends(&self, entries: &Entries) -> Result<()> {
+    fn send_ends(&self, entries: &Entries) -> Result<()> {
         Ok(self.backend.end_at(ends::ends(&entries.active))?)
     }
 
@@ -365,7 +365,7 @@ impl FaultTable {
         let settings = self.settings(&entries.active);
         let concerned = settings::concerned(entries);
         // Do this before the clock is shifted, so that no block gets its timestamp from the shifted clock.
-        self.doubt(entries.active.iter().filter_map(|fault| fault.effect.clock()))?;
+        self.ignore_timestamps(entries.active.iter().filter_map(|fault| fault.effect.clock()))?;
         let desired = Desired {
             cuts: cuts(&entries.active).map(cut).collect(),
             links: self.book().request(&active, &healing, self.lease),
@@ -375,7 +375,7 @@ impl FaultTable {
             lease: self.lease,
         };
         // Send the ends first, so that a new fault does not expire at the end of an earlier one.
-        self.tell_ends(entries)?;
+        self.send_ends(entries)?;
         self.backend.apply(desired).await?;
         settings::record(entries, &concerned, &settings);
         entries.shaped = self.book().has_base() || !active.is_empty() || !healing.is_empty();

@@ -67,7 +67,7 @@ fn process_fault(what: NodeFault) -> ProcessFault {
 }
 
 /// Judges faults by the observed state of their nodes, and returns the ids of expired faults.
-pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
+pub(super) fn judge_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[NodeView]) -> Vec<String> {
     let now_ms = unix_ms();
     let seen = Seen { nodes, views, now_ms, silent_ms: SILENT_MS };
     let wanted = processes::suspensions(&entries.active);
@@ -100,7 +100,7 @@ pub(super) fn take_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[N
     }
     for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
         let Some(suspension) = of_whole_nodes(fault) else { continue };
-        let proof = seen.judge_free(&suspension);
+        let proof = seen.judge_resumed(&suspension);
         let state = if proof.is_proven() { CutState::Open } else { CutState::Healing };
         fault.evidence = Some(evidence(fault, state, proof));
     }
@@ -205,7 +205,7 @@ impl Seen<'_> {
 
     /// Checks whether the nodes of a healed fault are running again, except those that another fault has
     /// suspended.
-    fn judge_free(&self, suspension: &SuspensionFault<String>) -> Proof {
+    fn judge_resumed(&self, suspension: &SuspensionFault<String>) -> Proof {
         let is_wrong = |node: &&String| {
             self.status(node).is_none_or(|status| {
                 status.suspension.is_none() && (status.state != NodeState::Running || status.paused)
@@ -324,7 +324,7 @@ mod tests {
         let suspension = SuspensionFault::new(NodeFault::Kill, vec!["a-0".to_owned()]);
         let of = |nodes: &[NodeStatus]| {
             let seen = Seen { nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS };
-            (seen.released(&suspension).map(str::to_owned), seen.judge_free(&suspension).is_proven())
+            (seen.released(&suspension).map(str::to_owned), seen.judge_resumed(&suspension).is_proven())
         };
         assert_eq!(of(&[killed()]), (None, true), "another fault holds it");
         assert_eq!(

@@ -39,7 +39,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSus
         None => Proof::Unproven(format!("{node} is not observed")),
         // Another fault has suspended all of the node's processes.
         Some(status) if status.suspension.is_some() => Proof::Proven,
-        Some(status) if is_healed => judge_free(status, wanted),
+        Some(status) if is_healed => judge_resumed(status, wanted),
         Some(status) => judge_suspended(status, process, process_fault),
     };
     let proof = fault.nodes().iter().map(judge).find(|proof| !proof.is_proven()).unwrap_or(Proof::Proven);
@@ -79,7 +79,7 @@ fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault)
 
 /// Checks whether all of the node's processes are running again, including those that exited because they
 /// depend on the suspended one.
-fn judge_free(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
+fn judge_resumed(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
     let processes = &status.runs.processes;
     let others = || wanted.iter().filter(|suspension| suspension.node == status.name);
     // No process starts while another fault keeps one killed.

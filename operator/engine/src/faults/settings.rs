@@ -22,7 +22,7 @@ use crate::unix_ms;
 
 /// The newest setting that was sent to a node.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Given {
+pub(super) struct SentSetting {
     setting: Setting,
     at_ms: u64,
     /// When the node last reported, or was not running.
@@ -30,7 +30,7 @@ pub(super) struct Given {
     pub process: ProcessWatch,
 }
 
-impl Given {
+impl SentSetting {
     fn now(setting: Setting) -> Self {
         Self { setting, at_ms: unix_ms(), read_at: Instant::now(), process: ProcessWatch::default() }
     }
@@ -100,9 +100,9 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
     let nodes: Vec<String> = concerned.iter().chain(entries.given.keys()).cloned().collect();
     for node in nodes {
         let setting = settings.get(&node).copied().unwrap_or_default();
-        let given = entries.given.entry(node).or_insert_with(|| Given::now(setting));
+        let given = entries.given.entry(node).or_insert_with(|| SentSetting::now(setting));
         if given.setting != setting {
-            *given = Given { process: given.process, ..Given::now(setting) };
+            *given = SentSetting { process: given.process, ..SentSetting::now(setting) };
         }
     }
 }
@@ -110,7 +110,7 @@ pub(super) fn record(entries: &mut Entries, concerned: &BTreeSet<String>, settin
 impl Fault {
     /// Withholds a proof until each of the fault's nodes has been measured once. A suspended node does not
     /// contradict a setting, but does not prove it either.
-    fn unless_unmeasured(&mut self, proof: Proof) -> Proof {
+    fn require_measurements(&mut self, proof: Proof) -> Proof {
         let unmeasured = self.nodes().iter().find(|node| !self.measured_by_node.contains_key(*node));
         let doubt = unmeasured
             .filter(|_| proof.is_proven() && !self.was_proven)
@@ -128,7 +128,10 @@ impl FaultTable {
     }
 
     /// Makes the observer ignore the timestamps of these faults' nodes, so that no verdict depends on them.
-    pub(super) fn doubt<'a>(&self, clocks: impl Iterator<Item = &'a ClockFault<String>>) -> Result<()> {
+    pub(super) fn ignore_timestamps<'a>(
+        &self,
+        clocks: impl Iterator<Item = &'a ClockFault<String>>,
+    ) -> Result<()> {
         for node in clocks.flat_map(|clock| &clock.nodes) {
             self.observer.get().context("the nodes are not observed yet")?.ignore_timestamps(node);
         }
@@ -136,7 +139,7 @@ impl FaultTable {
     }
 
     /// Judges faults by the settings that nodes report, and returns the ids of expired faults.
-    pub(super) fn take_settings(
+    pub(super) fn judge_settings(
         &self,
         entries: &mut Entries,
         read: &SettingsSeen,
@@ -148,7 +151,7 @@ impl FaultTable {
         }
         let seen = Seen { read, nodes, views };
         let mut lost = std::mem::take(&mut entries.losses);
-        lost.extend(seen.strays(&mut entries.given, self.lease, Instant::now()));
+        lost.extend(seen.lost_settings(&mut entries.given, self.lease, Instant::now()));
         let loss = |fault: &Fault| fault.nodes().iter().find_map(|node| lost.get(node)).cloned();
         let mut expired = Vec::new();
         for fault in &mut entries.active {
@@ -164,7 +167,7 @@ impl FaultTable {
                 Some(node) => Proof::Unproven(format!("the offsets of the faults on {node} add up to 0")),
                 None => proof,
             };
-            let proof = fault.unless_unmeasured(proof);
+            let proof = fault.require_measurements(proof);
             fault.measured = measured;
             fault.take(evidence(fault, CutState::Active, proof));
         }
@@ -184,7 +187,7 @@ impl FaultTable {
     /// Unsets the settings that a failed fault left behind, and stops tracking nodes without settings.
     pub(super) async fn settle_settings(&self, entries: &mut Entries) {
         let desired = self.settings(&entries.active);
-        let is_left = |(node, given): (&String, &Given)| {
+        let is_left = |(node, given): (&String, &SentSetting)| {
             desired.get(node).copied().unwrap_or_default() != given.setting
         };
         if entries.given.iter().any(is_left)
@@ -213,9 +216,9 @@ impl Seen<'_> {
     }
 
     /// Returns the nodes that have lost their setting, each with a description.
-    fn strays(
+    fn lost_settings(
         &self,
-        all: &mut BTreeMap<String, Given>,
+        all: &mut BTreeMap<String, SentSetting>,
         lease: Duration,
         now: Instant,
     ) -> Vec<(String, String)> {
@@ -259,10 +262,10 @@ impl Seen<'_> {
     fn judge(
         &self,
         effect: &Effect<String>,
-        all: &BTreeMap<String, Given>,
+        all: &BTreeMap<String, SentSetting>,
         measured: &mut BTreeMap<String, String>,
     ) -> Option<(Proof, String)> {
-        let judge: fn(&Self, &str, &Given, &SettingSeen) -> Result<String, String> = match effect {
+        let judge: fn(&Self, &str, &SentSetting, &SettingSeen) -> Result<String, String> = match effect {
             Effect::Clock(_) => Self::judge_clock,
             Effect::Disk(_) => |_, node, given, seen| judge_disk(node, given, seen),
             Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => return None,
@@ -283,7 +286,7 @@ impl Seen<'_> {
 
     /// Returns a node's report, or an error unless it matches the setting that was sent. Returns `None` while
     /// another fault suspends the node.
-    fn reported(&self, node: &str, given: &Given) -> Result<Option<&SettingSeen>, String> {
+    fn reported(&self, node: &str, given: &SentSetting) -> Result<Option<&SettingSeen>, String> {
         let status = self.status(node).ok_or_else(|| format!("{node} is not observed"))?;
         if status.suspension.is_some() {
             return Ok(None);
@@ -296,7 +299,7 @@ impl Seen<'_> {
         difference(node, seen.setting(), given.setting).map_or(Ok(Some(seen)), Err)
     }
 
-    fn judge_clock(&self, node: &str, given: &Given, _: &SettingSeen) -> Result<String, String> {
+    fn judge_clock(&self, node: &str, given: &SentSetting, _: &SettingSeen) -> Result<String, String> {
         let view = self.view(node).ok_or_else(|| format!("{node} is not observed"))?;
         let offset = Offset::millis(given.setting.offset_ms);
         // Only times from after the change count. A block may have been in flight.
@@ -324,7 +327,7 @@ impl Seen<'_> {
 }
 
 /// Judges a slow disk, which is proven by a delayed write.
-fn judge_disk(node: &str, given: &Given, seen: &SettingSeen) -> Result<String, String> {
+fn judge_disk(node: &str, given: &SentSetting, seen: &SettingSeen) -> Result<String, String> {
     let (delay_ms, writes) = (given.setting.write_delay_ms, seen.node.delayed_writes);
     if delay_ms > 0 && writes == 0 {
         return Err(format!("{node} has not written to its log since its disk was slowed down"));

@@ -28,7 +28,7 @@ impl FaultTable {
             fault.begin(Instant::now(), unix_ms());
             has_begun = true;
         }
-        if has_begun && let Err(error) = self.tell_ends(entries) {
+        if has_begun && let Err(error) = self.send_ends(entries) {
             tracing::error!(%error, "cannot set the end of a fault; it expires with its lease");
         }
     }

@@ -130,7 +130,7 @@ async fn measured(mistake: fn(&mut LinkRequest)) -> (Option<String>, String) {
     let (from, to) = (vec!["v-0".to_owned()], vec!["v-2".to_owned()]);
     table.add(Shape::Link { from, to, one_way: true, links }, None).await.unwrap();
     let seen = backend.links().await.unwrap();
-    table.take_measures(&mut *table.entries.lock().await, seen).await;
+    table.judge_links(&mut *table.entries.lock().await, seen).await;
     let fault = table.watch().borrow()[0].clone();
     (table.links_seen().review.base_problem, format!("{}: {}", fault.state(), fault.evidence_text()))
 }

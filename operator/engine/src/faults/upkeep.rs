@@ -6,7 +6,7 @@ use netsplit_backend::Observed;
 use netsplit_observe::NodeView;
 use tokio::time::Instant;
 
-use super::{Entries, Fault, FaultTable, RENEWALS, evidence::take_cuts, nodes::take_nodes};
+use super::{Entries, Fault, FaultTable, RENEWALS, evidence::judge_cuts, nodes::judge_nodes};
 use crate::unix_ms;
 
 /// How often due faults are healed and evidence is read, while there are faults.
@@ -38,8 +38,9 @@ impl FaultTable {
                     continue;
                 }
                 self.heal_due(&mut entries).await;
-                let grown: Vec<bool> = entries.active.iter_mut().map(|fault| fault.grow(unix_ms())).collect();
-                if grown.contains(&true)
+                let advanced: Vec<bool> =
+                    entries.active.iter_mut().map(|fault| fault.advance_ramp(unix_ms())).collect();
+                if advanced.contains(&true)
                     && let Err(error) = self.apply_all(&mut entries).await
                 {
                     tracing::error!(%error, "cannot apply the next step of a ramp");
@@ -71,7 +72,7 @@ impl FaultTable {
                         let mut entries = self.entries.lock().await;
                         self.heal_due(&mut entries).await;
                         if entries.generation == generation {
-                            self.take_measures(&mut entries, seen).await;
+                            self.judge_links(&mut entries, seen).await;
                         }
                     }
                     Err(error) => self.cannot_measure(&error),
@@ -104,7 +105,7 @@ impl FaultTable {
         let mut entries = self.entries.lock().await;
         self.heal_due(&mut entries).await;
         let mut expired = match cuts {
-            Ok(all) => take_cuts(&mut entries, all),
+            Ok(all) => judge_cuts(&mut entries, all),
             Err(error) => {
                 tracing::warn!(%error, "cannot observe the cuts");
                 Vec::new()
@@ -112,9 +113,9 @@ impl FaultTable {
         };
         match (nodes, settings) {
             (Ok(nodes), Ok(settings)) if entries.generation == generation => {
-                expired.extend(take_nodes(&mut entries, &nodes, views));
+                expired.extend(judge_nodes(&mut entries, &nodes, views));
                 self.begin_after_shutdowns(&mut entries, &nodes, views).await;
-                expired.extend(self.take_settings(&mut entries, &settings, &nodes, views));
+                expired.extend(self.judge_settings(&mut entries, &settings, &nodes, views));
                 self.settle_settings(&mut entries).await;
             }
             (Err(error), _) | (_, Err(error)) => tracing::warn!(%error, "cannot observe the nodes"),

@@ -22,10 +22,10 @@ const SHARE_SAMPLES: u64 = 60;
 const SHARE_SLACK: f64 = 0.02;
 /// The accepted probability that a share on a fault's link looks wrong by chance. Such a false alarm only
 /// delays the proof.
-pub(super) const DOUBT: f64 = 1e-4;
+pub(super) const FAULT_FALSE_ALARM: f64 = 1e-4;
 /// The accepted probability that any share on any link without faults looks wrong by chance. Such a false
 /// alarm ends the run.
-const ALARM: f64 = 1e-9;
+const BASE_FALSE_ALARM: f64 = 1e-9;
 /// The number of shares that are measured per link.
 const SHARES: usize = 3;
 /// The maximum number of links that a review lists.
@@ -86,12 +86,15 @@ impl LinkBook {
     /// Reviews all links, even those with few measurements. A link that is cut counts as being as configured.
     pub fn review(&self, active: &[LinkFault], cuts: &[LinkFault], seen: &LinksEvidence) -> Review {
         let touched: BTreeSet<Pair> = active.iter().flat_map(pairs).collect();
-        let chance = ALARM / (self.names.len().pow(2) * SHARES) as f64;
+        let chance = BASE_FALSE_ALARM / (self.names.len().pow(2) * SHARES) as f64;
         let mut review = Review { measured: seen.links.len(), ..Review::default() };
         for link in &seen.links {
             let Some(pair) = self.pair(link) else { continue };
-            let problem =
-                if covers(cuts, pair) { None } else { self.contradiction(pair, active, link, DOUBT) };
+            let problem = if covers(cuts, pair) {
+                None
+            } else {
+                self.contradiction(pair, active, link, FAULT_FALSE_ALARM)
+            };
             let Some(problem) = problem else {
                 review.as_configured += 1;
                 continue;
@@ -154,7 +157,7 @@ impl LinkBook {
 
     pub(super) fn judge_one(&self, pair: Pair, active: &[LinkFault], link: &LinkEvidence) -> Proof {
         let doubt = self
-            .contradiction(pair, active, link, DOUBT)
+            .contradiction(pair, active, link, FAULT_FALSE_ALARM)
             .or_else(|| self.missing_measure(pair, active, link));
         doubt.map_or(Proof::Proven, Proof::Unproven)
     }

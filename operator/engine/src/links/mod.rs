@@ -162,7 +162,8 @@ impl LinkBook {
                 configured: faulted.get(&(from, to)).copied().unwrap_or_else(|| self.base.link(from, to)),
                 changed: faulted.contains_key(&(from, to)),
                 cut,
-                problem: judged.and_then(|link| self.contradiction((from, to), active, link, judge::DOUBT)),
+                problem: judged
+                    .and_then(|link| self.contradiction((from, to), active, link, judge::FAULT_FALSE_ALARM)),
                 awaited: judged.and_then(|link| self.missing_measure((from, to), active, link)),
                 measured: measured.cloned(),
             }

@@ -71,7 +71,7 @@ fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
 }
 
 /// Returns for each node whether it is running and can reach a quorum.
-pub fn can_go_on(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
+pub fn can_progress(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
     let runs = |node| !is_suspended(faults, node) && !is_lost(node);
     let voters =
         |node| (0..VALIDATORS).filter(|other| runs(*other) && !are_apart(faults, node, *other)).count();
@@ -167,7 +167,7 @@ impl Chain {
     pub fn fate(&self, node: usize, nonce: u64, now_ms: u64) -> Fate {
         match (self.world.load, &self.world.defect) {
             (Some(Load::SomeDuplicates), _) if nonce.is_multiple_of(7) => Fate::RefusedAsDuplicate,
-            (Some(Load::RefusedWhenCutOff), _) if !can_go_on(&self.faults(), |_| false)[node] => {
+            (Some(Load::RefusedWhenCutOff), _) if !can_progress(&self.faults(), |_| false)[node] => {
                 Fate::RefusedWhenCutOff
             }
             (_, Some(Defect::RefusesTransfers { nodes, during }))
@@ -202,7 +202,7 @@ impl Chain {
         let leaks = self.leaks(now_ms);
         let cuts = |what: &&What| !(leaks && matches!(what, What::Split(_)));
         let faults: Vec<&What> = self.faults.iter().filter(cuts).collect();
-        let goes_on = can_go_on(&faults, |node| self.nodes[node].is_crashed);
+        let goes_on = can_progress(&faults, |node| self.nodes[node].is_crashed);
         if goes_on.contains(&true) && !self.world.is_halted(now_ms) && now_ms >= self.made_ms + BLOCK_MS {
             self.make_block(goes_on, now_ms);
         }

@@ -140,14 +140,14 @@ impl Player {
 
     fn observe_node(&mut self, index: usize) -> NodeObserved {
         let node = self.chain.nodes[index];
-        let tells_times = self.chain.world.tells_times;
+        let reports_times = self.chain.world.reports_times;
         let following = node.answers() && !self.chain.is_stream_broken(index, self.now_ms);
         let block = |(height, at_ms): &(u64, u64)| FinalBlock {
             height: *height,
             id: self.id(index, *height),
-            at_ms: if tells_times { *at_ms } else { self.now_ms - 1 },
-            is_timed_on_arrival: !tells_times,
-            is_polled: !tells_times,
+            at_ms: if reports_times { *at_ms } else { self.now_ms - 1 },
+            is_timed_on_arrival: !reports_times,
+            is_polled: !reports_times,
             poll_lag_ms: 0,
             state_root: None,
         };

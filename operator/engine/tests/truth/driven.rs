@@ -29,7 +29,7 @@ use tokio::{
 use self::backend::{Faults, ModelBackend};
 use crate::{
     LONGEST_MS, Played,
-    chain::{Chain, can_go_on},
+    chain::{Chain, can_progress},
     checks::Kind,
     world::{NODES, STEP_MS, What, World},
 };
@@ -169,7 +169,7 @@ async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms:
     session.faults.adopt(faults).await.expect("faults can be adopted");
     session.run().await.expect("the testnet runs");
     session.start_load().await.expect("the load starts");
-    let (events, mut told) = mpsc::channel(16);
+    let (events, mut receiver) = mpsc::channel(16);
     let run = async {
         tokio::select! {
             biased;
@@ -177,11 +177,11 @@ async fn operate(world: &World, shared: &Arc<Shared>, stored: &Stored, until_ms:
                 ended.expect("the run ends in order");
             }
             lost = session.watch_backend() => panic!("{lost}"),
-            () = async { while told.recv().await.is_some() {} } => {}
+            () = async { while receiver.recv().await.is_some() {} } => {}
         }
     };
     let ended = timeout(Duration::from_millis(until_ms.saturating_sub(now_ms())), Box::pin(run)).await;
-    backend.depose();
+    backend.disconnect();
     ended.is_ok() || stored.read().is_some_and(|state| state.verdict().is_some())
 }
 
@@ -210,7 +210,7 @@ fn played(world: &World, model: &mut Model, state: State) -> Played {
         history.healed_ms[index] = fault.healed_at_ms.map(|at_ms| at_ms - EPOCH_MS);
     }
     let differs = |step: &&Step| {
-        let real = can_go_on(&step.faults.iter().collect::<Vec<_>>(), |_| false);
+        let real = can_progress(&step.faults.iter().collect::<Vec<_>>(), |_| false);
         // A fault that changes in the same millisecond does so before or after the step.
         let is_edge =
             history.applied_ms.iter().chain(&history.healed_ms).any(|at_ms| *at_ms == Some(step.at_ms));
@@ -220,7 +220,7 @@ fn played(world: &World, model: &mut Model, state: State) -> Played {
         });
         !is_edge
             && !is_shutting_down
-            && can_go_on(&history.in_force(world, step.at_ms, None), |_| false) != real
+            && can_progress(&history.in_force(world, step.at_ms, None), |_| false) != real
     };
     let steps = model.steps.iter().take_while(|step| step.at_ms <= history.end_ms);
     let misrecorded =

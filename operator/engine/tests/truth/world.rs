@@ -135,7 +135,7 @@ pub struct World {
     /// The number of blocks of the current epoch that exist when the world begins.
     pub first_slot: u64,
     /// Whether nodes report when a block became final.
-    pub tells_times: bool,
+    pub reports_times: bool,
     /// How far each node's clock is ahead of the observer's.
     pub clock_offsets_ms: [i64; NODES],
     /// How a correct node exits after SIGTERM.

@@ -13,8 +13,8 @@ fn clock(offset_ms: i64) -> Setting {
     Setting { offset_ms, ..Setting::default() }
 }
 
-fn given() -> Given {
-    Given { at_ms: AT, ..Given::now(clock(2_000)) }
+fn given() -> SentSetting {
+    SentSetting { at_ms: AT, ..SentSetting::now(clock(2_000)) }
 }
 
 pub fn status() -> NodeStatus {
@@ -109,12 +109,12 @@ fn the_evidence_of_a_suspended_node_is_its_last_measurement() {
 fn a_setting_is_not_proven_before_each_of_its_nodes_was_measured() {
     let effect = Effect::Disk(DiskFault { nodes: vec!["a-0".to_owned()], delay_ms: 200 });
     let mut fault = Fault::new("e", "slow", effect, None);
-    assert!(!fault.unless_unmeasured(Proof::Proven).is_proven());
+    assert!(!fault.require_measurements(Proof::Proven).is_proven());
     assert!(fault.observed().is_proof_pending);
     let healed = Fault { healed_at_ms: Some(AT), ..fault.clone() }.observed();
     assert!(!healed.proven && !healed.is_proof_pending, "{healed:?}");
     fault.measured_by_node.insert("a-0".to_owned(), "one delayed write".to_owned());
-    assert!(fault.unless_unmeasured(Proof::Proven).is_proven());
+    assert!(fault.require_measurements(Proof::Proven).is_proven());
     assert!(!fault.observed().is_proof_pending);
 }
 
@@ -122,10 +122,10 @@ fn a_setting_is_not_proven_before_each_of_its_nodes_was_measured() {
 #[test]
 fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     let lease = Duration::from_secs(15);
-    let lost = |given: Given, read: &SettingsSeen, status: &NodeStatus| {
+    let lost = |given: SentSetting, read: &SettingsSeen, status: &NodeStatus| {
         let seen = Seen { read, nodes: std::slice::from_ref(status), views: &[] };
         let mut all = BTreeMap::from([("a-0".to_owned(), given)]);
-        let lost = seen.strays(&mut all, lease, Instant::now());
+        let lost = seen.lost_settings(&mut all, lease, Instant::now());
         assert!(all["a-0"].read_at >= given.read_at);
         lost.into_iter().map(|(_, what)| what).next().unwrap_or_default()
     };
@@ -134,12 +134,12 @@ fn a_setting_that_strayed_or_is_not_reported_is_lost() {
     assert!(
         lost(given(), &strayed(0), &status()).starts_with("the clock of a-0 was at +0s instead of +2s: ")
     );
-    let healed = Given { setting: Setting::default(), ..given() };
+    let healed = SentSetting { setting: Setting::default(), ..given() };
     assert_eq!(lost(healed, &reading(0), &status()), "");
     assert!(lost(healed, &strayed(0), &status()).starts_with("a-0 lost its setting for a time: "));
 
     let long_ago = Instant::now().checked_sub(lease).unwrap();
-    let unread = Given { read_at: long_ago, ..given() };
+    let unread = SentSetting { read_at: long_ago, ..given() };
     assert_eq!(lost(given(), &SettingsSeen::new(), &status()), "");
     assert!(lost(unread, &SettingsSeen::new(), &status()).contains("its lease may have ended"));
     let suspended = NodeStatus { suspension: Some(ProcessFault::Paused), ..status() };
@@ -163,7 +163,7 @@ fn a_slow_disk_is_proven_by_a_delayed_write() {
     let effect = Effect::Disk(DiskFault { nodes: vec!["a-0".to_owned()], delay_ms: 200 });
     let setting = settings(&[Fault::new("e", "slow", effect.clone(), None)])["a-0"];
     assert_eq!(setting, Setting { write_delay_ms: 200, ..Setting::default() });
-    let all = BTreeMap::from([("a-0".to_owned(), Given { setting, ..given() })]);
+    let all = BTreeMap::from([("a-0".to_owned(), SentSetting { setting, ..given() })]);
     let judge = |setting, delayed_writes| {
         let report = NodeReport { setting: Some(setting), delayed_writes, ..NodeReport::default() };
         let read = [("a-0".to_owned(), SettingSeen::new(report, false))].into();

@@ -68,7 +68,7 @@ impl Faults {
 pub struct ModelBackend {
     shared: Arc<Shared>,
     has_applied: AtomicBool,
-    is_deposed: AtomicBool,
+    is_disconnected: AtomicBool,
 }
 
 impl fmt::Debug for ModelBackend {
@@ -80,16 +80,16 @@ impl fmt::Debug for ModelBackend {
 impl ModelBackend {
     pub fn new(shared: &Arc<Shared>) -> Self {
         shared.model().faults.healed.clear();
-        Self { shared: Arc::clone(shared), has_applied: false.into(), is_deposed: false.into() }
+        Self { shared: Arc::clone(shared), has_applied: false.into(), is_disconnected: false.into() }
     }
 
     /// Prevents the remaining tasks of this backend's operator from changing anything.
-    pub fn depose(&self) {
-        self.is_deposed.store(true, Ordering::Relaxed);
+    pub fn disconnect(&self) {
+        self.is_disconnected.store(true, Ordering::Relaxed);
     }
 
     fn model(&self) -> Result<MutexGuard<'_, Model>, BackendError> {
-        if self.is_deposed.load(Ordering::Relaxed) {
+        if self.is_disconnected.load(Ordering::Relaxed) {
             return Err(BackendError::Gone("its operator has ended".to_owned()));
         }
         Ok(self.shared.model())

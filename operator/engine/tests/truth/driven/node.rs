@@ -144,7 +144,7 @@ impl Client {
     fn time(&self, chain: &Chain, at_ms: u64) -> Option<u64> {
         let world = &chain.world;
         world
-            .tells_times
+            .reports_times
             .then(|| (EPOCH_MS + at_ms).saturating_add_signed(world.clock_offsets_ms[self.index]))
     }
 

@@ -23,20 +23,20 @@ pub struct Wait {
     /// The steps that count against the limit, each with whether the overload caused the delay in it.
     counted: Vec<(u64, bool)>,
     /// Whether the wait has not ended, and never would have.
-    is_for_good: bool,
+    is_permanent: bool,
 }
 
 impl Wait {
     /// Creates the wait for a block of one node, or of any node. The limit is paused while a fault affects
     /// the node.
     pub fn for_block(past: &Past<'_>, node: Option<usize>, time: Range<u64>, is_over: bool) -> Self {
-        let counts = |at_ms: &u64| node.is_none_or(|node| past.could_go_on(*at_ms)[node]);
+        let counts = |at_ms: &u64| node.is_none_or(|node| past.could_progress(*at_ms)[node]);
         let counted = steps(time.clone()).filter(counts);
         let is_stuck = node.is_some_and(|node| past.world.is_stuck(node, past.end_ms));
         Self {
             time,
             counted: counted.map(|at_ms| (at_ms, past.world.is_delayed(node, at_ms + STEP_MS))).collect(),
-            is_for_good: !is_over && (is_stuck || past.has_stopped_for_good()),
+            is_permanent: !is_over && (is_stuck || past.has_stopped_permanently()),
         }
     }
 
@@ -54,7 +54,7 @@ impl Wait {
         // An overload that begins after the miss does not excuse it.
         let missed_ms = self.own_miss_ms(limit_ms + slack_ms);
         let until_miss = self.time.start..missed_ms.unwrap_or(self.time.end);
-        let is_excused = past.is_excused(until_miss, self.is_for_good && missed_ms.is_some());
+        let is_excused = past.is_excused(until_miss, self.is_permanent && missed_ms.is_some());
         Finding::default()
             .violated(self.exceeds(limit_ms + slack_ms), is_excused)
             .may_fail(code, self.own_miss_ms(limit_ms - slack_ms).is_some())
@@ -143,7 +143,7 @@ fn after_heal(past: &Past<'_>, fault: usize, code: Reason, slack_ms: u64) -> Fin
     let limit_ms = past.world.recover_ms();
     // A fault that begins with the heal may be applied a moment after it.
     let is_chain_blocked = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
-        .all(|at_ms| !past.could_go_on(at_ms).contains(&true));
+        .all(|at_ms| !past.could_progress(at_ms).contains(&true));
     judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms)
         .may_fail(code, past.history.crashed_ms.is_some())
         .may_be_invalid(&[Reason::AllNodesHeld], is_chain_blocked)
@@ -172,12 +172,12 @@ fn waits_for_peer(past: &Past<'_>, node: usize, unseen_ms: u64) -> Vec<Wait> {
         let had_one = unseen_ms == 0 && has_honest_peer(past.world, &past.faults_at(at_ms - 1), node, at_ms);
         let current = waits.pop_if(|last| at_ms <= last.time.end + unseen_ms && !had_one);
         let mut wait =
-            current.unwrap_or(Wait { time: at_ms..at_ms, counted: Vec::new(), is_for_good: false });
+            current.unwrap_or(Wait { time: at_ms..at_ms, counted: Vec::new(), is_permanent: false });
         let added = steps(wait.time.end..at_ms + STEP_MS);
         let counted = added.filter(|step_ms| !is_suspended(&past.faults_at(*step_ms), node));
         wait.counted.extend(counted.map(|step_ms| (step_ms, false)));
         wait.time.end = at_ms + STEP_MS;
-        wait.is_for_good =
+        wait.is_permanent =
             past.world.has_lost_peers(node, at_ms) && past.world.has_lost_peers(node, NEVER - 1);
         waits.push(wait);
     }

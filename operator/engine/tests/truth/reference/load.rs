@@ -36,11 +36,12 @@ pub fn latency(past: &Past<'_>) -> Finding {
         |transfer: &Transfer| transfer.fate == Fate::Lost || is_refused_without_fault(past, transfer);
     let is_late = |transfer: &Transfer| took_ms(past, transfer) > LATENCY_MS + SLACK_MS;
     let is_violated = are_too_many(&|transfer: &Transfer| is_dropped(transfer) || is_late(transfer));
-    let is_stranded = |transfer: &Transfer| past.has_stopped_for_good() && past.final_ms(transfer).is_none();
-    let is_for_good = are_too_many(&|transfer: &Transfer| {
+    let is_stranded =
+        |transfer: &Transfer| past.has_stopped_permanently() && past.final_ms(transfer).is_none();
+    let is_permanent = are_too_many(&|transfer: &Transfer| {
         is_dropped(transfer) || is_late(transfer) && is_stranded(transfer)
     });
-    let is_excused = past.is_excused(past.from_ms..past.end_ms, is_for_good);
+    let is_excused = past.is_excused(past.from_ms..past.end_ms, is_permanent);
 
     let has_dropped = transfers.iter().any(|transfer| matches!(transfer.fate, Fate::Lost | Fate::Refused));
     let own_ms = |transfer: &Transfer| {
@@ -104,10 +105,10 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
         has_dropped_too_many(at_ms)
             || is_too_low(least_final(at_ms), length_ms(at_ms) - past.delayed_ms(from_ms..at_ms))
     });
-    let is_for_good = past.has_stopped_for_good()
+    let is_permanent = past.has_stopped_permanently()
         && past.silences().last().is_some_and(|last| last.start < past.settled_ms)
         || ends().all(|at_ms| is_too_low(most_ever_final(at_ms), length_ms(at_ms)));
-    let is_excused = past.is_excused(from_ms..past.end_ms, is_for_good && is_violated);
+    let is_excused = past.is_excused(from_ms..past.end_ms, is_permanent && is_violated);
     let has_sent_too_few = ends().any(|at_ms| is_too_low(least_offered(at_ms), length_ms(at_ms)));
     Finding::default()
         .violated(is_violated, is_excused || has_sent_too_few)

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range};
 
 use super::SLACK_MS;
 use crate::{
-    chain::can_go_on,
+    chain::can_progress,
     history::{History, Transfer},
     world::{Defect, NEVER, NODES, Overload, STEP_MS, What, World},
 };
@@ -46,8 +46,8 @@ impl<'a> Past<'a> {
     }
 
     /// Returns for each node whether the faults allowed it to make progress at `at_ms`.
-    pub fn could_go_on(&self, at_ms: u64) -> [bool; NODES] {
-        can_go_on(&self.faults_at(at_ms), |_| false)
+    pub fn could_progress(&self, at_ms: u64) -> [bool; NODES] {
+        can_progress(&self.faults_at(at_ms), |_| false)
     }
 
     /// Returns the period in which a fault was active, or `None` if it never began.
@@ -93,7 +93,7 @@ impl<'a> Past<'a> {
     }
 
     /// Returns whether the defect has stopped the chain permanently.
-    pub fn has_stopped_for_good(&self) -> bool {
+    pub fn has_stopped_permanently(&self) -> bool {
         matches!(&self.world.defect, Some(Defect::Stall(during)) if during.start <= self.end_ms && during.end == NEVER)
     }
 
@@ -110,7 +110,7 @@ impl<'a> Past<'a> {
     pub fn read_lag_ms(&self, at_ms: u64) -> Option<u64> {
         let lag_ms = self.world.overload.as_ref()?.lag_ms();
         let applies =
-            !self.world.tells_times && self.was_overloaded(at_ms.saturating_sub(lag_ms)..at_ms + lag_ms);
+            !self.world.reports_times && self.was_overloaded(at_ms.saturating_sub(lag_ms)..at_ms + lag_ms);
         (applies && lag_ms > 0).then_some(lag_ms)
     }
 
@@ -125,9 +125,9 @@ impl<'a> Past<'a> {
 
     /// Returns whether an overload in this period can explain a miss. An overload can delay a chain, but
     /// cannot stop it permanently unless it starves the nodes.
-    pub fn is_excused(&self, time: Range<u64>, is_for_good: bool) -> bool {
+    pub fn is_excused(&self, time: Range<u64>, is_permanent: bool) -> bool {
         self.was_overloaded(time)
-            && (!is_for_good || self.world.overload.as_ref().is_some_and(Overload::may_starve))
+            && (!is_permanent || self.world.overload.as_ref().is_some_and(Overload::may_starve))
     }
 
     /// Returns for how much of this period the overload kept the chain from making blocks.

@@ -125,7 +125,7 @@ pub fn final_blocks(past: &Past<'_>) -> Finding {
     // Blocks that wait for finality stay uncompared if the chain does not go on.
     let has_unfinal_blocks = past.world.depth > 0 || past.world.epoch > 1;
     let was_delayed = has_unfinal_blocks && past.delayed_ms(past.healed_ms..past.end_ms) > 0;
-    let has_stopped = has_unfinal_blocks && past.has_stopped_for_good();
+    let has_stopped = has_unfinal_blocks && past.has_stopped_permanently();
     let of_chain = Finding::default()
         .may_be_invalid(&[Reason::BlocksNotCompared], was_delayed || has_stopped)
         .may_be_invalid(

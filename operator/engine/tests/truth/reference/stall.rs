@@ -9,7 +9,7 @@ use super::{
     past::{Past, steps},
 };
 use crate::{
-    chain::can_go_on,
+    chain::can_progress,
     world::{BLOCK_MS, NODES, STALL_MS, STEP_MS},
 };
 
@@ -23,7 +23,7 @@ pub fn stall(past: &Past<'_>, fault: usize) -> Finding {
 
     // A silence proves a stall only while nothing but this fault can be its reason.
     let is_only_reason = |at_ms: &u64| {
-        let goes_on = can_go_on(&past.history.in_force(past.world, *at_ms, Some(fault)), |_| false);
+        let goes_on = can_progress(&past.history.in_force(past.world, *at_ms, Some(fault)), |_| false);
         (0..NODES).any(|node| goes_on[node] && !past.world.faults[fault].what.suspends(node))
     };
     let window_ms = steps(window.clone()).count() as u64 * STEP_MS;

@@ -41,7 +41,7 @@ impl World {
             depth: if rng.random_bool(0.3) { 8 } else { 0 },
             epoch: 1,
             first_slot: 0,
-            tells_times: rng.random_bool(0.7),
+            reports_times: rng.random_bool(0.7),
             shutdown: Ending::Code(0),
             has_old_crash: false,
             load: None,
