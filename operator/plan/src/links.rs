@@ -45,7 +45,7 @@ impl Base {
         for row in &rows {
             let place = |name: &str| places.get(&Some(name)).copied();
             if let (Some(from), Some(to)) = (place(&row.from), place(&row.to)) {
-                table[from * width + to] = over(base.links, row.links);
+                table[from * width + to] = overlay(base.links, row.links);
             }
         }
         Self { regions: nodes.iter().map(|region| places[region]).collect(), table, width }
@@ -64,17 +64,17 @@ impl Base {
     /// Returns the configured state, if it is the same for all links.
     pub fn all_alike(&self) -> Option<Links> {
         let first = *self.table.first()?;
-        self.table.iter().all(|links| *links == first).then(|| settle(first))
+        self.table.iter().all(|links| *links == first).then(|| cap_jitter(first))
     }
 
     /// Returns the state of the link between two nodes without faults.
     pub fn link(&self, from: NodeIndex, to: NodeIndex) -> Links {
-        settle(self.given(from, to))
+        cap_jitter(self.given(from, to))
     }
 
     /// Returns the state of the link after faults have overridden the fields that are set in `given`.
     pub(crate) fn changed(&self, from: NodeIndex, to: NodeIndex, given: Links) -> Links {
-        settle(over(self.given(from, to), given))
+        cap_jitter(overlay(self.given(from, to), given))
     }
 
     /// Returns the node's zone, a number below [`Self::zones`]. The nodes of one zone have the same links.
@@ -136,7 +136,7 @@ pub(crate) fn worst(a: Links, b: Links) -> Links {
     }
 }
 
-fn over(base: Links, given: Links) -> Links {
+fn overlay(base: Links, given: Links) -> Links {
     Links {
         latency: given.latency.or(base.latency),
         jitter: given.jitter.or(base.jitter),
@@ -149,6 +149,6 @@ fn over(base: Links, given: Links) -> Links {
 }
 
 /// Limits the jitter to the latency. This also applies where a fault makes a link faster.
-fn settle(links: Links) -> Links {
+fn cap_jitter(links: Links) -> Links {
     Links { jitter: links.jitter.map(|jitter| jitter.min(links.latency.unwrap_or_default())), ..links }
 }

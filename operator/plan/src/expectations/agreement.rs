@@ -9,7 +9,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
         return Some(Ruling::failed(
             Reason::Fork,
-            format!("{}{}", fork_text(conflict, record.nodes), fork_story(conflict, record)),
+            format!("{}{}", fork_text(conflict, record.nodes), fork_context(conflict, record)),
         ));
     }
     if let Some(problem) = record.final_audit.rewritten.as_ref().filter(|it| it.reason == Reason::Fork) {
@@ -42,7 +42,7 @@ pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
 
 /// Describes the sides of a fork, the last common block, and the faults. The text is meant to follow
 /// [`fork_text`].
-pub(crate) fn fork_story(conflict: &Conflict, record: &Record<'_>) -> String {
+pub(crate) fn fork_context(conflict: &Conflict, record: &Record<'_>) -> String {
     let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
     let mut parts = vec![String::new()];
     // Only streams that are compared block by block show who is on which side.

@@ -147,7 +147,7 @@ impl Converge {
         let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
         let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
         for time_ms in times {
-            let group = having_had(&free, time_ms);
+            let group = nodes_that_used(&free, time_ms);
             let due = free.iter().filter(|(_, used_ms)| **used_ms == time_ms).map(|(node, _)| *node);
             if self.do_agree(record, observed, &group, self.certain_target()) {
                 for node in due {
@@ -258,7 +258,7 @@ impl Converge {
             // converge.
             let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
             let delay = self.delay(record, window, used_ms, goes_on);
-            return Some(self.missed(record, &having_had(&free, used_ms), delay, &after));
+            return Some(self.missed(record, &nodes_that_used(&free, used_ms), delay, &after));
         }
         if free.len() < record.honest().count() {
             return None;
@@ -334,6 +334,6 @@ impl Converge {
 }
 
 /// Returns the nodes that have used at least `time_ms` of their limit.
-fn having_had(free: &BTreeMap<NodeIndex, u64>, time_ms: u64) -> Vec<NodeIndex> {
+fn nodes_that_used(free: &BTreeMap<NodeIndex, u64>, time_ms: u64) -> Vec<NodeIndex> {
     free.iter().filter(|(_, used_ms)| **used_ms >= time_ms).map(|(node, _)| *node).collect()
 }

@@ -71,7 +71,7 @@ impl Download {
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
                 (true, detail) => match record.evidence(&[Need::Streams]) {
                     Ok(evidence) => Ruling::passed(evidence, detail, Some(speeds.took_ms)),
-                    Err(lack) => record.at_end.then(|| Ruling::invalid_because(lack))?,
+                    Err(missing) => record.at_end.then(|| Ruling::invalid_because(missing))?,
                 },
                 (false, detail) => Ruling::late(
                     record,

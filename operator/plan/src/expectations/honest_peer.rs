@@ -70,8 +70,8 @@ impl HonestPeer {
             // absent or delayed.
             if was_away && !record.is_suspended(*node) {
                 let from_ms = *since_ms.get_or_insert(record.last_step_ms);
-                let lacked_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
-                self.longest_ms = self.longest_ms.max(Some(lacked_ms));
+                let peerless_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
+                self.longest_ms = self.longest_ms.max(Some(peerless_ms));
                 self.unseen.add(*node, record.step());
             }
             let has_one = observed
@@ -95,10 +95,10 @@ impl HonestPeer {
             } else if since_ms.is_some() {
                 self.pauses.add(*node, record.step());
             }
-            let lacked_ms = self.pauses.counted_ms(*node, Span::new(since_ms.unwrap_or(now_ms), now_ms));
-            self.longest_ms = self.longest_ms.max(Some(lacked_ms));
+            let peerless_ms = self.pauses.counted_ms(*node, Span::new(since_ms.unwrap_or(now_ms), now_ms));
+            self.longest_ms = self.longest_ms.max(Some(peerless_ms));
             if let Some(lag_ms) = self.lags_ms.get(node) {
-                self.longest_with_lag_ms = self.longest_with_lag_ms.max(lacked_ms + lag_ms);
+                self.longest_with_lag_ms = self.longest_with_lag_ms.max(peerless_ms + lag_ms);
             }
         }
     }
@@ -116,31 +116,31 @@ impl HonestPeer {
 
     /// Returns the nodes that are not seen with an honest peer now, each with the period that this has
     /// lasted.
-    fn lacking(&self, now_ms: u64) -> impl Iterator<Item = (NodeIndex, Span)> {
+    fn without_peer(&self, now_ms: u64) -> impl Iterator<Item = (NodeIndex, Span)> {
         self.nodes.iter().filter_map(move |&(node, since_ms)| Some((node, Span::new(since_ms?, now_ms))))
     }
 
     /// Returns the miss, if any, of the node that was observed without a peer for the longest time.
     fn missed(&self, record: &Record<'_>) -> Option<Ruling> {
-        let observed = self.lacking(record.now_ms).map(|(node, span)| {
+        let observed = self.without_peer(record.now_ms).map(|(node, span)| {
             // A peer may have come and gone in a long gap.
             let gap_end_ms = self.unseen.end_of_last_longer_than(node, GAP_MS).unwrap_or(0);
             let window = Span::new(span.from_ms.max(gap_end_ms), span.to_ms);
             let unseen_ms = window.lasts_ms() - self.unseen.counted_ms(node, window);
             (node, window, self.pauses.counted_ms(node, window).saturating_sub(unseen_ms))
         });
-        let (node, window, lacked_ms) = observed.min_by_key(|(.., lacked_ms)| Reverse(*lacked_ms))?;
-        let by_ms = lacked_ms.checked_sub(self.within_ms).filter(|by_ms| *by_ms > 0)?;
+        let (node, window, peerless_ms) = observed.min_by_key(|(.., peerless_ms)| Reverse(*peerless_ms))?;
+        let by_ms = peerless_ms.checked_sub(self.within_ms).filter(|by_ms| *by_ms > 0)?;
         let detail =
-            format!("{} had no honest outbound peer for {}", record.nodes.name(node), seconds(lacked_ms));
+            format!("{} had no honest outbound peer for {}", record.nodes.name(node), seconds(peerless_ms));
         let delay = Delay::new(record, window, by_ms).awaiting_chain(record, self.within_ms, true);
-        Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(lacked_ms)))
+        Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(peerless_ms)))
     }
 
     /// Returns an Invalid ruling if a node's limit has expired and its stream is disconnected, or if netsplit
     /// is still being delayed long after the limit.
     fn not_watched(&self, record: &Record<'_>) -> Option<Ruling> {
-        let (node, window) = self.lacking(record.now_ms).find(|(node, window)| {
+        let (node, window) = self.without_peer(record.now_ms).find(|(node, window)| {
             let is_given_up = record.step().lasts_ms() > STEP_GAP_MS
                 && window.lasts_ms() > 2 * self.within_ms + UNWATCHED_MS;
             (is_given_up || is_disconnected(&record.nodes.list[*node]))

@@ -28,7 +28,7 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
     let mut by_ms = 0;
     let mut largest_ms = 0;
     let mut goes_on = false;
-    let mut is_missed_before_closing = false;
+    let mut is_missed_before_audit = false;
     for (_, share, limit) in limits.given() {
         let limit_ms = limit.as_millis() as u64;
         let allowed = (1.0 - share) * all;
@@ -39,12 +39,12 @@ fn delay(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Delay 
         by_ms = worst_ms.saturating_sub(limit_ms).max(by_ms);
         largest_ms = limit_ms.max(largest_ms);
         goes_on |= window.unfinished() as f64 > allowed;
-        let slow_before_closing = window.slower_than(limit_ms) - window.stragglers_slower_than(limit_ms);
-        is_missed_before_closing |= slow_before_closing as f64 > allowed;
+        let slow_before_audit = window.slower_than(limit_ms) - window.stragglers_slower_than(limit_ms);
+        is_missed_before_audit |= slow_before_audit as f64 > allowed;
     }
     // The limits of the last transfers expire after the final audit has begun, so an overload can still delay
     // them then.
-    let extension_ms = if is_missed_before_closing { 0 } else { largest_ms };
+    let extension_ms = if is_missed_before_audit { 0 } else { largest_ms };
     let span = Span::new(window.span.from_ms, (window.span.to_ms + extension_ms).min(record.now_ms));
     // Reading blocks late cannot explain a transfer that was refused or lost.
     let is_finite = limits.given().all(|(_, share, _)| window.latency_ms(share).is_some());
@@ -59,7 +59,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     }
     let window = match record.load.window() {
         Ok(window) => window,
-        Err(lack) => return Some(Ruling::invalid_because(lack)),
+        Err(missing) => return Some(Ruling::invalid_because(missing)),
     };
     let missed = |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), reason, detail));
     if window.measured() == 0 && window.offered <= window.refused_under_faults {

@@ -25,7 +25,7 @@ use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    agreement::{fork_story, fork_text},
+    agreement::{fork_context, fork_text},
     checks::{Check, Turn},
     validity::states_text,
 };
@@ -342,12 +342,12 @@ impl Judge {
 
     /// Returns whether this is a safety expectation, whose violation fails the run at once and in every
     /// phase.
-    pub fn is_of_safety(&self) -> bool {
+    pub fn is_safety_property(&self) -> bool {
         matches!(self.rule, Rule::Agreement | Rule::Validity)
     }
 
     /// Returns whether this is the `latency` expectation.
-    pub fn is_of_latency(&self) -> bool {
+    pub fn is_latency(&self) -> bool {
         matches!(self.rule, Rule::Latency(_))
     }
 

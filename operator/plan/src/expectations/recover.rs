@@ -16,7 +16,7 @@ use crate::experiment::{
     Reason,
     evidence::Need,
     is_default,
-    limits::{CLOSING_MS, REPORT_GRACE_MS, UNWATCHED_MS},
+    limits::{FINAL_AUDIT_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
     read_lag::LaggedBlock,
@@ -54,7 +54,7 @@ pub(super) struct Recover {
 
 /// One honest node's recovery.
 #[derive(Clone, Copy)]
-struct Comeback {
+struct Recovery {
     node: NodeIndex,
     /// The time that the node has to recover.
     window: Span,
@@ -63,7 +63,7 @@ struct Comeback {
     took_ms: Option<u64>,
 }
 
-impl Comeback {
+impl Recovery {
     fn is_in_time(self) -> bool {
         self.back_ms.is_some_and(|back_ms| back_ms <= self.window.to_ms)
     }
@@ -154,33 +154,33 @@ impl Recover {
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         let healed_ms = record.faults[self.fault].healed_at_ms?;
-        let comeback = |(node, _)| {
+        let recovery = |(node, _)| {
             let back_ms: Option<u64> = self.back_ms[node];
-            Comeback {
+            Recovery {
                 node,
                 window: self.pauses.window(node, healed_ms, self.within_ms),
                 back_ms,
                 took_ms: back_ms.map(|back_ms| self.pauses.counted_ms(node, Span::new(healed_ms, back_ms))),
             }
         };
-        let all: Vec<Comeback> = record.honest().map(comeback).collect();
-        let left: Vec<Comeback> = all.iter().copied().filter(|one| !one.is_in_time()).collect();
+        let all: Vec<Recovery> = record.honest().map(recovery).collect();
+        let left: Vec<Recovery> = all.iter().copied().filter(|one| !one.is_in_time()).collect();
         if left.is_empty() {
             return self.passed(record, &all, healed_ms);
         }
-        let is_due = |one: &Comeback| {
+        let is_due = |one: &Recovery| {
             let limit_ms = one.window.to_ms;
             one.back_ms.is_some()
                 || (record.now_ms >= limit_ms + REPORT_GRACE_MS && !record.awaits_poll(one.node, limit_ms))
         };
-        let due: Vec<Comeback> = left.into_iter().filter(is_due).collect();
+        let due: Vec<Recovery> = left.into_iter().filter(is_due).collect();
         self.missed(record, &due, healed_ms)
     }
 
-    fn passed(&self, record: &Record<'_>, all: &[Comeback], healed_ms: u64) -> Option<Ruling> {
+    fn passed(&self, record: &Record<'_>, all: &[Recovery], healed_ms: u64) -> Option<Ruling> {
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Heal(self.fault)]).ok()?;
         // A block that may be from before the heal proves nothing, so each node needs a higher one in time.
-        let is_in_doubt = |one: &&Comeback| {
+        let is_in_doubt = |one: &&Recovery| {
             self.past_lagged_ms.get(&one.node).is_none_or(|at_ms| *at_ms > one.window.to_ms)
         };
         if let Some(block) = self.lagged.filter(|block| Some(block.height) > self.target)
@@ -207,26 +207,26 @@ impl Recover {
     }
 
     /// Returns the ruling for the nodes in `due`, whose limits have expired.
-    fn missed(&self, record: &Record<'_>, due: &[Comeback], healed_ms: u64) -> Option<Ruling> {
-        let node = |one: &Comeback| &record.nodes.list[one.node];
+    fn missed(&self, record: &Record<'_>, due: &[Recovery], healed_ms: u64) -> Option<Ruling> {
+        let node = |one: &Recovery| &record.nodes.list[one.node];
         // If a node was not watched, neither its silence nor the arrival time of its reports counts.
-        let is_disconnected = |one: &Comeback| {
+        let is_disconnected = |one: &Recovery| {
             !(node(one).is_watched() || node(one).is_known_down() || record.is_suspended(one.node))
         };
-        let had_gap = |one: &Comeback| {
+        let had_gap = |one: &Recovery| {
             record.gaps.nodes(Span::new(healed_ms, one.window.to_ms)).any(|other| other == one.node)
         };
         // A gap hides when a node got its block. It cannot hide that the node still has none long afterwards.
-        let has_caught_up = |one: &Comeback| {
+        let has_caught_up = |one: &Recovery| {
             record.now_ms >= one.window.to_ms + UNWATCHED_MS
                 && node(one).backlog.is_none()
                 && record.gaps.nodes(record.lately()).all(|other| other != one.node)
         };
-        let is_unsure = |one: &Comeback| match one.back_ms {
+        let is_unsure = |one: &Recovery| match one.back_ms {
             Some(_) => had_gap(one),
             None => is_disconnected(one) || (had_gap(one) && !has_caught_up(one)),
         };
-        let (unsure, sure): (Vec<Comeback>, Vec<Comeback>) = due.iter().copied().partition(is_unsure);
+        let (unsure, sure): (Vec<Recovery>, Vec<Recovery>) = due.iter().copied().partition(is_unsure);
         let Some(worst) = sure.iter().max_by_key(|one| one.took_ms.unwrap_or(u64::MAX)) else {
             let is_given_up = unsure.iter().any(|one| record.now_ms >= one.window.to_ms + UNWATCHED_MS);
             let nodes: Vec<_> = unsure.iter().map(node).collect();
@@ -241,7 +241,7 @@ impl Recover {
         let detail = if let Some(took_ms) = worst.took_ms {
             format!("{} finalized a new block only {} after {since}", node(worst).name, seconds(took_ms))
         } else {
-            let name = |one: &Comeback| {
+            let name = |one: &Recovery| {
                 if node(one).up {
                     node(one).name.clone()
                 } else {
@@ -257,11 +257,11 @@ impl Recover {
 
     /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one
     /// that still has time.
-    fn delay(&self, record: &Record<'_>, worst: &Comeback, healed_ms: u64) -> Delay {
+    fn delay(&self, record: &Record<'_>, worst: &Recovery, healed_ms: u64) -> Delay {
         let so_far_ms = self.pauses.counted_ms(worst.node, Span::new(healed_ms, record.now_ms));
         let by_ms = worst.took_ms.unwrap_or(so_far_ms).saturating_sub(self.within_ms);
         let awaited = || record.honest().filter(|(index, _)| self.back_ms[*index].is_none());
-        let lately_ms = record.now_ms.saturating_sub(CLOSING_MS);
+        let lately_ms = record.now_ms.saturating_sub(FINAL_AUDIT_MS);
         Delay {
             awaited: awaited().map(|(index, _)| index).collect(),
             limit_ms: self.within_ms,

@@ -80,7 +80,7 @@ impl Ruling {
     /// Returns a Failed ruling, or an Invalid one if there is an excuse.
     pub fn failed_unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
         match excuse {
-            Some(_) => Self::invalid_because(Problem::new(reason, detail).unless(excuse)),
+            Some(_) => Self::invalid_because(Problem::new(reason, detail).with_excuse(excuse)),
             None => Self::failed(reason, detail),
         }
     }

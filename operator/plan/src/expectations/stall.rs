@@ -114,7 +114,7 @@ impl Seen {
     fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
         if !self.could_go_on(record) {
             let text = "faults held every node, or others left no quorum: the silence proves no stall";
-            return Some(unless_away(record, fault, Problem::new(Reason::AllNodesHeld, text)));
+            return Some(with_operator_gap(record, fault, Problem::new(Reason::AllNodesHeld, text)));
         }
         let exited = || {
             let is_before_heal = |at_ms: u64| (record.zero_ms..=fault.to_ms).contains(&at_ms);
@@ -137,7 +137,7 @@ impl Seen {
                 return Some(Problem::new(Reason::NodeNotWatched, text));
             }
             let text = format!("{name} did not answer, which may have stopped the chain");
-            Some(Problem::new(Reason::NodeNotWatched, text).unless(record.invalidating_cause(during)))
+            Some(Problem::new(Reason::NodeNotWatched, text).with_excuse(record.invalidating_cause(during)))
         };
         let hidden = || {
             let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_suspended)?.0);
@@ -251,8 +251,8 @@ fn may_poll_earlier_block(record: &Record<'_>, heal_ms: u64) -> bool {
 
 /// Adds to `doubt` a gap without an operator, if there was one during `span`. In such a gap, blocks and the
 /// ends of other faults are seen late.
-fn unless_away(record: &Record<'_>, span: Span, doubt: Problem) -> Problem {
-    doubt.unless(record.gaps.of_run(span).map(|gap| record.not_driven(gap)))
+fn with_operator_gap(record: &Record<'_>, span: Span, doubt: Problem) -> Problem {
+    doubt.with_excuse(record.gaps.of_run(span).map(|gap| record.not_driven(gap)))
 }
 
 impl Stall {
@@ -316,7 +316,7 @@ impl Stall {
 
     /// Returns the highest block if the chain made more blocks under the proven fault than a slow host can
     /// have delayed.
-    fn went_on(&self, fault: &FaultState) -> Option<Offence> {
+    fn kept_finalizing(&self, fault: &FaultState) -> Option<Offence> {
         let seen = self.seen.as_ref()?;
         let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
         let highest_in_flight = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
@@ -379,7 +379,7 @@ impl Stall {
             // A slow host delays a few blocks. Only the end of the fault shows whether more of them follow.
             if record.invalidating_cause(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded)
             {
-                if let Some(later) = self.went_on(fault) {
+                if let Some(later) = self.kept_finalizing(fault) {
                     return Some(Ruling::failed(Reason::NotStalled, detail(later)).measured(measured_ms));
                 }
                 reported_ms?;
@@ -400,7 +400,7 @@ impl Stall {
                 format!("the chain had stopped {silent} before the fault: the silence proves no stall");
             let requested_ms = fault.requested_at_ms.unwrap_or(applied_ms);
             let silence = Span::new(requested_ms.saturating_sub(seen.silent_before_ms), requested_ms);
-            return Some(Ruling::invalid_because(unless_away(
+            return Some(Ruling::invalid_because(with_operator_gap(
                 record,
                 silence,
                 Problem::new(Reason::NoProgressInBaseline, text),
@@ -411,7 +411,7 @@ impl Stall {
             Ok(_) if record.has_backlog_before(heal_ms) && !is_given_up => return None,
             Ok(_) if may_poll_earlier_block(record, heal_ms) && !is_given_up => return None,
             Ok(evidence) => evidence,
-            Err(lack) => return is_given_up.then(|| Ruling::invalid_because(lack)),
+            Err(missing) => return is_given_up.then(|| Ruling::invalid_because(missing)),
         };
         if let Some((_, node)) = seen.untimed.filter(|(height, _)| *height > seen.allowed_height) {
             return Some(Ruling::invalid_because(record.untimed(node)));
@@ -424,7 +424,11 @@ impl Stall {
         if let Some(doubt) =
             self.too_short(record, silence, if was_blocked { seen.free_ms } else { silent_ms })
         {
-            return Some(Ruling::invalid_because(unless_away(record, Span::new(applied_ms, heal_ms), doubt)));
+            return Some(Ruling::invalid_because(with_operator_gap(
+                record,
+                Span::new(applied_ms, heal_ms),
+                doubt,
+            )));
         }
         if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {
             return Some(Ruling::invalid_because(

@@ -7,7 +7,7 @@ use super::{
 use crate::experiment::{
     Reason,
     evidence::Need,
-    limits::{CLOSING_FINALITIES, CLOSING_MS, STALE_LOAD_MS},
+    limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, STALE_LOAD_MS},
     load::Window,
     log::seconds,
     record::Record,
@@ -24,8 +24,7 @@ pub(super) fn text(at_least: u32) -> String {
 pub(super) fn can_end(record: &Record<'_>) -> bool {
     record.load.awaited_distance().is_none_or(|distance| {
         let waited_ms = record.now_ms.saturating_sub(record.final_audit.began_ms.unwrap_or(record.now_ms));
-        record.final_audit.gives_up(record)
-            && waited_ms > CLOSING_FINALITIES * distance * record.block_time_ms
+        record.final_audit.gives_up(record) && waited_ms > AUDIT_FINALITIES * distance * record.block_time_ms
     })
 }
 
@@ -66,7 +65,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     }
     let window = match record.load.window() {
         Ok(window) => window,
-        Err(lack) => return Some(Ruling::invalid_because(lack)),
+        Err(missing) => return Some(Ruling::invalid_because(missing)),
     };
     let at_least = f64::from(at_least);
     let rate = window.per_second(window.committed);
@@ -114,7 +113,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
         // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never
         // come.
         let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));
-        let lately_ms = record.now_ms.saturating_sub(CLOSING_MS.max(record.finality_ms()));
+        let lately_ms = record.now_ms.saturating_sub(FINAL_AUDIT_MS.max(record.finality_ms()));
         let delay = Delay {
             hindrance: record.load.has_finalized_straggler_since(lately_ms).then_some(CATCHING_UP),
             ..delay(record, &window, rate / at_least, goes_on)

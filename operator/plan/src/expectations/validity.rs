@@ -18,7 +18,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
             let detail = format!("{compared} states compared, to height {}", record.nodes.height);
             Ruling::passed_with(record, &[Need::Blocks], detail, None)
         }
-        Err(lack) => Ruling::invalid_because(lack),
+        Err(missing) => Ruling::invalid_because(missing),
     })
 }
 

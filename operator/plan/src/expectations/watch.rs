@@ -26,7 +26,7 @@ pub(super) struct OpenMiss {
 
 impl OpenMiss {
     fn excused(&self) -> Problem {
-        self.miss.clone().unless(Some(self.overload.clone()))
+        self.miss.clone().with_excuse(Some(self.overload.clone()))
     }
 }
 

@@ -28,7 +28,7 @@ impl Acceptance {
         };
     }
 
-    pub fn lack(&self) -> Option<Problem> {
+    pub fn missing_evidence(&self) -> Option<Problem> {
         let Self::Awaited(Accepted { most_frequent_error, .. }) = self else { return None };
         let error = most_frequent_error.as_ref().map(|error| format!("; most frequent error: {error}"));
         let text =

@@ -4,13 +4,13 @@ use netsplit_spec::MAIN_PROCESS;
 
 use super::{
     Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
-    ending::Troubles,
+    ending::EarlyProblems,
     faults::FaultState,
     finality::highest_head,
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{Books, NodeState, Suspension},
+    nodes::{NodeState, Suspension, Trackers},
     others::Others,
     span::Span,
 };
@@ -39,7 +39,7 @@ impl State {
             }
         }
         for (node, suspension) in suspensions.iter_mut().enumerate() {
-            suspension.stays_ended = self.faults.iter().any(|fault| fault.ends(node));
+            suspension.stays_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
         }
         // A run without expectations, such as a manual fault, continues whatever other links do.
         if !self.has_no_expectations() {
@@ -50,9 +50,12 @@ impl State {
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
         self.note_unseen(log.now_ms, observed, &suspensions);
-        let books =
-            Books { agreement: &mut self.agreement, validity: self.validity.as_mut(), gaps: &mut self.gaps };
-        let fresh = self.nodes.see(log, observed, &suspensions, books);
+        let trackers = Trackers {
+            agreement: &mut self.agreement,
+            validity: self.validity.as_mut(),
+            gaps: &mut self.gaps,
+        };
+        let fresh = self.nodes.see(log, observed, &suspensions, trackers);
         self.note_answers(log.now_ms);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
@@ -76,7 +79,7 @@ impl State {
         invalid.extend(self.without_effect());
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));
         let abort = interrupted.or_else(|| self.exceeded_abort(log.now_ms));
-        self.end_early(log, Troubles { spoiled: observed.spoiled.clone(), invalid, abort });
+        self.end_early(log, EarlyProblems { spoiled: observed.spoiled.clone(), invalid, abort });
         if self.ending.is_none() && !(self.phase == Phase::Pending && observed.is_preparing) {
             let phase_before = self.phase;
             self.move_on(log, height_before, observed);
@@ -114,14 +117,14 @@ impl State {
 
     /// Records the load. Call it at each step, starting with the one that ends the baseline.
     fn see_load(&mut self, now_ms: u64, observed: &Observed) {
-        let is_closing = self.closing.began_ms.is_some();
-        if let Some(load) = observed.load.as_ref().filter(|_| !is_closing) {
+        let is_auditing = self.closing.began_ms.is_some();
+        if let Some(load) = observed.load.as_ref().filter(|_| !is_auditing) {
             let affected = self.record(now_ms, false).affected();
             self.load.see_send_errors(now_ms, load, &self.nodes, &affected);
         }
         let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(now_ms));
-        self.load.see_silence(silent_ms, observed.load.as_ref(), is_closing);
-        self.load.see_heights(self.heights(observed), &observed.committed_by_height, is_closing);
+        self.load.see_silence(silent_ms, observed.load.as_ref(), is_auditing);
+        self.load.see_heights(self.heights(observed), &observed.committed_by_height, is_auditing);
         self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
     }
 
@@ -170,7 +173,7 @@ impl State {
         let others = || self.faults.iter().enumerate().filter(|(other, _)| *other != fault);
         let nodes = self.nodes.list.iter().enumerate();
         let is_awaited = |n: usize, node: &NodeState| {
-            !node.has_failed_to_return() && !others().any(|(_, other)| other.has(n))
+            !node.has_failed_to_return() && !others().any(|(_, other)| other.suspends_now(n))
         };
         nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
     }
@@ -178,7 +181,7 @@ impl State {
     fn suspension_of(&self, node: usize) -> Suspension {
         let suspending =
             || self.faults.iter().filter(|fault| fault.suspends(node)).filter_map(FaultState::process);
-        let is_ended = self.faults.iter().any(|fault| fault.ends(node));
+        let is_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
         // No sidecar makes blocks without the node's own process.
         let is_whole =
             suspending().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));

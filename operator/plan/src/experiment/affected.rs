@@ -45,8 +45,11 @@ impl State {
     }
 
     fn are_all_links_cut(&self, fault: usize) -> bool {
-        let cuts =
-            self.faults.iter().filter(|other| other.is_out()).filter_map(|other| other.plan.effect.cut());
+        let cuts = self
+            .faults
+            .iter()
+            .filter(|other| other.is_outstanding())
+            .filter_map(|other| other.plan.effect.cut());
         let cuts: Vec<&LinkSet> = cuts.flat_map(|cut| &cut.link_sets).collect();
         let link_sets = self.faults[fault].plan.effect.kind().link_sets();
         link_sets.iter().all(|set| {
@@ -60,8 +63,9 @@ impl State {
     }
 
     fn affects(&self, fault: usize, node: NodeIndex) -> bool {
-        let others = || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.has(node));
-        let is_ended = others().any(|(_, other)| other.ends(node));
+        let others =
+            || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.suspends_now(node));
+        let is_ended = others().any(|(_, other)| other.keeps_down(node));
         let is_suspended = others().next().is_some();
         let process = self.faults[fault].plan.effect.process();
         let name = |fault: &FaultState| {

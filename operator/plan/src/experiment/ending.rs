@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::evidence::{Evidence, Need};
 use super::exits::ExitEvent;
-use super::limits::{CLOSING_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
+use super::limits::{AUDIT_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
 use super::nodes::{Exit, NodeState};
 use super::proven_misses::unnoticed_ms;
@@ -12,7 +12,7 @@ use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
 use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
-use crate::expectations::{Judge, fork_story, fork_text, states_text};
+use crate::expectations::{Judge, fork_context, fork_text, states_text};
 
 /// The end of a run whose outcome is known, but whose faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,7 +36,7 @@ pub(super) enum End {
 }
 
 /// The problems that may end a run early.
-pub(super) struct Troubles {
+pub(super) struct EarlyProblems {
     /// A problem of the machine, after which nothing that the nodes do counts any more.
     pub spoiled: Option<Problem>,
     /// The faults or links that are not as configured.
@@ -59,7 +59,11 @@ impl State {
     }
 
     /// Ends the run early if nodes disagree, if a node has exited, or if there is a problem.
-    pub(super) fn end_early(&mut self, log: &mut Log, Troubles { spoiled, invalid, abort }: Troubles) {
+    pub(super) fn end_early(
+        &mut self,
+        log: &mut Log,
+        EarlyProblems { spoiled, invalid, abort }: EarlyProblems,
+    ) {
         // Only a problem of the machine excuses an exit. Any other problem, such as a failing load script,
         // may be a result of the exit.
         let has_exit = self.exits().next().is_some();
@@ -98,13 +102,13 @@ impl State {
             return;
         }
         if let Some(fork) = self.agreement.conflict() {
-            conflict.text.push_str(&fork_story(fork, &self.record(log.now_ms, false)));
+            conflict.text.push_str(&fork_context(fork, &self.record(log.now_ms, false)));
         }
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork just as they do in a partition.
         let depth = u64::from(self.finality.depth);
         let made =
-            Span::new(log.now_ms.saturating_sub(CLOSING_FINALITIES * depth * self.block_time_ms), log.now_ms);
+            Span::new(log.now_ms.saturating_sub(AUDIT_FINALITIES * depth * self.block_time_ms), log.now_ms);
         let is_mined_fork = depth > 0 && self.agreement.conflict().is_some();
         if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
             let text = format!("{overload}; {}", conflict.text);
@@ -118,7 +122,7 @@ impl State {
             return;
         }
         self.with_judges(log.now_ms, false, |judge, record| {
-            if judge.is_of_safety() {
+            if judge.is_safety_property() {
                 judge.judge(record);
             }
         });
@@ -253,7 +257,7 @@ impl State {
             _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),
             _ if !invalid.is_empty() => End::Invalid(invalid),
             Ok(evidence) => End::Passed(evidence),
-            Err(lack) => End::Invalid(vec![lack]),
+            Err(missing) => End::Invalid(vec![missing]),
         };
         self.end(end);
     }
@@ -273,8 +277,12 @@ impl State {
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
         let phase = ending.phase;
-        let out: Vec<&str> =
-            self.faults.iter().filter(|fault| fault.is_out()).map(|fault| fault.plan.id.as_str()).collect();
+        let out: Vec<&str> = self
+            .faults
+            .iter()
+            .filter(|fault| fault.is_outstanding())
+            .map(|fault| fault.plan.id.as_str())
+            .collect();
         if !out.is_empty() && ending.waited_ms <= PROOF_MS {
             return None;
         }

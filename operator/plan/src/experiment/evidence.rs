@@ -40,10 +40,10 @@ pub(crate) enum Need {
 impl Record<'_> {
     /// Checks that all of `needs` are met, and otherwise returns the first one that is missing as a problem.
     pub fn evidence(&self, needs: &[Need]) -> Result<Evidence, Problem> {
-        needs.iter().find_map(|need| self.lack(*need)).map_or(Ok(Evidence(())), Err)
+        needs.iter().find_map(|need| self.missing_evidence(*need)).map_or(Ok(Evidence(())), Err)
     }
 
-    fn lack(&self, need: Need) -> Option<Problem> {
+    fn missing_evidence(&self, need: Need) -> Option<Problem> {
         let id = |fault: usize| &self.faults[fault].plan.id;
         match need {
             Need::Proof(fault) => (!self.faults[fault].was_proven()).then(|| {
@@ -65,13 +65,13 @@ impl Record<'_> {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
                 Some(self.not_driven(gap))
             }
-            Need::CaughtUp => self.laggards.lack(self),
-            Need::Load => self.acceptance.lack(),
-            Need::Blocks => self.lack(Need::Streams).or_else(|| self.lack_of_blocks()),
+            Need::CaughtUp => self.laggards.missing_evidence(self),
+            Need::Load => self.acceptance.missing_evidence(),
+            Need::Blocks => self.missing_evidence(Need::Streams).or_else(|| self.missing_blocks()),
         }
     }
 
-    fn lack_of_blocks(&self) -> Option<Problem> {
+    fn missing_blocks(&self) -> Option<Problem> {
         let needed = self.final_audit.needed_height;
         // An exit fails the run unless it is allowed, and then the node makes no more blocks.
         let running = || self.honest().filter(|(_, node)| !node.is_known_down());
@@ -111,6 +111,6 @@ impl Record<'_> {
     /// one, because a starved or paused node looks like one that hangs, but needs a different fix.
     fn unanswered(&self, text: String, window: Span) -> Problem {
         let excuse = self.invalidating_cause(window).filter(|excuse| excuse.reason != Reason::RunNotWatched);
-        Problem::new(Reason::NodeNotWatched, text).unless(excuse)
+        Problem::new(Reason::NodeNotWatched, text).with_excuse(excuse)
     }
 }

@@ -190,7 +190,7 @@ impl FaultState {
     }
 
     /// Returns whether the fault [suspends](Self::suspends) this node in a way that leaves it no process.
-    pub(crate) fn ends(&self, node: NodeIndex) -> bool {
+    pub(crate) fn keeps_down(&self, node: NodeIndex) -> bool {
         self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
@@ -203,7 +203,7 @@ impl FaultState {
     }
 
     /// Returns whether the fault was requested, and is not known to be healed.
-    pub(crate) fn is_out(&self) -> bool {
+    pub(crate) fn is_outstanding(&self) -> bool {
         self.requested_at_ms.is_some() && self.healed_at_ms.is_none()
     }
 
@@ -214,8 +214,8 @@ impl FaultState {
     }
 
     /// Returns whether the fault suspends this node now, as far as is known.
-    pub(crate) fn has(&self, node: NodeIndex) -> bool {
-        self.is_out() && self.process().is_some_and(|process| process.nodes.contains(&node))
+    pub(crate) fn suspends_now(&self, node: NodeIndex) -> bool {
+        self.is_outstanding() && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
     pub(crate) fn is_active(&self) -> bool {
@@ -456,7 +456,7 @@ impl FaultState {
     /// Sends the action whose effect has not been observed yet, and repeats it every [`REPEAT_MS`].
     pub(crate) fn act(&mut self, log: &mut Log) {
         let again = std::mem::take(&mut self.again);
-        if !self.is_out() {
+        if !self.is_outstanding() {
             return;
         }
         let now_ms = log.now_ms;

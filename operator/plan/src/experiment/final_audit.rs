@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     agreement::Agreement,
-    limits::{CLOSING_FINALITIES, CLOSING_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
+    limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
     nodes::Nodes,
     observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
@@ -78,8 +78,8 @@ impl FinalAudit {
         nodes: &Nodes,
         agreement: &mut Agreement,
     ) {
-        let is_closing = self.began_ms.is_some();
-        if is_closing {
+        let is_auditing = self.began_ms.is_some();
+        if is_auditing {
             self.waited_ms += watched_ms;
         }
         let Some(audit) = audit else { return };
@@ -95,7 +95,7 @@ impl FinalAudit {
                     Some(problem) => self.rewritten = self.rewritten.take().or(Some(problem)),
                 }
             }
-            if is_closing {
+            if is_auditing {
                 self.audited.push(answer.map(|answer| answer.final_height));
             }
         }
@@ -114,11 +114,12 @@ impl FinalAudit {
     pub fn gives_up(&self, record: &Record<'_>) -> bool {
         let catches_up = record.nodes.height >= self.needed_height
             && record.honest().any(|(_, node)| {
-                let has_advanced = node.last_final_at_ms.is_some_and(|at| at + CLOSING_MS > record.now_ms);
+                let has_advanced =
+                    node.last_final_at_ms.is_some_and(|at| at + FINAL_AUDIT_MS > record.now_ms);
                 node.height < self.needed_height && has_advanced
             });
         let reading_ms = if self.is_audited() { 0 } else { HISTORY_MS };
-        self.waited_ms > CLOSING_MS.max(CLOSING_FINALITIES * self.finality_ms(record)) + reading_ms
+        self.waited_ms > FINAL_AUDIT_MS.max(AUDIT_FINALITIES * self.finality_ms(record)) + reading_ms
             && !catches_up
     }
 

@@ -6,7 +6,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    limits::{CLOSING_FINALITIES, CLOSING_MS},
+    limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS},
     log::{listed, seconds},
     observed::Observed,
     reason::{Problem, Reason},
@@ -81,22 +81,22 @@ impl Laggards {
 
     /// Returns whether a node is behind, but has not been stuck for long enough to count as stopped.
     pub fn may_catch_up(&self, record: &Record<'_>, limit_ms: u64) -> bool {
-        self.0.values().any(|laggard| laggard.still_ms <= patience_ms(record, limit_ms))
+        self.0.values().any(|laggard| laggard.still_ms <= stop_threshold_ms(record, limit_ms))
     }
 
     /// Returns the nodes that count as stopped for an expectation with this limit. Returns `None` if another
     /// node that was down may be the cause.
     pub fn stopped(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
-        self.standing_still(record, limit_ms).filter(|_| self.down_node().is_none())
+        self.stuck_nodes(record, limit_ms).filter(|_| self.down_node().is_none())
     }
 
     fn down_node(&self) -> Option<NodeIndex> {
         self.0.values().find_map(|laggard| laggard.down_node)
     }
 
-    fn standing_still(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
+    fn stuck_nodes(&self, record: &Record<'_>, limit_ms: u64) -> Option<Stopped> {
         let stopped =
-            || self.0.iter().filter(|(_, laggard)| laggard.still_ms > patience_ms(record, limit_ms));
+            || self.0.iter().filter(|(_, laggard)| laggard.still_ms > stop_threshold_ms(record, limit_ms));
         let still_ms = stopped().map(|(_, laggard)| laggard.still_ms).min()?;
         let names =
             stopped().map(|(node, laggard)| format!("{} at {}", record.nodes.name(*node), laggard.height));
@@ -110,11 +110,11 @@ impl Laggards {
             nodes: stopped().map(|(node, _)| *node).collect(),
             text,
             window: Span::new(record.now_ms.saturating_sub(still_ms), record.now_ms),
-            by_ms: still_ms - patience_ms(record, limit_ms),
+            by_ms: still_ms - stop_threshold_ms(record, limit_ms),
         })
     }
 
-    pub fn lack(&self, record: &Record<'_>) -> Option<Problem> {
+    pub fn missing_evidence(&self, record: &Record<'_>) -> Option<Problem> {
         let (node, Laggard { height, .. }) = self.0.first_key_value()?;
         let behind = || {
             format!(
@@ -123,7 +123,7 @@ impl Laggards {
                 record.final_audit.final_height
             )
         };
-        let mut text = self.standing_still(record, 0).map_or_else(behind, |stopped| stopped.text);
+        let mut text = self.stuck_nodes(record, 0).map_or_else(behind, |stopped| stopped.text);
         if let Some(down) = self.down_node().map(|node| record.nodes.name(node)) {
             text = format!("{text}; {down} was down, which may be the cause");
         }
@@ -133,6 +133,6 @@ impl Laggards {
 
 /// Returns how long a node may go without a new block before it counts as stopped. The time to finality is
 /// the usual pause, plus the finality depth on a mined chain, whose individual pauses vary too much.
-fn patience_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
-    CLOSING_MS.max(limit_ms).max(CLOSING_FINALITIES * record.finality_ms())
+fn stop_threshold_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
+    FINAL_AUDIT_MS.max(limit_ms).max(AUDIT_FINALITIES * record.finality_ms())
 }

@@ -9,7 +9,7 @@ pub const PROOF_MS: u64 = 5_000;
 pub const MEASURE_LINK_MS: u64 = 35;
 /// The time that nodes have to shut down gracefully, which is added to [`PROOF_MS`] for a `restart`. Sidecars
 /// and a longer `gracePeriod` extend it.
-pub const ORDERLY_MS: u64 = 5_000;
+pub const SHUTDOWN_MS: u64 = 5_000;
 /// The time added to [`PROOF_MS`] for an `upgrade` that may need another image, which a machine has to pull.
 pub const PULL_MS: u64 = 300_000;
 /// A shutdown that ends later than this after the planned start of its fault postpones the next repeat.
@@ -76,10 +76,10 @@ pub const MEASUREMENT_AGE_MS: u64 = 2_000;
 /// A problem of the links or of a machine may exist for this long before it is noticed.
 pub const UNNOTICED_MS: u64 = 5_000;
 /// The final audit waits for blocks for this many times the usual time to finality, and at least for
-/// [`CLOSING_MS`].
-pub const CLOSING_FINALITIES: u64 = 3;
+/// [`FINAL_AUDIT_MS`].
+pub const AUDIT_FINALITIES: u64 = 3;
 /// The minimum time that the final audit allows for missing blocks to arrive.
-pub const CLOSING_MS: u64 = 10_000;
+pub const FINAL_AUDIT_MS: u64 = 10_000;
 /// The time that the first audit has to read each node's final blocks again.
 pub const HISTORY_MS: u64 = 60_000;
 

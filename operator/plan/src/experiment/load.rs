@@ -157,9 +157,9 @@ impl LoadSeen {
 
     /// Attributes unsent transfers to the chain's pauses. Call it at each step, before [`Self::see`].
     /// `silent_ms` is the age of the chain's last block.
-    pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_closing: bool) {
+    pub fn see_silence(&mut self, silent_ms: u64, seen: Option<&LoadObserved>, is_auditing: bool) {
         let (Some((_, before)), Some(seen)) = (&self.last, seen) else { return };
-        if !is_closing {
+        if !is_auditing {
             self.unsent.in_open_pause += seen.not_sent.saturating_sub(before.not_sent);
         }
         if silent_ms < self.unsent.open_ms {
@@ -169,12 +169,12 @@ impl LoadSeen {
     }
 
     /// Records the chain's heights. Call it at each step, before [`Self::see`].
-    pub(super) fn see_heights(&mut self, heights: Heights, counts: &[CommittedAt], is_closing: bool) {
+    pub(super) fn see_heights(&mut self, heights: Heights, counts: &[CommittedAt], is_auditing: bool) {
         if self.first.is_none() {
             self.made_blocks = MadeBlocks::begin(heights, counts);
         }
         if let Some(made) = &mut self.made_blocks {
-            made.see(heights, counts, is_closing);
+            made.see(heights, counts, is_auditing);
         }
     }
 
@@ -183,8 +183,8 @@ impl LoadSeen {
         self.made_blocks.as_ref().filter(|_| !self.is_broken)?.awaited_distance()
     }
 
-    /// Records one observation of the load. `closing_ms` is the time at which the final audit began.
-    pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, closing_ms: Option<u64>) {
+    /// Records one observation of the load. `audit_ms` is the time at which the final audit began.
+    pub fn see(&mut self, now_ms: u64, seen: Option<&LoadObserved>, audit_ms: Option<u64>) {
         let Some(seen) = seen else {
             self.is_broken |= self.first.is_some();
             return;
@@ -193,13 +193,13 @@ impl LoadSeen {
         self.is_broken |=
             before.is_some_and(|before| seen.committed < before.committed || seen.offered < before.offered);
         let longest_ms = self.longest_ms(now_ms);
-        let least_ms = closing_ms.map_or(0, |closing_ms| now_ms.saturating_sub(closing_ms + STALE_LOAD_MS));
+        let least_ms = audit_ms.map_or(0, |audit_ms| now_ms.saturating_sub(audit_ms + STALE_LOAD_MS));
         if before.is_some() {
             let new = seen.lost.since(&self.lost.seen).unwrap_or_default();
             self.lost.count += new.at_least_ms(least_ms).at_most_ms(longest_ms).total();
         }
         self.lost.seen.clone_from(&seen.lost);
-        let (Some(_), Some(before)) = (closing_ms, before) else {
+        let (Some(_), Some(before)) = (audit_ms, before) else {
             let new = before.and_then(|before| seen.latencies.since(&before.latencies)).unwrap_or_default();
             self.earlier.add(&new.above_ms(longest_ms));
             self.first.get_or_insert_with(|| (now_ms, seen.clone()));
@@ -226,16 +226,16 @@ impl LoadSeen {
             None => self.is_broken = true,
         }
         stragglers.seen.clone_from(&seen.latencies);
-        let before_closing = |ages: &LatencyHistogram| ages.at_least_ms(least_ms).at_most_ms(longest_ms);
-        stragglers.waiting = before_closing(&seen.waiting);
+        let before_audit = |ages: &LatencyHistogram| ages.at_least_ms(least_ms).at_most_ms(longest_ms);
+        stragglers.waiting = before_audit(&seen.waiting);
         if stragglers.open_calls > 0 {
             let revealed = seen.final_before_answer.since(&stragglers.seen_answers).unwrap_or_default();
             stragglers.undated.add(&revealed.below_ms(least_ms));
         }
         stragglers.seen_answers.clone_from(&seen.final_before_answer);
-        stragglers.open_calls = before_closing(&seen.open_calls).total();
+        stragglers.open_calls = before_audit(&seen.open_calls).total();
         let failures = seen.slow_failures.since(&stragglers.seen_failures).unwrap_or_default();
-        stragglers.failed_calls += before_closing(&failures).total();
+        stragglers.failed_calls += before_audit(&failures).total();
         stragglers.seen_failures.clone_from(&seen.slow_failures);
     }
 

@@ -52,8 +52,8 @@ impl MadeBlocks {
         })
     }
 
-    pub fn see(&mut self, heights: Heights, counts: &[CommittedAt], is_closing: bool) {
-        if is_closing && self.last.is_none() {
+    pub fn see(&mut self, heights: Heights, counts: &[CommittedAt], is_auditing: bool) {
+        if is_auditing && self.last.is_none() {
             // If finality has fallen far behind, a late step must not make up for that.
             let highest = heights.final_height.saturating_add(self.usual_distance.saturating_mul(2));
             self.last = Some(Mark { height: heights.head.min(highest), committed: None });

@@ -163,7 +163,7 @@ pub(crate) struct Suspension {
 }
 
 /// The trackers to which the nodes' reports are added.
-pub(crate) struct Books<'a> {
+pub(crate) struct Trackers<'a> {
     pub agreement: &'a mut Agreement,
     pub validity: Option<&'a mut Validity>,
     pub gaps: &'a mut Gaps,
@@ -196,9 +196,9 @@ impl Nodes {
         log: &mut Log,
         observed: &Observed,
         suspensions: &[Suspension],
-        books: Books<'_>,
+        trackers: Trackers<'_>,
     ) -> Vec<Fresh> {
-        let Books { agreement, mut validity, gaps } = books;
+        let Trackers { agreement, mut validity, gaps } = trackers;
         let gone = NodeObserved::default();
         let mut fresh = Vec::new();
         self.read_lags.see(log.now_ms, &observed.host);
@@ -327,7 +327,7 @@ impl NodeState {
     fn see_return(&mut self, log: &mut Log, seen: &NodeObserved) {
         if seen.is_kept_down {
             self.restarts_when_kept_down = self.restarts_when_kept_down.max(Some(seen.restarts));
-        } else if (seen.up && self.ended.is_none()) || self.is_restarted_by_hand(seen) {
+        } else if (seen.up && self.ended.is_none()) || self.is_restarted_manually(seen) {
             self.restarts_when_kept_down = None;
         } else if let Some(how) = seen.ending.as_ref().filter(|_| !seen.up)
             && self.restarts_when_kept_down.is_some_and(|before| seen.restarts > before)
@@ -344,7 +344,7 @@ impl NodeState {
     }
 
     /// Returns whether a user has asked for the node's restart since the last step.
-    pub fn is_restarted_by_hand(&self, seen: &NodeObserved) -> bool {
+    pub fn is_restarted_manually(&self, seen: &NodeObserved) -> bool {
         self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
     }
 
@@ -391,7 +391,7 @@ impl NodeState {
         self.see_return(log, seen);
         let restarted = self.has_restarted(seen);
         let went = self.up && !seen.up;
-        let is_asked_by_others = seen.is_kept_down || self.is_restarted_by_hand(seen);
+        let is_asked_by_others = seen.is_kept_down || self.is_restarted_manually(seen);
         self.restarts_by_hand = Some(seen.restarts_by_hand);
         let is_asked = is_ended || is_asked_by_others;
         if is_asked || restarted || !seen.up {

@@ -30,10 +30,10 @@ impl Others {
     pub fn see(&mut self, log: &mut Log, started_ms: u64, faults: &[OtherFault]) {
         for fault in faults.iter().filter(|fault| fault.applied_at_ms >= started_ms) {
             let span = Span::new(fault.applied_at_ms, fault.healed_at_ms.unwrap_or(log.now_ms));
-            let is_it =
+            let is_same =
                 |known: &Other| known.span.from_ms == span.from_ms && known.description == fault.description;
             let place =
-                self.0.iter().position(is_it).or((self.0.len() == MAX_OTHERS).then_some(MAX_OTHERS - 1));
+                self.0.iter().position(is_same).or((self.0.len() == MAX_OTHERS).then_some(MAX_OTHERS - 1));
             if let Some(place) = place {
                 let known = &mut self.0[place].span;
                 known.to_ms = known.to_ms.max(span.to_ms);
@@ -51,7 +51,7 @@ impl Others {
     /// record the same observation.
     pub fn see_restarts(&mut self, log: &mut Log, nodes: &Nodes, observed: &[NodeObserved]) {
         for seen in observed.iter().filter(|seen| seen.restarts_by_hand > 0) {
-            if nodes.list.iter().any(|node| node.name == seen.name && node.is_restarted_by_hand(seen)) {
+            if nodes.list.iter().any(|node| node.name == seen.name && node.is_restarted_manually(seen)) {
                 let restart = OtherFault {
                     description: format!("restart {}", seen.name),
                     applied_at_ms: log.now_ms,

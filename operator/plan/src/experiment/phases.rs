@@ -122,7 +122,8 @@ impl State {
                     ),
                 },
             };
-            let problem = self.lack_of_progress(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
+            let problem =
+                self.no_progress_problem(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
             self.end_invalid(now_ms, vec![problem]);
         }
     }
@@ -134,19 +135,19 @@ impl State {
         let lasts_ms = now_ms.saturating_sub(self.started_ms);
         let has_earlier =
             observed.load.as_ref().is_some_and(|load| load.waiting.at_least_ms(lasts_ms).total() > 0);
-        has_earlier && self.expect.iter().any(Judge::is_of_latency)
+        has_earlier && self.expect.iter().any(Judge::is_latency)
     }
 
     /// Returns the problem for a baseline without progress. It names a fault from before the run in
     /// preference to the host, because that is the likelier cause and the user can heal it.
-    fn lack_of_progress(&self, baseline: Span, seen: &str, others: &[OtherFault]) -> Problem {
+    fn no_progress_problem(&self, baseline: Span, seen: &str, others: &[OtherFault]) -> Problem {
         let why =
             format!("a node was not making progress in the baseline, so the run proves nothing: {seen}");
         if let Some(earlier) = Others::earlier(self.started_ms, others).next() {
             return Problem::new(Reason::NoProgressInBaseline, format!("{why}; {earlier}"));
         }
         let excuse = self.record(baseline.to_ms, false).invalidating_cause(baseline);
-        Problem::new(Reason::NoProgressInBaseline, why).unless(excuse)
+        Problem::new(Reason::NoProgressInBaseline, why).with_excuse(excuse)
     }
 
     fn run(&mut self, log: &mut Log, zero_ms: u64) {
@@ -169,7 +170,7 @@ impl State {
         let from_ms = healed_ms.unwrap_or(zero_ms + self.baseline_ms);
         let awaits_refusals = self.closing.began_ms.is_none()
             && self.load.awaits_recovery(log.now_ms, &self.nodes)
-            && self.expect.iter().any(Judge::is_of_latency);
+            && self.expect.iter().any(Judge::is_latency);
         let settled = over && !awaits_refusals && log.now_ms >= from_ms.saturating_add(self.settle_ms);
         if self.record(log.now_ms, false).catches_up() {
             return;

@@ -8,7 +8,7 @@ use crate::faults::Effect;
 
 /// Returns for each node whether it runs, and can reach the validators or miners that can make blocks. A
 /// chain must not rely on a Byzantine node for a vote, nor on a Byzantine or light node to relay a message.
-pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
+pub(super) fn can_progress(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
     let cuts = Cuts::of(nodes.len(), faults);
     let is_suspended = |node: &NodeIndex| {
         faults.iter().filter_map(|fault| fault.process()).any(|suspension| suspension.nodes.contains(node))
@@ -16,19 +16,19 @@ pub(super) fn go_on(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]
     let free = (0..nodes.len()).filter(|node| !is_suspended(node));
     let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) = free.partition(|node| nodes[*node].relays());
     let sides = cuts.sides(relays);
-    let going = going(&sides, nodes, finality);
-    let mut go_on = vec![false; nodes.len()];
-    for node in &going {
-        go_on[*node] = true;
+    let side = progressing_side(&sides, nodes, finality);
+    let mut can_progress = vec![false; nodes.len()];
+    for node in &side {
+        can_progress[*node] = true;
     }
     for node in others {
-        go_on[node] = going.iter().any(|relay| cuts.is_open(node, *relay));
+        can_progress[node] = side.iter().any(|relay| cuts.is_open(node, *relay));
     }
-    go_on
+    can_progress
 }
 
 /// Returns the nodes of the side that can make blocks.
-fn going(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> Vec<NodeIndex> {
+fn progressing_side(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> Vec<NodeIndex> {
     let makers =
         |side: &[NodeIndex]| side.iter().filter(|node| finality.makers.binary_search(node).is_ok()).count();
     let power = |side: &[NodeIndex]| side.iter().map(|node| u128::from(nodes[*node].power)).sum::<u128>();
@@ -93,11 +93,16 @@ mod tests {
     use crate::faults::{CutFault, LinkSet, SuspensionFault};
 
     /// Returns the nodes that make progress under the fault. Nodes 0 to 3 make blocks, and node 4 does not.
-    fn going_on(change: impl Fn(&mut [NodeState]), quorum: Option<usize>, fault: &Effect) -> Vec<NodeIndex> {
+    fn progressing(
+        change: impl Fn(&mut [NodeState]),
+        quorum: Option<usize>,
+        fault: &Effect,
+    ) -> Vec<NodeIndex> {
         let mut nodes = vec![NodeState::default(); 5];
         change(&mut nodes);
-        let go_on = go_on(&nodes, &Finality { makers: vec![0, 1, 2, 3], quorum, depth: 0 }, &[fault]);
-        (0..5).filter(|node| go_on[*node]).collect()
+        let can_progress =
+            can_progress(&nodes, &Finality { makers: vec![0, 1, 2, 3], quorum, depth: 0 }, &[fault]);
+        (0..5).filter(|node| can_progress[*node]).collect()
     }
 
     fn kill(nodes: &[NodeIndex]) -> Effect {
@@ -115,36 +120,36 @@ mod tests {
                 node.power = power;
             }
         };
-        assert_eq!(going_on(staked, None, &kill(&[0])), [0; 0]);
-        assert_eq!(going_on(staked, None, &kill(&[1, 2])), [0; 0]);
-        assert_eq!(going_on(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
+        assert_eq!(progressing(staked, None, &kill(&[0])), [0; 0]);
+        assert_eq!(progressing(staked, None, &kill(&[1, 2])), [0; 0]);
+        assert_eq!(progressing(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
     }
 
     #[test]
     fn the_side_with_most_miners_goes_on() {
-        assert_eq!(going_on(|_| (), None, &cut(&[0, 4], &[1, 2, 3])), [1, 2, 3]);
-        assert_eq!(going_on(|_| (), None, &cut(&[0, 1, 4], &[2, 3])), [0; 0]);
-        assert_eq!(going_on(|_| (), None, &kill(&[0, 1, 2, 3])), [0; 0]);
+        assert_eq!(progressing(|_| (), None, &cut(&[0, 4], &[1, 2, 3])), [1, 2, 3]);
+        assert_eq!(progressing(|_| (), None, &cut(&[0, 1, 4], &[2, 3])), [0; 0]);
+        assert_eq!(progressing(|_| (), None, &kill(&[0, 1, 2, 3])), [0; 0]);
     }
 
     #[test]
     fn a_byzantine_validator_is_no_part_of_a_quorum() {
-        assert_eq!(going_on(|_| (), Some(3), &kill(&[0])), [1, 2, 3, 4]);
-        assert_eq!(going_on(|nodes| nodes[3].attack_acts = Some(0), Some(3), &kill(&[0])), [0; 0]);
+        assert_eq!(progressing(|_| (), Some(3), &kill(&[0])), [1, 2, 3, 4]);
+        assert_eq!(progressing(|nodes| nodes[3].attack_acts = Some(0), Some(3), &kill(&[0])), [0; 0]);
     }
 
     #[test]
     fn a_light_node_follows_the_chain_and_is_no_bridge() {
         let light = |nodes: &mut [NodeState]| nodes[4].is_light = true;
-        assert_eq!(going_on(|_| (), Some(3), &cut(&[0, 1], &[2, 3])), [0, 1, 2, 3, 4]);
-        assert_eq!(going_on(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
-        assert_eq!(going_on(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
-        assert_eq!(going_on(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
+        assert_eq!(progressing(|_| (), Some(3), &cut(&[0, 1], &[2, 3])), [0, 1, 2, 3, 4]);
+        assert_eq!(progressing(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
+        assert_eq!(progressing(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
+        assert_eq!(progressing(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
     }
 
     #[test]
     fn without_makers_as_in_a_state_of_an_earlier_release_all_that_run_go_on() {
         let nodes = vec![NodeState::default(); 2];
-        assert_eq!(go_on(&nodes, &Finality::default(), &[&kill(&[0])]), [false, true]);
+        assert_eq!(can_progress(&nodes, &Finality::default(), &[&kill(&[0])]), [false, true]);
     }
 }

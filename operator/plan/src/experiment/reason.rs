@@ -127,7 +127,7 @@ impl Problem {
 
     /// Returns this problem unchanged if there is no excuse. Otherwise, the result has the excuse's reason,
     /// and the excuse's text comes first.
-    pub(crate) fn unless(self, excuse: Option<Self>) -> Self {
+    pub(crate) fn with_excuse(self, excuse: Option<Self>) -> Self {
         match excuse {
             Some(excuse) => Self::new(excuse.reason, format!("{}; {}", excuse.text, self.text)),
             None => self,

@@ -178,7 +178,10 @@ impl Record<'_> {
         if effects.is_empty() {
             return vec![false; self.nodes.list.len()];
         }
-        reach::go_on(&self.nodes.list, self.finality, effects).into_iter().map(|goes_on| !goes_on).collect()
+        reach::can_progress(&self.nodes.list, self.finality, effects)
+            .into_iter()
+            .map(|goes_on| !goes_on)
+            .collect()
     }
 
     /// Returns what may have disturbed the run in this window. A missed time limit has a stricter rule, in
@@ -287,7 +290,7 @@ impl Record<'_> {
     pub fn faults_so_far(&self) -> String {
         let applied = self.faults.iter().filter(|fault| fault.applied_at_ms.is_some());
         let (in_force, healed): (Vec<&FaultState>, Vec<&FaultState>) =
-            applied.partition(|fault| fault.is_out());
+            applied.partition(|fault| fault.is_outstanding());
         match (in_force.len(), healed.len()) {
             (0, 0) => "no fault had begun".to_owned(),
             (0, _) => format!("seen after {}", names(&healed)),

@@ -61,7 +61,7 @@ impl State {
             }
             if self.is_due(n, now_ms, zero_ms) {
                 log.note(TimelineKind::Note, format!("{id} begins: block {reached} is final"));
-            } else if let Some(silent_ms) = self.stands_still_for_good(now_ms, zero_ms) {
+            } else if let Some(silent_ms) = self.permanent_stall_ms(now_ms, zero_ms) {
                 let silent = seconds(silent_ms);
                 let text = format!(
                     "fault `{id}` waits for height {height}, but the chain has stood at {reached} for {silent}"
@@ -74,7 +74,7 @@ impl State {
 
     /// Returns how long the chain has been stalled, if it is time to give up on it. That requires that no
     /// fault explains the stall, and that no fault which could change it is still to come.
-    fn stands_still_for_good(&self, now_ms: u64, zero_ms: u64) -> Option<u64> {
+    fn permanent_stall_ms(&self, now_ms: u64, zero_ms: u64) -> Option<u64> {
         let is_to_come = |fault: &FaultState| fault.requested_at_ms.is_none() && fault.plan.trigger.is_none();
         if self.faults.iter().any(|fault| fault.has_effect() || is_to_come(fault)) {
             return None;

@@ -140,7 +140,7 @@ impl State {
         let depth = u64::from(self.finality.depth);
         let heads = self.nodes.list.iter().map(|node| node.unseen.latest.head);
         let has_fault =
-            self.faults.iter().any(|fault| fault.is_out() && fault.heal_requested_at_ms.is_none());
+            self.faults.iter().any(|fault| fault.is_outstanding() && fault.heal_requested_at_ms.is_none());
         let bounds = Bounds {
             chain_head: heads.fold(self.nodes.height.saturating_add(depth), u64::max),
             chain_final: self.nodes.height,
@@ -155,7 +155,7 @@ impl State {
             let has_ended = node.up && (!seen.up || node.has_restarted(seen));
             if bounds.has_witness && node.unseen.is_running {
                 // It takes a while to notice that a witness no longer answers.
-                node.unseen.know(now_ms, now_ms.saturating_sub(UNREAD_MS), bounds.chain_head);
+                node.unseen.record_known_head(now_ms, now_ms.saturating_sub(UNREAD_MS), bounds.chain_head);
             }
             // A node may exit because it has lost its sidecar, and then stays down until the heal.
             let has_exited =
@@ -229,7 +229,7 @@ impl Unseen {
 
     /// Records the highest head that answers have shown by `at_ms`. It ignores the answers of a replaying
     /// node, because they do not show how far the node really is.
-    fn know(&mut self, now_ms: u64, at_ms: u64, head: u64) {
+    fn record_known_head(&mut self, now_ms: u64, at_ms: u64, head: u64) {
         if self.is_replaying(now_ms) || self.may_lag(now_ms) {
             return;
         }
@@ -291,7 +291,7 @@ impl Unseen {
         let current_ms =
             seen.read_until_ms.map(|read_ms| read_ms.min(self.latest.at_ms.max(trusted_ms(read_ms))));
         if let Some(at_ms) = current_ms.filter(|at_ms| *at_ms > self.known.at_ms) {
-            self.know(now_ms, at_ms, head);
+            self.record_known_head(now_ms, at_ms, head);
         }
         self.known_final = seen.final_height;
         self.shutdown_since_ms =

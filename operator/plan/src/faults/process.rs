@@ -6,7 +6,7 @@ use netsplit_spec::{NodeFault, NodeIndex, Upgrade};
 use serde::{Deserialize, Serialize};
 
 use super::{Kind, Words, joined};
-use crate::experiment::limits::{ORDERLY_MS, PULL_MS};
+use crate::experiment::limits::{PULL_MS, SHUTDOWN_MS};
 
 /// A fault that kills, pauses or gracefully shuts down the processes of these nodes. In a plan, the nodes are
 /// sorted and have no duplicates.
@@ -66,7 +66,7 @@ impl<N> Kind<N> for SuspensionFault<N> {
     fn extra_proof_ms(&self) -> u64 {
         match &self.to {
             Some(to) if to.image.is_some() || to.program.is_none() => PULL_MS,
-            _ if self.what.is_gradual() || self.process.is_some() => ORDERLY_MS,
+            _ if self.what.is_gradual() || self.process.is_some() => SHUTDOWN_MS,
             _ => 0,
         }
     }

@@ -298,8 +298,8 @@ fn nothing_is_never_equal() {
     passes(&run(equal, rounds(value("0"), |_| value("0"))), "0 on 6 nodes");
     fails(&run(equal, rounds(value("0"), |_| value("1"))), Reason::AnswersDiffer, "validator-3 gives 1");
     is_invalid(&run(equal, rounds(null(), |_| null())), Reason::AnswerUnusable, "null");
-    let lacking = run(equal, rounds(value("0"), |_| null()));
-    fails(&lacking, Reason::AnswersDiffer, "validator-0 gives 0, and validator-3 gives an empty value");
+    let with_null = run(equal, rounds(value("0"), |_| null()));
+    fails(&with_null, Reason::AnswersDiffer, "validator-0 gives 0, and validator-3 gives an empty value");
     passes(&run(equal, rounds(value("0"), |now| if now < 12_000 { null() } else { value("0") })), "0 on");
     let error = |_| Answer::Unusable("an error".to_owned());
     is_invalid(&run(equal, rounds(value("0"), error)), Reason::AnswerUnusable, "an error");

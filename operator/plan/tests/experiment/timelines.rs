@@ -65,7 +65,7 @@ fn between(time: Range<u64>) -> When {
 }
 
 /// Returns a function for `up` or `following` that is false only for this node during `time`.
-fn but(node: usize, time: Range<u64>) -> Box<dyn Fn(usize, u64) -> bool> {
+fn all_except(node: usize, time: Range<u64>) -> Box<dyn Fn(usize, u64) -> bool> {
     Box::new(move |index, now| index != node || !time.contains(&now))
 }
 
@@ -117,14 +117,14 @@ fn faults() {
     let ramp = "{at: 5s, for: 20s, link: {from: [full-0], to: [full-1], latency: 50ms}, ramp: {over: 8s}}";
     runs.add("a ramp is never proven", &of(ramp, "agreement"), World { proves: Box::new(|_| false), ..w() });
     let kill = of("{at: 5s, for: 3s, kill: [full-0]}", "agreement");
-    runs.add("a killed node stays away", &kill, World { up: but(4, 6_000..FOR_GOOD), ..w() });
+    runs.add("a killed node stays away", &kill, World { up: all_except(4, 6_000..FOR_GOOD), ..w() });
     let relay = of("{at: 5s, for: 3s, kill: [full-0]}, {at: 6s, for: 9s, kill: [full-0]}", "agreement");
     runs.add("another fault keeps it away", &relay, w());
     let paused = of("{at: 5s, for: 6s, pause: [full-0]}, {at: 6s, for: 3s, pause: [full-0]}", "agreement");
     runs.add("a paused node is paused", &paused, w());
     let killed = of("{at: 5s, for: 6s, pause: [full-0]}, {at: 6s, for: 3s, join: [full-0]}", "agreement");
     runs.add("a paused node joins anew", &killed, w());
-    let dead = || World { up: but(4, 4_000..FOR_GOOD), ..w() };
+    let dead = || World { up: all_except(4, 4_000..FOR_GOOD), ..w() };
     runs.add("a node that has exited is killed", &allowing_exits(kill), dead());
     runs.add("or joins anew", &allowing_exits(of("{at: 5s, for: 3s, join: [full-0]}", "agreement")), dead());
     let together =
@@ -149,7 +149,7 @@ fn plain_faults() {
     let cut = plain("cut: {from: [full-0], to: [full-1]}");
     let clock = plain("clock: [full-0], offset: 2s");
     let lapses = |node| World {
-        following: but(node, 3_000..12_000),
+        following: all_except(node, 3_000..12_000),
         proves: Box::new(|now| !(3_000..12_000).contains(&now)),
         ignores_cuts: true,
         ..World::default()
@@ -169,8 +169,8 @@ fn nodes() {
     let w = World::default;
     let quiet = of("", "agreement");
     let mut runs = Runs::default();
-    runs.add("exits", &quiet, World { up: but(4, 3_000..FOR_GOOD), ..w() });
-    runs.add("exits, and runs again", &quiet, World { up: but(4, 3_000..4_000), ..w() });
+    runs.add("exits", &quiet, World { up: all_except(4, 3_000..FOR_GOOD), ..w() });
+    runs.add("exits, and runs again", &quiet, World { up: all_except(4, 3_000..4_000), ..w() });
     runs.add(
         "was started again between two steps",
         &quiet,
@@ -182,17 +182,17 @@ fn nodes() {
     });
     runs.add("is restarted by hand, and then exits", &quiet, by_hand);
     let killed = of_one(|now, node| node.is_kept_down = (3_000..4_000).contains(&now));
-    runs.add("is killed by hand", &quiet, World { up: but(4, 3_000..4_000), ..killed });
-    let unreported = World { up: but(4, 6_000..FOR_GOOD), ..of_one(|_, node| node.ending = None) };
+    runs.add("is killed by hand", &quiet, World { up: all_except(4, 3_000..4_000), ..killed });
+    let unreported = World { up: all_except(4, 6_000..FOR_GOOD), ..of_one(|_, node| node.ending = None) };
     runs.add("is no longer reported", &quiet, unreported);
-    let early = World { up: but(4, 1_000..2_000), following: but(0, 0..3_000), ..w() };
+    let early = World { up: all_except(4, 1_000..2_000), following: all_except(0, 0..3_000), ..w() };
     runs.add("exits before the baseline", &quiet, early);
     runs.add(
         "all exit",
         &allowing_exits(of("", "agreement")),
         World { up: Box::new(|_, now| now < 6_000), ..w() },
     );
-    runs.add("never answers", &quiet, World { following: but(4, 0..FOR_GOOD), ..w() });
+    runs.add("never answers", &quiet, World { following: all_except(4, 0..FOR_GOOD), ..w() });
     runs.add("stands still in the baseline", &quiet, of_one(|_, node| node.new_blocks.clear()));
     let skips = |joined_height| {
         of_one(move |_, node| {
@@ -292,10 +292,10 @@ fn stalls() {
     let burst = edited(move |_, observed| observed.nodes.iter_mut().for_each(|node| final_by(6_900, node)));
     runs.add("the same in one burst", &stall, World { in_flight: 2_900, host: busy(0..FOR_GOOD), ..burst });
     let first = of_one(move |_, node| final_by(5_900, node));
-    let first = World { in_flight: 1_400, following: but(4, 5_200..8_000), ..first };
+    let first = World { in_flight: 1_400, following: all_except(4, 5_200..8_000), ..first };
     runs.add("a node reports late that it had the last block in time", &stall, first);
-    runs.add("or before the fault", &stall, World { following: but(4, 4_900..5_600), ..w() });
-    let fetches = World { in_flight: 500, following: but(4, 5_200..8_000), edit: untimed(), ..w() };
+    runs.add("or before the fault", &stall, World { following: all_except(4, 4_900..5_600), ..w() });
+    let fetches = World { in_flight: 500, following: all_except(4, 5_200..8_000), edit: untimed(), ..w() };
     runs.add("a node reports late what others had in time", &stall, fetches);
     runs.add_away(
         "blocks without a time",
@@ -304,10 +304,14 @@ fn stalls() {
         5_400..8_000,
     );
     runs.add_away("and with one", &stall, World { in_flight: 500, ..w() }, 5_400..8_000);
-    runs.add("a stream is back after the heal", &stall, World { following: but(4, 8_000..14_000), ..w() });
-    let unwatched = World { ignores_cuts: true, following: but(4, 5_200..FOR_GOOD), ..w() };
+    runs.add(
+        "a stream is back after the heal",
+        &stall,
+        World { following: all_except(4, 8_000..14_000), ..w() },
+    );
+    let unwatched = World { ignores_cuts: true, following: all_except(4, 5_200..FOR_GOOD), ..w() };
     runs.add("a stream stays away from a chain that goes on", &stall, unwatched);
-    let exited = |time| World { up: but(4, time), ..w() };
+    let exited = |time| World { up: all_except(4, time), ..w() };
     runs.add("an exit during the fault", &allowing_exits(stall.clone()), exited(8_000..9_000));
     runs.add("and after it", &allowing_exits(stall.clone()), exited(11_500..11_900));
     let all = of("{at: 5s, for: 6s, pause: [validator, full]}", "{stall: {within: 1s}}");
@@ -373,11 +377,11 @@ fn recoveries() {
     runs.add(
         "late, with a break in one stream",
         &recover,
-        World { following: but(4, 10_000..13_000), ..back(2_500) },
+        World { following: all_except(4, 10_000..13_000), ..back(2_500) },
     );
     let all = Box::new(|_, now| !(10_000..13_000).contains(&now));
     runs.add("late, with a break in all", &recover, World { following: all, ..back(2_500) });
-    runs.add("a stream stays away", &recover, World { following: but(4, 10_000..FOR_GOOD), ..w() });
+    runs.add("a stream stays away", &recover, World { following: all_except(4, 10_000..FOR_GOOD), ..w() });
     let across = Box::new(|_, now| !(11_000..12_100).contains(&now));
     let stops = World { following: across, dead: after(12_100), edit: untimed(), ..w() };
     runs.add("the last block has no time", &recover, stops);
@@ -415,7 +419,7 @@ fn recoveries() {
     runs.add("a cut that gossip goes around", &apart("validator-0"), back(3_000));
     let alone =
         "{at: 6s, for: 15s, partition: [[validator-0], [validator-1, validator-2, validator-3, full]]}";
-    let cut_off = World { following: but(0, 11_000..21_000), ignores_cuts: true, ..w() };
+    let cut_off = World { following: all_except(0, 11_000..21_000), ignores_cuts: true, ..w() };
     runs.add("one miner stays cut off", &mined(&format!("{SPLIT}, {alone}"), within), cut_off);
     runs.are_as_kept("recoveries");
 }
@@ -439,18 +443,22 @@ fn pauses() {
     runs.add(
         "with a break in one stream",
         &long,
-        World { following: but(4, 6_000..8_100), ..dead(6_100..9_000) },
+        World { following: all_except(4, 6_000..8_100), ..dead(6_100..9_000) },
     );
-    runs.add("and with a short one", &long, World { following: but(4, 6_000..8_000), ..dead(6_100..9_000) });
+    runs.add(
+        "and with a short one",
+        &long,
+        World { following: all_except(4, 6_000..8_000), ..dead(6_100..9_000) },
+    );
     runs.add(
         "for good, and a stream stays away",
         &long,
-        World { following: but(4, 14_000..FOR_GOOD), ..dead(14_600..FOR_GOOD) },
+        World { following: all_except(4, 14_000..FOR_GOOD), ..dead(14_600..FOR_GOOD) },
     );
     runs.add(
         "it ended before a stream stayed away",
         &long,
-        World { following: but(4, 14_000..FOR_GOOD), ..dead(6_100..9_000) },
+        World { following: all_except(4, 14_000..FOR_GOOD), ..dead(6_100..9_000) },
     );
     runs.add_away(
         "no operator, and blocks without a time",

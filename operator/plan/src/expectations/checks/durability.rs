@@ -32,7 +32,7 @@ impl Durability {
         };
         let unread = |chain: &ChainRead| {
             let Found::Unread(why) = &chain.found else { return None };
-            Some(Finding::lacks(
+            Some(Finding::invalid(
                 Reason::BlocksNotRead,
                 format!("the blocks of {} could not be read: {why}", name(chain)),
             ))
@@ -41,19 +41,19 @@ impl Durability {
         let found = recount.chains.iter().find_map(broken).or_else(|| recount.chains.iter().find_map(unread));
         Some(match found {
             Some(found) => found,
-            None if step.is_resumed => Finding::lacks(
+            None if step.is_resumed => Finding::invalid(
                 Reason::RunNotWatched,
                 "another operator took over, and does not know what was final before",
             ),
             None if recount.reported == 0 => {
-                Finding::lacks(Reason::NoTransferFinalized, "no transaction was reported final")
+                Finding::invalid(Reason::NoTransferFinalized, "no transaction was reported final")
             }
-            None if recount.has_overflowed => Finding::lacks(
+            None if recount.has_overflowed => Finding::invalid(
                 Reason::TooManyTransactions,
                 format!("more than {MAX_DURABLE} transactions were final"),
             ),
             None if whole == 0 => {
-                Finding::lacks(Reason::BlocksNotRead, "no node keeps the blocks of the run")
+                Finding::invalid(Reason::BlocksNotRead, "no node keeps the blocks of the run")
             }
             None => {
                 let pruned = recount.chains.len() - whole;

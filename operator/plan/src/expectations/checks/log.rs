@@ -108,10 +108,10 @@ impl Log {
                 "another upgrade ended {} before it had logged such a line",
                 record.nodes.name(*node)
             );
-            return Some(Finding::lacks(Reason::NodeHeldAgain, text));
+            return Some(Finding::invalid(Reason::NodeHeldAgain, text));
         }
         let mut missed = Vec::new();
-        let mut lack = None;
+        let mut missing = None;
         for node in &self.silent {
             let read = reads.iter().find(|read| read.node == *node);
             let why = match read {
@@ -123,20 +123,21 @@ impl Log {
                 _ if record.now_ms <= due_ms + LOG_END_MS => return None,
                 _ => "its end could not be read",
             };
-            lack.get_or_insert_with(|| format!("lines of {} may be lost: {why}", record.nodes.name(*node)));
+            missing
+                .get_or_insert_with(|| format!("lines of {} may be lost: {why}", record.nodes.name(*node)));
         }
         if step.is_resumed {
-            return Some(Finding::lacks(
+            return Some(Finding::invalid(
                 Reason::LogNotWhole,
                 "lines may be lost: another operator took over",
             ));
         }
-        Some(match (self.origin_ms(record), lack) {
+        Some(match (self.origin_ms(record), missing) {
             (Some(origin_ms), _) if !missed.is_empty() => {
                 let detail = format!("{} logged no such line in time", listed(missed.into_iter()));
                 Finding::missed(Reason::LineNotLogged, detail, Span::new(origin_ms, due_ms))
             }
-            (_, Some(lack)) => Finding::lacks(Reason::LogNotWhole, lack),
+            (_, Some(missing)) => Finding::invalid(Reason::LogNotWhole, missing),
             (_, None) => Finding::Met {
                 detail: format!("no such line on {}", counted(missed.len(), "node")),
                 measured_ms: None,

@@ -17,7 +17,7 @@ use crate::experiment::{
 };
 
 /// The number of characters of a pattern, an expression or a command that appear in a check's name.
-const NAMED: usize = 60;
+const MAX_NAME_CHARS: usize = 60;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Check {
@@ -76,7 +76,7 @@ impl Finding {
         Self::Missed { problem: Problem::new(reason, detail), window }
     }
 
-    fn lacks(reason: Reason, detail: impl Into<String>) -> Self {
+    fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
         Self::Lacks(Problem::new(reason, detail))
     }
 }
@@ -102,7 +102,7 @@ pub(super) fn text(check: &ValidCheck, fault_ids: &[String]) -> String {
 /// Returns the text in backticks, on one line, and shortened if it is long.
 fn quoted(text: &str) -> String {
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(NAMED) {
+    match line.char_indices().nth(MAX_NAME_CHARS) {
         Some((end, _)) => format!("`{}...`", &line[..end]),
         None => format!("`{line}`"),
     }
@@ -196,7 +196,7 @@ impl Check {
         {
             let excuse = record.invalidating_cause(Span::new(own_ms.unwrap_or_default(), record.now_ms));
             let reason = excuse.map_or(Reason::RunNotWatched, |excuse| excuse.reason);
-            self.finding = Some(Finding::lacks(reason, "it could not be started at its time"));
+            self.finding = Some(Finding::invalid(reason, "it could not be started at its time"));
         }
     }
 
@@ -205,7 +205,7 @@ impl Check {
         // A second attempt could pass where the first one has failed.
         if matches!(self.kind, Kind::Script(_)) && self.due().is_some() {
             let text = "another operator took over while it ran, so its end is not known";
-            self.finding = Some(Finding::lacks(Reason::RunNotWatched, text));
+            self.finding = Some(Finding::invalid(Reason::RunNotWatched, text));
         }
     }
 
@@ -219,7 +219,7 @@ impl Check {
         }
         if news.is_none() && self.due_ms.is_some() {
             self.finding =
-                Some(Finding::lacks(Reason::RunBrokeOff, "the work for this check has broken off"));
+                Some(Finding::invalid(Reason::RunBrokeOff, "the work for this check has broken off"));
             return;
         }
         let step = Step {

@@ -36,7 +36,7 @@ impl Query {
         for news in step.news {
             let Checked::Round(round) = news else { continue };
             if round.at_ms > window.to_ms {
-                let unasked = || Finding::lacks(Reason::RunNotWatched, "the nodes were not asked in time");
+                let unasked = || Finding::invalid(Reason::RunNotWatched, "the nodes were not asked in time");
                 return Some(self.last.take().unwrap_or_else(unasked));
             }
             match self.of_round(step.record, round, window) {
@@ -72,24 +72,24 @@ impl Query {
             let reason = if self.is_compared { Reason::AnswersDiffer } else { Reason::QueryFalse };
             return Finding::missed(reason, miss, window);
         }
-        let lack = |(name, answer): &(&str, &Answer)| match answer {
-            Answer::Unanswered(why) => Some(Finding::lacks(Reason::NodeNotWatched, why.as_str())),
+        let missing = |(name, answer): &(&str, &Answer)| match answer {
+            Answer::Unanswered(why) => Some(Finding::invalid(Reason::NodeNotWatched, why.as_str())),
             Answer::Empty(why) | Answer::Unusable(why) => {
-                Some(Finding::lacks(Reason::AnswerUnusable, why.as_str()))
+                Some(Finding::invalid(Reason::AnswerUnusable, why.as_str()))
             }
-            Answer::Value { shown, .. } if !self.is_compared => Some(Finding::lacks(
+            Answer::Value { shown, .. } if !self.is_compared => Some(Finding::invalid(
                 Reason::AnswerUnusable,
                 format!("it gives {shown} on {name}, not true or false"),
             )),
             Answer::Value { .. } | Answer::Truth(_) => None,
         };
-        match (answers.iter().find_map(lack), answers.first().and_then(|(_, answer)| shown(answer))) {
-            (Some(lack), _) => lack,
+        match (answers.iter().find_map(missing), answers.first().and_then(|(_, answer)| shown(answer))) {
+            (Some(missing), _) => missing,
             (None, Some(value)) if answers.len() == self.of.len() => Finding::Met {
                 detail: format!("{value} on {}", counted(answers.len(), "node")),
                 measured_ms: Some(round.at_ms.saturating_sub(window.from_ms)),
             },
-            (None, _) => Finding::lacks(Reason::NodeNotWatched, "not every node was asked"),
+            (None, _) => Finding::invalid(Reason::NodeNotWatched, "not every node was asked"),
         }
     }
 }

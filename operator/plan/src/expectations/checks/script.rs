@@ -79,7 +79,7 @@ impl Script {
                 let what = format!("it had not ended after {}, and was killed", seconds(self.within_ms));
                 Finding::missed(Reason::ScriptTimedOut, with(what, last_line), window)
             }
-            ScriptEnd::NotRun(why) => Finding::lacks(Reason::ScriptNotRun, why.as_str()),
+            ScriptEnd::NotRun(why) => Finding::invalid(Reason::ScriptNotRun, why.as_str()),
         })
     }
 }

@@ -20,8 +20,8 @@ fn heights_left_out_are_blocks_that_were_not_compared() {
         let node =
             NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
         let observed = Observed { nodes: vec![node], ..Observed::default() };
-        let books = Books { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
-        let fresh = nodes.see(&mut log, &observed, &[], books).len();
+        let trackers = Trackers { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
+        let fresh = nodes.see(&mut log, &observed, &[], trackers).len();
         (fresh, agreement.uncompared())
     };
     assert_eq!(report(&[41, 42], 0), (2, 0), "the first height may be any");
@@ -41,9 +41,10 @@ fn a_light_node_that_left_blocks_out_has_reported_only_those_since() {
         new_blocks: [3, 4, 7, 8].map(block).into(),
         ..NodeObserved::default()
     };
-    let books = Books { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
+    let trackers =
+        Trackers { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
     let observed = Observed { nodes: vec![node], ..Observed::default() };
-    nodes.see(&mut Log::new(0), &observed, &[], books);
+    nodes.see(&mut Log::new(0), &observed, &[], trackers);
     let node = &nodes.list[0];
     assert_eq!((1..10).filter(|height| node.has_reported(*height)).collect::<Vec<_>>(), [7, 8]);
     assert!(!node.relays());
