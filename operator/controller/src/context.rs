@@ -81,8 +81,14 @@ impl Context {
     }
 
     /// Publishes an event about an object.
-    pub async fn tell(&self, object: &ObjectReference, type_: EventType, reason: &str, note: String) {
-        self.events.tell(object, type_, reason, note).await;
+    pub async fn publish_event(
+        &self,
+        object: &ObjectReference,
+        type_: EventType,
+        reason: &str,
+        note: String,
+    ) {
+        self.events.publish(object, type_, reason, note).await;
     }
 
     pub fn succeeded(&self, kind: &str, key: &str) {

@@ -32,7 +32,7 @@ impl Events {
     }
 
     /// Publishes an event. A failure is logged, and otherwise ignored.
-    pub async fn tell(&self, object: &ObjectReference, type_: EventType, reason: &str, note: String) {
+    pub async fn publish(&self, object: &ObjectReference, type_: EventType, reason: &str, note: String) {
         let note = if note.len() > 1_000 { note.chars().take(900).collect() } else { note };
         let recorder = self.recorder(&note);
         let event = Event {
@@ -78,7 +78,7 @@ mod tests {
         let events = Events::new(Client::new(tower::service_fn(answer), "n"), "operator-0".to_owned());
         let object = ObjectReference { name: Some("net".to_owned()), ..ObjectReference::default() };
         for note in ["the Service was changed", "the ConfigMap was changed", "the Service was changed"] {
-            events.tell(&object, EventType::Warning, "PutBack", note.to_owned()).await;
+            events.publish(&object, EventType::Warning, "PutBack", note.to_owned()).await;
         }
         assert_eq!(*written.lock(), [Method::POST, Method::POST, Method::PATCH]);
     }

@@ -180,7 +180,7 @@ impl Fleet {
                 let inner = &mut *self.inner.lock();
                 let Some(Stores { testnets, experiments }) = inner.stores.clone() else { continue };
                 inner.runs.retain(|uid, run| {
-                    let object = experiments.get(&run.object).filter(|object| is(&**object, uid));
+                    let object = experiments.get(&run.object).filter(|object| is_live(&**object, uid));
                     // The run is cancelled here, because it would otherwise notice only when it next saves
                     // its state.
                     if object.as_ref().is_none_or(|object| object.0.as_ref().is_ok_and(is_over)) {
@@ -190,7 +190,7 @@ impl Fleet {
                 });
                 inner.testnets.retain(|(namespace, name), followed| {
                     let object = testnets.get(&ObjectRef::new(name).within(namespace));
-                    let stays = object.is_some_and(|object| is(&*object, &followed.uid));
+                    let stays = object.is_some_and(|object| is_live(&*object, &followed.uid));
                     if !stays {
                         lost.push(Arc::clone(&followed.session));
                     }
@@ -221,7 +221,7 @@ impl Run {
 }
 
 /// Returns whether the object has this UID and is not being deleted.
-fn is(object: &impl kube::ResourceExt, uid: &str) -> bool {
+fn is_live(object: &impl kube::ResourceExt, uid: &str) -> bool {
     object.meta().uid.as_deref() == Some(uid) && object.meta().deletion_timestamp.is_none()
 }
 

@@ -23,11 +23,11 @@ mod metrics;
 mod owner;
 mod page;
 pub mod plain;
+mod reconciler;
 mod slim;
 mod tenure;
 mod testnet;
 mod time;
-mod turns;
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -167,16 +167,16 @@ pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     let (tables_at, http_at) = (args.listening(args.listen_tables), args.listening(args.listen_http));
     tracing::info!(tables = %tables_at, http = %http_at, "the operator runs");
     let _page = AbortOnDropHandle::new(tokio::spawn(page::serve(leadership.clone(), token)));
-    let means = Means { args: &args, catalog, client: once, hub: &hub, tables };
+    let resources = TermResources { args: &args, catalog, client: once, hub: &hub, tables };
     tokio::select! {
         ended = http::serve(http_at, leadership.clone()) => ended,
         ended = serve_tables(tables_at, &hub, &tls) => ended,
-        () = lead_when_elected(means, election, &leadership, &shutdown) => Ok(()),
+        () = lead_when_elected(resources, election, &leadership, &shutdown) => Ok(()),
     }
 }
 
 /// The resources from which the operator builds the context of each term.
-struct Means<'a> {
+struct TermResources<'a> {
     args: &'a OperatorArgs,
     catalog: Catalog,
     client: Client,
@@ -186,7 +186,7 @@ struct Means<'a> {
 
 /// Takes part in elections, and runs the leader's tasks after each win, until a shutdown is requested.
 async fn lead_when_elected(
-    Means { args, catalog, client, hub, tables }: Means<'_>,
+    TermResources { args, catalog, client, hub, tables }: TermResources<'_>,
     mut election: Election,
     leadership: &Leadership,
     shutdown: &Shutdown,

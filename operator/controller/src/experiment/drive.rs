@@ -53,7 +53,7 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
     if let Some(state) = &left {
         tracing::info!(experiment = name, since = state.started_ms(), "taking over an experiment");
         let note = "another operator began it; this one continues".to_owned();
-        context.tell(&reference, EventType::Normal, "Resumed", note).await;
+        context.publish_event(&reference, EventType::Normal, "Resumed", note).await;
     }
     // An experiment without expectations draws no conclusion about the chain, and its faults also apply to
     // new pods, so its pods may be replaced.
@@ -77,9 +77,9 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
                     if let Some((type_, reason)) = worth_an_event(event.kind) {
                         let (context, reference) = (Arc::clone(&context), reference.clone());
                         // The timeline must not wait for the API server.
-                        tokio::spawn(
-                            async move { context.tell(&reference, type_, reason, event.text).await },
-                        );
+                        tokio::spawn(async move {
+                            context.publish_event(&reference, type_, reason, event.text).await;
+                        });
                     }
                 }
                 Some(Progress::Ended(ended)) => outcome = Some(*ended),
@@ -143,14 +143,14 @@ async fn conclude(
     if journal.finish(&end, cancel).await == Finished::Before {
         let note = "its status now says that it had finished: the run that had just begun was ended, and its faults \
                     were healed";
-        context.tell(reference, EventType::Normal, "FinishedBefore", note.to_owned()).await;
+        context.publish_event(reference, EventType::Normal, "FinishedBefore", note.to_owned()).await;
         return;
     }
     context.metrics.verdicts.with_label_values(&[phase.as_str()]).inc();
     let type_ = if phase == Phase::Passed { EventType::Normal } else { EventType::Warning };
     let note =
         if end.verdict.reasons.is_empty() { phase.to_string() } else { end.verdict.reasons.join("\n") };
-    context.tell(reference, type_, phase.as_str(), note).await;
+    context.publish_event(reference, type_, phase.as_str(), note).await;
 }
 
 fn worth_an_event(kind: TimelineKind) -> Option<(EventType, &'static str)> {

@@ -14,10 +14,10 @@ use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use crate::context::{Context, write_status};
 
 /// The longest requeue delay. The controller's queue does not accept a delay of years.
-const LOOK_AGAIN: Duration = Duration::from_hours(24);
+const LONGEST_REQUEUE: Duration = Duration::from_hours(24);
 
 /// Deletes the object if its time to live has passed, and otherwise requeues it until then.
-pub async fn look_after(context: &Context, experiment: &Experiment) -> kube::Result<Action> {
+pub async fn delete_or_requeue(context: &Context, experiment: &Experiment) -> kube::Result<Action> {
     let namespace = experiment.namespace().unwrap_or_default();
     let api = Api::<Experiment>::namespaced(context.client.clone(), &namespace);
     let left = time_left(experiment, unix_ms());
@@ -26,7 +26,7 @@ pub async fn look_after(context: &Context, experiment: &Experiment) -> kube::Res
         return Ok(Action::await_change());
     }
     acknowledge(&api, experiment).await?;
-    Ok(left.map_or_else(Action::await_change, |left| Action::requeue(left.min(LOOK_AGAIN))))
+    Ok(left.map_or_else(Action::await_change, |left| Action::requeue(left.min(LONGEST_REQUEUE))))
 }
 
 /// Returns the object's remaining time to live, or `None` if it stays until a user deletes it.

@@ -38,7 +38,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 const PAUSE: Duration = Duration::from_secs(1);
 /// The size limits, in bytes, for the summary in a status and for each sentence there. The whole object has
 /// to fit into etcd.
-const MOST: (usize, usize) = (100_000, 2_000);
+const SIZE_LIMITS: (usize, usize) = (100_000, 2_000);
 
 /// The writer of one experiment's status. It is cheap to clone, and clones share their state.
 #[derive(Clone)]
@@ -147,12 +147,12 @@ impl Journal {
         let is_passed = verdict.phase == Phase::Passed;
         status.reason = verdict.reason_codes.first().map(ToString::to_string);
         status.reasons.clone_from(&verdict.reasons);
-        status.reasons.iter_mut().for_each(|reason| shorten(reason, MOST.1));
+        status.reasons.iter_mut().for_each(|reason| shorten(reason, SIZE_LIMITS.1));
         let mut reasons = match status.reasons.as_slice() {
             [] if is_passed => "every expectation was met, every fault was proven".to_owned(),
             reasons => reasons.join("\n"),
         };
-        shorten(&mut reasons, MOST.1);
+        shorten(&mut reasons, SIZE_LIMITS.1);
         status.phase = Some(verdict.phase.as_str().to_owned());
         status.started_at.get_or_insert_with(time::now);
         status.finished_at = Some(time::now());
@@ -161,7 +161,7 @@ impl Journal {
         status.fault_summary = summary(&status.faults);
         status.summary.clone_from(&end.summary);
         if let Some(summary) = &mut status.summary {
-            shorten(summary, MOST.0);
+            shorten(summary, SIZE_LIMITS.0);
         }
         status.outcome.clone_from(&end.outcome);
         status.state = None;
@@ -288,7 +288,7 @@ fn expectation(result: &ExpectationResult) -> ExpectationStatus {
 
 fn fault_status(fault: &Fault) -> FaultStatus {
     let mut evidence = fault.proof_text();
-    shorten(&mut evidence, MOST.1);
+    shorten(&mut evidence, SIZE_LIMITS.1);
     FaultStatus {
         id: fault.name.clone(),
         state: fault.state().to_owned(),

@@ -34,15 +34,15 @@ use self::{
 use super::{
     context::{Context, Written, condition, known_status, watching},
     fleet::{Followed, Guarded},
+    reconciler::{self, Shared},
     time,
-    turns::{self, Shared},
 };
 
 /// The requeue interval of an experiment that is waiting for its testnet, or for another experiment.
-const LOOK_AGAIN: Duration = Duration::from_millis(500);
+const REQUEUE_WAITING: Duration = Duration::from_millis(500);
 /// The requeue interval of a running experiment, in case its task ends without a verdict or belongs to an
 /// earlier object with the same name.
-const LOOK_AFTER: Duration = Duration::from_secs(1);
+const REQUEUE_RUNNING: Duration = Duration::from_secs(1);
 
 /// The reason why a reconciliation failed. Failed reconciliations are retried.
 #[derive(Debug, thiserror::Error)]
@@ -75,7 +75,7 @@ impl Experiments {
     /// Runs the controller until the future is dropped.
     pub async fn run(self) {
         let shared = Shared { context: self.context, experiments: self.controller.store() };
-        turns::run("experiment", self.controller, shared, reconcile).await;
+        reconciler::run("experiment", self.controller, shared, reconcile).await;
     }
 }
 
@@ -85,13 +85,13 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
         return Ok(Action::await_change());
     }
     if let Some(experiment) = object.0.as_ref().ok().filter(|experiment| is_over(experiment)) {
-        return expiry::look_after(context, experiment).await.map_err(Error::Expiry);
+        return expiry::delete_or_requeue(context, experiment).await.map_err(Error::Expiry);
     }
     if context.fleet.is_running(&ObjectRef::from_obj(&*object)) {
-        return Ok(Action::requeue(LOOK_AFTER));
+        return Ok(Action::requeue(REQUEUE_RUNNING));
     }
     let not_running = match validate::validate(&object, &shared.experiments, &context.fleet) {
-        Ok(ready) if would_be_spoiled(context, &ready).await? => NotRunning::waits(format!(
+        Ok(ready) if pods_will_be_replaced(context, &ready).await? => NotRunning::waits(format!(
             "waits for the change of testnet {}, whose pods are replaced one at a time",
             ready.testnet.1
         )),
@@ -109,13 +109,13 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
             }
         }
     };
-    let action = if not_running.accepted { Action::requeue(LOOK_AGAIN) } else { Action::await_change() };
+    let action = if not_running.accepted { Action::requeue(REQUEUE_WAITING) } else { Action::await_change() };
     write_not_running(context, &object, not_running).await?;
     Ok(action)
 }
 
 /// Returns whether a run with expectations would begin on pods that the operator is about to replace.
-async fn would_be_spoiled(context: &Context, ready: &Ready) -> Result<bool, Error> {
+async fn pods_will_be_replaced(context: &Context, ready: &Ready) -> Result<bool, Error> {
     if ready.status.started_at.is_some() || ready.valid.expect.is_empty() {
         return Ok(false);
     }
@@ -130,7 +130,7 @@ async fn would_be_spoiled(context: &Context, ready: &Ready) -> Result<bool, Erro
 async fn is_newest(context: &Context, namespace: &str, followed: &Followed) -> Result<bool, Error> {
     let api = Api::<Testnet>::namespaced(context.client.clone(), namespace);
     let now = api.get_metadata_opt(&followed.session.plan.name).await.map_err(Error::Testnet)?;
-    let generation = followed.facts.borrow().asked;
+    let generation = followed.facts.borrow().newest_generation;
     Ok(now.is_some_and(|now| {
         now.metadata.uid.as_ref() == Some(&followed.uid) && now.metadata.generation == generation
     }))
@@ -200,6 +200,6 @@ async fn write_not_running(
         return Ok(());
     }
     let type_ = if not_running.accepted { EventType::Normal } else { EventType::Warning };
-    context.tell(&object.object_ref(&()), type_, not_running.phase, text).await;
+    context.publish_event(&object.object_ref(&()), type_, not_running.phase, text).await;
     Ok(())
 }

@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_verdict_that_is_written_again_is_told_from_that_of_an_earlier_run() {
+    async fn a_verdict_that_is_written_again_is_distinguished_from_that_of_an_earlier_run() {
         let verdict = |started_at: &str| ExperimentStatus {
             phase: Some("Passed".to_owned()),
             started_at: Some(started_at.to_owned()),

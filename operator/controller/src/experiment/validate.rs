@@ -62,7 +62,7 @@ pub fn validate(
     let namespace = experiment.namespace().unwrap_or_default();
     let testnet: Key = (namespace, spec.testnet.clone());
     let Some(followed) = fleet.testnet(&testnet) else {
-        return Err(Refused::Waits(awaited(&testnet, fleet, experiment)));
+        return Err(Refused::Waits(waiting_message(&testnet, fleet, experiment)));
     };
     let session = Arc::clone(&followed.session);
     let mut valid = match netsplit_spec::fits(Place::Pods, &session.spec, Some(&spec))
@@ -71,9 +71,9 @@ pub fn validate(
         Ok(valid) => valid,
         Err(problems) => return Err(Refused::Unfit(followed, sentences(problems))),
     };
-    let mistakes = mistakes_in_checks(&spec, &session);
-    if !mistakes.is_empty() {
-        return Err(Refused::Unfit(followed, mistakes));
+    let errors = errors_in_checks(&spec, &session);
+    if !errors.is_empty() {
+        return Err(Refused::Unfit(followed, errors));
     }
     let status = experiment.status.clone().unwrap_or_default();
     // An earlier spec was refused, and has been corrected.
@@ -104,11 +104,11 @@ pub fn validate(
 
 /// Returns the errors in custom checks that the spec parser cannot detect, because they depend on the chain
 /// or on where the testnet runs.
-fn mistakes_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<String> {
+fn errors_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<String> {
     let inspector = std::cell::LazyCell::new(|| {
         session.chain.inspector(&session.plan, &netsplit_engine::network(&session.backend))
     });
-    let mistake = |(index, expectation): (usize, &Expectation)| match expectation {
+    let error_in = |(index, expectation): (usize, &Expectation)| match expectation {
         Expectation::Script(check) if check.script.image.is_none() => Some(format!(
             "spec.expect[{index}].script: it runs in a pod, and needs an `image` that has its program"
         )),
@@ -119,11 +119,11 @@ fn mistakes_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Ve
         }
         _ => None,
     };
-    spec.expect.iter().enumerate().filter_map(mistake).collect()
+    spec.expect.iter().enumerate().filter_map(error_in).collect()
 }
 
 /// Returns a message that explains why the operator does not follow the experiment's testnet yet.
-fn awaited((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> String {
+fn waiting_message((namespace, name): &Key, fleet: &Fleet, experiment: &Experiment) -> String {
     let has_begun = experiment.status.as_ref().is_some_and(|status| status.started_at.is_some());
     let reference = ObjectRef::new(name).within(namespace);
     match fleet.stores().and_then(|stores| stores.testnets.get(&reference)) {

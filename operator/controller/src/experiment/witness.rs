@@ -19,7 +19,7 @@ type ByNode = BTreeMap<String, String>;
 /// The pods with which a run began. They are stored with the run's state, because a successor may find a new
 /// testnet with the same name.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Kept {
+pub struct RecordedPods {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pods: Option<ByNode>,
 }
@@ -28,7 +28,7 @@ pub struct Witness {
     backend: Arc<KubernetesBackend>,
     nodes: Vec<String>,
     changes: watch::Receiver<Pods>,
-    began: Kept,
+    began: RecordedPods,
     /// The message about the first replacement that was noticed. It is never cleared.
     replaced: Option<String>,
 }
@@ -46,7 +46,7 @@ impl Witness {
 
     /// Records the pods once the run has left [`Phase::Pending`], and returns the data to store with the
     /// state.
-    pub fn see(&mut self, phase: Phase) -> &Kept {
+    pub fn see(&mut self, phase: Phase) -> &RecordedPods {
         if phase != Phase::Pending && self.began.pods.is_none() {
             // A pod that is already terminating is recorded with an empty UID, which matches no later pod.
             let noted = |mut pods: ByNode| {
@@ -112,9 +112,14 @@ mod tests {
     /// Operators of releases with and without the `pods` key must be able to read each other's states.
     #[test]
     fn pods_are_stored_beside_the_state() {
-        let kept = Kept { pods: Some(BTreeMap::from([("v-0".to_owned(), "a".to_owned())])) };
+        let kept = RecordedPods { pods: Some(BTreeMap::from([("v-0".to_owned(), "a".to_owned())])) };
         let text = serde_json::to_string(&kept).unwrap();
         assert_eq!(text, r#"{"pods":{"v-0":"a"}}"#);
-        assert!(serde_json::from_str::<Kept>(r#"{"phase":"Running","faults":[]}"#).unwrap().pods.is_none());
+        assert!(
+            serde_json::from_str::<RecordedPods>(r#"{"phase":"Running","faults":[]}"#)
+                .unwrap()
+                .pods
+                .is_none()
+        );
     }
 }

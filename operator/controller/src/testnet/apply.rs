@@ -58,7 +58,7 @@ pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Resu
             let is_applied =
                 facts.applied.is_some() && facts.generation == valid.generation && facts.unapplied.is_none();
             return if is_applied {
-                look_after(context, valid, &followed, &facts, built).await
+                revert_drift(context, valid, &followed, &facts, built).await
             } else {
                 put(context, valid, &followed, built).await
             };
@@ -97,7 +97,7 @@ async fn put(context: &Context, valid: &Valid, followed: &Followed, built: &Buil
 }
 
 /// Reverts changes that others make to the applied objects.
-async fn look_after(
+async fn revert_drift(
     context: &Context,
     valid: &Valid,
     followed: &Followed,
@@ -124,7 +124,7 @@ async fn look_after(
             "{object} {what}, and was put back: change the testnet instead (`kubectl edit testnet {}`)",
             valid.key.1
         );
-        context.tell(&valid.reference, EventType::Warning, "PutBack", note).await;
+        context.publish_event(&valid.reference, EventType::Warning, "PutBack", note).await;
     }
     Ok(action)
 }
@@ -172,8 +172,8 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
     session.run().await?;
     let facts = Facts::of(valid);
     let (facts, seen) = watch::channel(facts);
-    let (makes_way, by_hand) = watch::channel(None);
-    let load = load::keep(Arc::clone(&session), seen.clone(), makes_way);
+    let (manual_sender, by_hand) = watch::channel(None);
+    let load = load::keep(Arc::clone(&session), seen.clone(), manual_sender);
     let publish = status::publish(
         Arc::clone(context),
         status::Subject::of(valid),

@@ -44,10 +44,10 @@ pub async fn resolve(
                 Some(Err(problems)) => {
                     let of_chain =
                         sentences(&problems).into_iter().map(|problem| format!("Chain/{name}: {problem}"));
-                    return Ok(Err(until_mended(of_chain.collect())));
+                    return Ok(Err(until_chain_is_fixed(of_chain.collect())));
                 }
                 None => {
-                    return Ok(Err(Refusal::for_now(
+                    return Ok(Err(Refusal::temporary(
                         "NoChain",
                         format!("waits for the Chain `{name}`, which does not exist"),
                         LOOK_AGAIN,
@@ -55,11 +55,11 @@ pub async fn resolve(
                 }
             }
         };
-    Ok(valid.declare(declaration).map(|()| valid).map_err(until_mended))
+    Ok(valid.declare(declaration).map(|()| valid).map_err(until_chain_is_fixed))
 }
 
 /// Returns a refusal that is checked again periodically, because an edit of the Chain may fix the problems.
-pub fn until_mended(problems: Vec<String>) -> Refusal {
+pub fn until_chain_is_fixed(problems: Vec<String>) -> Refusal {
     let mut refusal = Refusal::invalid(problems);
     refusal.again = Some(LOOK_AGAIN);
     refusal

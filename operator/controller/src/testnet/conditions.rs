@@ -16,7 +16,7 @@ const LINKS_SUPPORTED: &str = "LinksSupported";
 const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
 /// The reasons for not being ready that the cluster may resolve by itself, for example by adding a machine or
 /// provisioning a volume. All other reasons need a user's intervention.
-const PASSING: [&str; 6] =
+const TRANSIENT_REASONS: [&str; 6] =
     ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown", "MachineLost"];
 /// The maximum number of nodes that a message names.
 const NAMED: usize = 5;
@@ -26,8 +26,8 @@ const NAMED: usize = 5;
 pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Condition {
     let generation = facts.generation;
     match &facts.unapplied {
-        Some(why) if generation != facts.asked => {
-            return condition("Ready", false, "NotApplied", why.clone(), facts.asked);
+        Some(why) if generation != facts.newest_generation => {
+            return condition("Ready", false, "NotApplied", why.clone(), facts.newest_generation);
         }
         None if generation.is_none() => {
             return condition("Ready", false, "NotApplied", "nothing of it has been applied yet", generation);
@@ -35,7 +35,9 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
         _ => {}
     }
     match blocked {
-        _ if nodes.awaited.is_empty() => condition("Ready", true, "NodesReady", all_there(nodes), generation),
+        _ if nodes.awaited.is_empty() => {
+            condition("Ready", true, "NodesReady", ready_message(nodes), generation)
+        }
         Some(why) => condition("Ready", false, why.reason, why.message.clone(), generation),
         None => {
             let awaited = first_few(&nodes.awaited, NAMED);
@@ -48,7 +50,7 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
 
 /// Returns the message of a ready testnet. It does not claim that the chain makes progress, because a testnet
 /// is also ready while a fault stalls its chain.
-fn all_there(nodes: &Nodes<'_>) -> String {
+fn ready_message(nodes: &Nodes<'_>) -> String {
     let mut exceptions = Vec::new();
     if !nodes.suspended.is_empty() {
         exceptions.push(format!("those that a fault holds: {}", first_few(&nodes.suspended, NAMED)));
@@ -71,8 +73,9 @@ fn all_there(nodes: &Nodes<'_>) -> String {
 /// user has to remove counts as `Stalled`, even though the testnet starts by itself once the obstacle is
 /// gone.
 pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
-    let because = |reason, message: &str| condition("Ready", ready.status, reason, message, facts.asked);
-    let is_newest = facts.generation == facts.asked;
+    let because =
+        |reason, message: &str| condition("Ready", ready.status, reason, message, facts.newest_generation);
+    let is_newest = facts.generation == facts.newest_generation;
     if let Some(refusal) = &facts.refused {
         return (refusal.progress(), because(refusal.reason, &refusal.text()));
     }
@@ -91,10 +94,10 @@ pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
     let progress = match ready.reason.as_str() {
         _ if is_ready => Progress::Current,
         _ if is_unapplied => Progress::Reconciling,
-        reason if PASSING.contains(&reason) => Progress::Reconciling,
+        reason if TRANSIENT_REASONS.contains(&reason) => Progress::Reconciling,
         _ => Progress::Stalled,
     };
-    (progress, Condition { observed_generation: facts.asked, ..ready })
+    (progress, Condition { observed_generation: facts.newest_generation, ..ready })
 }
 
 /// Returns the generation that another operator applied last. It is read from `LinksSupported`, which always
@@ -159,18 +162,24 @@ pub fn cannot_shape(agents: &[AgentStatus]) -> Option<String> {
 pub fn paused(facts: &Facts) -> Condition {
     if facts.paused {
         let why = format!("nothing of it is applied or put back until the annotation {PAUSED} is removed");
-        return condition("Paused", true, "Asked", why, facts.asked);
+        return condition("Paused", true, "Asked", why, facts.newest_generation);
     }
-    condition("Paused", false, "NotAsked", "changes by hand are reverted", facts.asked)
+    condition("Paused", false, "NotAsked", "changes by hand are reverted", facts.newest_generation)
 }
 
 pub fn load_made_way(facts: &Facts, by_hand: Option<&str>) -> Condition {
     match by_hand {
         Some(sender) => {
             let why = format!("the testnet's own load waits while transfers are sent by hand, by {sender}");
-            condition(LOAD_MADE_WAY, true, "ByHand", why, facts.asked)
+            condition(LOAD_MADE_WAY, true, "ByHand", why, facts.newest_generation)
         }
-        None => condition(LOAD_MADE_WAY, false, "NotAsked", "no transfers are sent by hand", facts.asked),
+        None => condition(
+            LOAD_MADE_WAY,
+            false,
+            "NotAsked",
+            "no transfers are sent by hand",
+            facts.newest_generation,
+        ),
     }
 }
 
@@ -182,7 +191,7 @@ mod tests {
     use crate::testnet::refusal::{self, Refusal};
 
     fn accepted(facts: &Facts) -> Condition {
-        refusal::accepted(facts.refused.as_ref(), facts.asked)
+        refusal::accepted(facts.refused.as_ref(), facts.newest_generation)
     }
 
     fn refused() -> Facts {
@@ -191,7 +200,7 @@ mod tests {
 
     /// Returns the facts of a testnet that runs its first spec, and whose second spec has been read.
     fn edited() -> Facts {
-        Facts { generation: Some(1), asked: Some(2), faults: true, ..Facts::default() }
+        Facts { generation: Some(1), newest_generation: Some(2), faults: true, ..Facts::default() }
     }
 
     fn summary(condition: &Condition) -> (ConditionStatus, &str, Option<i64>) {
@@ -213,7 +222,7 @@ mod tests {
         let again = Facts { generation: Some(2), ..unapplied };
         assert_eq!(summary(&ready(&again, &runs, None)), (True, "NodesReady", Some(2)));
         // The running pods belong to an earlier testnet with the same name.
-        let new = Facts { asked: Some(1), ..Facts::default() };
+        let new = Facts { newest_generation: Some(1), ..Facts::default() };
         assert_eq!(summary(&ready(&new, &runs, None)), (False, "NotApplied", None));
     }
 

@@ -14,7 +14,7 @@ pub struct Facts {
     /// The generation that was applied last.
     pub generation: Option<i64>,
     /// The newest generation that was read.
-    pub asked: Option<i64>,
+    pub newest_generation: Option<i64>,
     /// The reason why the newest generation was refused.
     pub refused: Option<Refusal>,
     /// The spec that the session follows.
@@ -46,7 +46,7 @@ impl Facts {
         Self {
             // Another operator may have applied it.
             generation: conditions::applied_before(&valid.status.conditions),
-            asked: valid.asked,
+            newest_generation: valid.newest_generation,
             refused: valid.refused.clone(),
             accepted: Arc::clone(&valid.accepted),
             stored: Arc::new(valid.status.clone()),
@@ -67,7 +67,7 @@ impl Facts {
     /// changed.
     pub fn update(&mut self, valid: &Valid) -> bool {
         let refused_before = std::mem::replace(&mut self.refused, valid.refused.clone());
-        let asked_before = std::mem::replace(&mut self.asked, valid.asked);
+        let generation_before = std::mem::replace(&mut self.newest_generation, valid.newest_generation);
         let was_paused = std::mem::replace(&mut self.paused, valid.is_paused);
         let is_other_status = *self.stored != valid.status;
         if is_other_status {
@@ -78,7 +78,7 @@ impl Facts {
             self.mark = valid.mark.clone().map(|mark| (mark, Instant::now()));
         }
         refused_before != self.refused
-            || asked_before != self.asked
+            || generation_before != self.newest_generation
             || was_paused != self.paused
             || is_other_status
             || is_other_mark

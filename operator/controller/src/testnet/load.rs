@@ -12,13 +12,13 @@ use super::facts::Facts;
 use crate::by_hand::{LEASE, Mark};
 
 /// Runs the load for as long as the future is polled, except during a manual load. The name of the manual
-/// sender is published on `makes_way`.
+/// sender is published on `manual_sender`.
 ///
 /// A mark expires one lease after this operator saw it, so that the sender's clock does not matter.
 pub async fn keep(
     session: Arc<Session>,
     mut facts: watch::Receiver<Facts>,
-    makes_way: watch::Sender<Option<String>>,
+    manual_sender: watch::Sender<Option<String>>,
 ) {
     if session.plan.load.is_none() && session.spec.load_script.is_none() {
         return;
@@ -28,13 +28,13 @@ pub async fn keep(
         let in_force = mark.map(|(mark, seen)| (mark, seen + LEASE)).filter(|(_, end)| *end > Instant::now());
         let changed = if let Some((mark, end)) = in_force {
             session.load.pause_background().await;
-            makes_way.send_replace(Some(Mark::read(&mark).by));
+            manual_sender.send_replace(Some(Mark::read(&mark).by));
             tokio::select! {
                 changed = facts.changed() => changed,
                 () = sleep_until(end) => Ok(()),
             }
         } else {
-            makes_way.send_replace(None);
+            manual_sender.send_replace(None);
             if let Err(error) = session.start_load().await {
                 tracing::error!(testnet = session.plan.name, "the load cannot be started: {error:#}");
             }

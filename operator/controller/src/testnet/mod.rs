@@ -39,7 +39,7 @@ use self::{refusal::Refusal, validate::Valid};
 use super::{
     context::{Context, known_status, watching},
     fleet::{Followed, Guarded},
-    turns::{self, Shared},
+    reconciler::{self, Shared},
 };
 
 /// Objects are applied again after this time, in case a change to them was missed.
@@ -77,7 +77,7 @@ pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Exper
         .owns(context.watched::<PodDisruptionBudget>(), ours());
     context.fleet.watch_objects(controller.store(), experiments.clone());
     let shared = Shared { context: Arc::clone(context), experiments };
-    turns::run("testnet", controller, shared, reconcile).await;
+    reconciler::run("testnet", controller, shared, reconcile).await;
 }
 
 async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result<Action, Error> {
@@ -131,7 +131,7 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
     let built = match tokio::task::block_in_place(|| build::build(valid, context)) {
         Ok(built) => built,
         Err(problem) if valid.spec.declaration.is_some() => {
-            return Ok(Attempt::Refused(chain::until_mended(vec![problem])));
+            return Ok(Attempt::Refused(chain::until_chain_is_fixed(vec![problem])));
         }
         Err(problem) => return Ok(Attempt::Refused(Refusal::invalid(vec![problem]))),
     };
@@ -144,10 +144,10 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
                 if exists_now(context, object).await {
                     delete_earlier(&context.client, &built.config).await?;
                 }
-                Some(Refusal::for_now("EarlierTestnet", why, CHECK_EARLIER))
+                Some(Refusal::temporary("EarlierTestnet", why, CHECK_EARLIER))
             }
             Ok(Names::Taken(why)) => Some(Refusal::taken(why, CHECK_TAKEN)),
-            Err(BackendError::Refused(why)) => Some(Refusal::for_now("NotApplied", why, CHECK_TAKEN)),
+            Err(BackendError::Refused(why)) => Some(Refusal::temporary("NotApplied", why, CHECK_TAKEN)),
             // A brief outage of the API server is no reason to refuse a running testnet.
             Err(error) => return Err(error.into()),
         };

@@ -20,22 +20,22 @@ pub struct Refusal {
     problems: Vec<String>,
     /// Whether the refusal is temporary: the spec is valid, and will be applied without a user's
     /// intervention.
-    is_for_now: bool,
+    is_temporary: bool,
     /// The delay before the next attempt. If it is `None`, the next attempt is made when the object changes.
     pub again: Option<Duration>,
 }
 
 impl Refusal {
     pub fn invalid(problems: Vec<String>) -> Self {
-        Self { reason: "Invalid", problems, is_for_now: false, again: None }
+        Self { reason: "Invalid", problems, is_temporary: false, again: None }
     }
 
     pub fn taken(why: String, again: Duration) -> Self {
-        Self { reason: "NameTaken", problems: vec![why], is_for_now: false, again: Some(again) }
+        Self { reason: "NameTaken", problems: vec![why], is_temporary: false, again: Some(again) }
     }
 
-    pub fn for_now(reason: &'static str, why: String, again: Duration) -> Self {
-        Self { reason, problems: vec![why], is_for_now: true, again: Some(again) }
+    pub fn temporary(reason: &'static str, why: String, again: Duration) -> Self {
+        Self { reason, problems: vec![why], is_temporary: true, again: Some(again) }
     }
 
     /// Returns all problems, one per line.
@@ -44,13 +44,13 @@ impl Refusal {
     }
 
     pub fn progress(&self) -> Progress {
-        if self.is_for_now { Progress::Reconciling } else { Progress::Stalled }
+        if self.is_temporary { Progress::Reconciling } else { Progress::Stalled }
     }
 }
 
 /// Returns the `Accepted` condition for this generation.
 pub fn accepted(refusal: Option<&Refusal>, generation: Option<i64>) -> Condition {
-    match refusal.filter(|refusal| !refusal.is_for_now) {
+    match refusal.filter(|refusal| !refusal.is_temporary) {
         Some(refusal) => condition("Accepted", false, refusal.reason, refusal.text(), generation),
         None => condition("Accepted", true, "Valid", "the spec is valid", generation),
     }
@@ -66,8 +66,8 @@ pub async fn write(context: &Context, object: &Guarded<Testnet>, refusal: &Refus
     let api = Api::<Testnet>::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
     let uid = object.uid().unwrap_or_default();
     if write_status(&api, &object.name_any(), &uid, &status).await? == Written::Yes {
-        let type_ = if refusal.is_for_now { EventType::Normal } else { EventType::Warning };
-        context.tell(&object.object_ref(&()), type_, refusal.reason, refusal.text()).await;
+        let type_ = if refusal.is_temporary { EventType::Normal } else { EventType::Warning };
+        context.publish_event(&object.object_ref(&()), type_, refusal.reason, refusal.text()).await;
     }
     Ok(())
 }
@@ -83,7 +83,7 @@ fn status(old: &TestnetStatus, refusal: &Refusal, generation: Option<i64>) -> Te
     set_condition(&mut conditions, accepted(Some(refusal), generation));
     set_condition(&mut conditions, ready);
     TestnetStatus {
-        phase: Some(if refusal.is_for_now { "Starting" } else { "Invalid" }.to_owned()),
+        phase: Some(if refusal.is_temporary { "Starting" } else { "Invalid" }.to_owned()),
         observed_generation: generation,
         problem: refusal.problems.first().cloned(),
         ready: 0,

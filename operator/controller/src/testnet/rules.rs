@@ -26,7 +26,7 @@ pub async fn resolve(context: &Context, mut valid: Valid) -> Result<Result<Valid
         None => match recorded_rules(&context.client, &valid.key.0, &valid.owner).await {
             Ok(rules) => rules.or(valid.status.accepted.as_ref().map(AcceptedSpec::rules)),
             Err(BackendError::Refused(why)) => {
-                return Ok(Err(Refusal::for_now("NotApplied", why, LOOK_AGAIN)));
+                return Ok(Err(Refusal::temporary("NotApplied", why, LOOK_AGAIN)));
             }
             Err(error) => return Err(error.into()),
         },

@@ -121,7 +121,8 @@ pub async fn publish(
         };
         // Each stored status is compared only once, because the watch reports this task's own writes with a
         // delay.
-        let is_overwritten = !Arc::ptr_eq(&compared, &known.stored) && !same_words(&known.stored, &last);
+        let is_overwritten =
+            !Arc::ptr_eq(&compared, &known.stored) && !same_apart_from_measurements(&known.stored, &last);
         if no_news == last && written.elapsed() < wait && !is_overwritten {
             continue;
         }
@@ -201,7 +202,7 @@ fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
 
 /// Returns whether two statuses are equal, ignoring measurements and the fields that older custom resource
 /// definitions drop.
-fn same_words(one: &TestnetStatus, other: &TestnetStatus) -> bool {
+fn same_apart_from_measurements(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let words = |status: &TestnetStatus| TestnetStatus {
         final_height: 0,
         links: None,
@@ -220,14 +221,14 @@ async fn announce(
 ) {
     if last.phase != status.phase && status.phase.as_deref() == Some("Running") {
         let note = format!("all {} nodes run, answer and hold a final block", status.nodes);
-        context.tell(reference, EventType::Normal, "Ready", note).await;
+        context.publish_event(reference, EventType::Normal, "Ready", note).await;
     }
     if last.problem != status.problem
         && let Some(problem) = &status.problem
     {
         let is_it = |condition: &&Condition| condition.message == *problem;
         let reason = status.conditions.iter().find(is_it).map_or("Problem", |condition| &condition.reason);
-        context.tell(reference, EventType::Warning, reason, problem.clone()).await;
+        context.publish_event(reference, EventType::Warning, reason, problem.clone()).await;
     }
 }
 
@@ -278,7 +279,7 @@ async fn look(
     let (progress, why) = conditions::progress(facts, ready.clone());
     set_progress(&mut updated, progress, &why);
     for condition in [
-        refusal::accepted(facts.refused.as_ref(), facts.asked),
+        refusal::accepted(facts.refused.as_ref(), facts.newest_generation),
         ready,
         conditions::links_supported(facts, &agents, &last.conditions),
         conditions::paused(facts),
@@ -287,7 +288,7 @@ async fn look(
     }
     TestnetStatus {
         phase: Some(phase.to_owned()),
-        observed_generation: facts.asked,
+        observed_generation: facts.newest_generation,
         nodes: nodes.total as i32,
         ready: seen.iter().filter(|node| node.answers).count() as i32,
         final_height: highest.map_or(last.final_height, |height| height as i64),

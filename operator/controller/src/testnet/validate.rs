@@ -29,7 +29,7 @@ pub struct Valid {
     /// The generation of `spec`.
     pub generation: Option<i64>,
     /// The object's newest generation.
-    pub asked: Option<i64>,
+    pub newest_generation: Option<i64>,
     /// The reason why the spec of the newest generation is not applied.
     pub refused: Option<Refusal>,
     pub owner: OwnerReference,
@@ -85,7 +85,11 @@ pub fn earlier(meta: &ObjectMeta, accepted: &AcceptedSpec, status: TestnetStatus
     let status = TestnetStatus { accepted: Some(accepted.clone()), ..status };
     let testnet = Testnet { status: Some(status), ..Testnet::earlier(meta, accepted)? };
     let valid = read(&testnet).ok()?;
-    Some(Valid { asked: meta.generation, spec: valid.spec.or_rules(Some(accepted.rules())), ..valid })
+    Some(Valid {
+        newest_generation: meta.generation,
+        spec: valid.spec.or_rules(Some(accepted.rules())),
+        ..valid
+    })
 }
 
 fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
@@ -105,7 +109,7 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
         key: (testnet.namespace().ok_or_else(unnamed)?, testnet.name_any()),
         uid: testnet.uid().ok_or_else(unnamed)?,
         generation: testnet.metadata.generation,
-        asked: testnet.metadata.generation,
+        newest_generation: testnet.metadata.generation,
         refused: None,
         owner: testnet.controller_owner_ref(&()).ok_or_else(unnamed)?,
         reference: testnet.object_ref(&()),
@@ -166,7 +170,10 @@ mod tests {
             earlier(&meta, &third.accepted, TestnetStatus::default())
         };
         let fourth = at(4).unwrap();
-        assert_eq!((fourth.generation, fourth.asked, &fourth.spec), (Some(3), Some(4), &third.spec));
+        assert_eq!(
+            (fourth.generation, fourth.newest_generation, &fourth.spec),
+            (Some(3), Some(4), &third.spec)
+        );
         assert!(at(3).is_none() && at(1).is_none());
     }
 
