@@ -249,14 +249,14 @@ impl Cluster {
 
     /// Runs a command that must succeed; returns what it printed.
     pub fn ok(&self, mut command: Command) -> String {
-        demand(&command_line(&command), &run(&mut command, None))
+        checked_stdout(&command_line(&command), &run(&mut command, None))
     }
 
     /// Applies objects, which must be accepted.
     pub fn apply(&self, yaml: &str) -> String {
         let mut command = self.kubectl(&["apply", "-f", "-"]);
         let ended = run(&mut command, Some(yaml));
-        demand(&format!("kubectl apply of\n{yaml}"), &ended)
+        checked_stdout(&format!("kubectl apply of\n{yaml}"), &ended)
     }
 
     /// Builds a `helm install` or `helm upgrade` command for the chart, which waits for the rollout. Each
@@ -339,7 +339,7 @@ impl Cluster {
     /// Takes down whatever is left of the cluster in a slot.
     pub fn clear(slot: u8) {
         let ended = run(Command::new(tool("cluster.sh")).arg("down").env(SLOT, slot.to_string()), None);
-        demand("cluster.sh down", &ended);
+        checked_stdout("cluster.sh down", &ended);
     }
 
     /// Kills the script that owns the cluster, as happens when a test run is killed. The cluster stays up
@@ -416,7 +416,7 @@ fn run(command: &mut Command, input: Option<&str>) -> Output {
     child.wait_with_output().unwrap_or_else(|error| panic!("cannot wait for {line}: {error}"))
 }
 
-fn demand(what: &str, ended: &Output) -> String {
+fn checked_stdout(what: &str, ended: &Output) -> String {
     let (out, err) = (String::from_utf8_lossy(&ended.stdout), String::from_utf8_lossy(&ended.stderr));
     assert!(ended.status.success(), "{what}: {}\n{out}{err}", ended.status);
     out.into_owned()

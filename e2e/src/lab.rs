@@ -64,7 +64,7 @@ impl Lab {
     pub fn new() -> Self {
         static CHECKED: OnceLock<Option<String>> = OnceLock::new();
         let lab = Self::at(programs(), None);
-        Self::demand(CHECKED.get_or_init(|| lab.doctor()).as_ref());
+        Self::assert_supported(CHECKED.get_or_init(|| lab.doctor()).as_ref());
         lab
     }
 
@@ -129,7 +129,7 @@ impl Lab {
             fs::set_permissions(&dir, fs::Permissions::from_mode(0o755)).expect("the lab owns its directory");
             std::os::unix::fs::chown(&dir, lab.user, lab.user).expect("root may give a directory away");
         }
-        Self::demand(lab.doctor().as_ref());
+        Self::assert_supported(lab.doctor().as_ref());
         lab
     }
 
@@ -164,7 +164,7 @@ impl Lab {
         (doctor.code != Some(0)).then(|| format!("{}{}", doctor.stdout, doctor.stderr))
     }
 
-    fn demand(lacking: Option<&String>) {
+    fn assert_supported(lacking: Option<&String>) {
         if let Some(lacking) = lacking {
             panic!(
                 "\n*** THIS MACHINE CANNOT RUN TESTNETS, SO NOTHING WAS PROVEN ***\n\

@@ -12,7 +12,7 @@ use crate::{Kind, Lab, PATIENCE, Testnet, kill, until};
 
 /// The number of testnets that are tested in parallel, since most of a round is spent waiting for faults to
 /// expire.
-const BESIDE: u32 = 5;
+const PARALLEL_TESTNETS: u32 = 5;
 /// The time by which a fault may outlast its lease on a busy machine.
 const SLACK: Duration = Duration::from_secs(3);
 /// The connection time, in milliseconds, that separates a link without a fault from the slow link.
@@ -40,21 +40,25 @@ pub fn faults_beyond_their_lease(
     mut say: impl FnMut(&str),
 ) -> Vec<String> {
     let mut wrong = Vec::new();
-    let rounds = times.div_ceil(BESIDE);
+    let rounds = times.div_ceil(PARALLEL_TESTNETS);
     for round in 1..=rounds {
         let trials = bring_up(lab);
         break_links(lab, &trials);
         let freed = stop(lab, &trials, lease, &mut wrong);
         say(&format!(
             "{} of {}: stopped, and free after {:.1} s",
-            round * BESIDE,
-            rounds * BESIDE,
+            round * PARALLEL_TESTNETS,
+            rounds * PARALLEL_TESTNETS,
             freed.as_secs_f64()
         ));
         break_links(lab, &trials);
         signal(lab, Signal::SIGKILL);
         until("no process is left", PATIENCE, || lab.processes().is_empty());
-        say(&format!("{} of {}: killed, and nothing left", round * BESIDE, rounds * BESIDE));
+        say(&format!(
+            "{} of {}: killed, and nothing left",
+            round * PARALLEL_TESTNETS,
+            rounds * PARALLEL_TESTNETS
+        ));
     }
     lab.ok(&["down", "--all"]);
     lab.assert_nothing_left();
@@ -62,7 +66,7 @@ pub fn faults_beyond_their_lease(
 }
 
 fn bring_up(lab: &Lab) -> Vec<Trial> {
-    let names: Vec<String> = (0..BESIDE).map(|n| format!("lease-{n}")).collect();
+    let names: Vec<String> = (0..PARALLEL_TESTNETS).map(|n| format!("lease-{n}")).collect();
     let up = |name: &String| {
         let file =
             lab.write(&format!("{name}.yaml"), &Testnet { validators: 2, ..Testnet::new(name) }.yaml());

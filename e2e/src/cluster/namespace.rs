@@ -5,7 +5,7 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use super::{Cluster, demand, run};
+use super::{Cluster, checked_stdout, run};
 
 impl Cluster {
     /// Creates a namespace for one scenario. It is deleted with its contents when the returned value is
@@ -42,7 +42,7 @@ impl Namespace<'_> {
     /// Applies objects in this namespace, which must be accepted.
     pub fn apply(&self, yaml: &str) -> String {
         let ended = run(&mut self.kubectl(&["apply", "-f", "-"]), Some(yaml));
-        demand(&format!("kubectl apply of\n{yaml}"), &ended)
+        checked_stdout(&format!("kubectl apply of\n{yaml}"), &ended)
     }
 }
 

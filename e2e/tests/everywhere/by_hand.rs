@@ -82,7 +82,7 @@ pub fn a_split_ends_by_itself(place: &impl Place) {
 }
 
 /// The chain continues while one node cannot hear another, because gossip goes around the cut.
-pub fn a_one_way_cut_is_told_apart(place: &impl Place) {
+pub fn a_one_way_cut_differs_from_a_two_way_cut(place: &impl Place) {
     let lab = place.lab();
     let line = ["validator-0", "validator-1", "--one-way", "--for", "10m"];
     let printed = lab.ok(&[&["cut"][..], &line].concat());
@@ -97,7 +97,7 @@ pub fn a_one_way_cut_is_told_apart(place: &impl Place) {
 }
 
 /// Wrong arguments are usage errors, with a hint.
-pub fn mistakes_are_told(place: &impl Place) {
+pub fn wrong_arguments_are_usage_errors(place: &impl Place) {
     let lab = place.lab();
     let wrong = |arguments: &[&str], hint: &str| {
         let ended = lab.run(arguments);

@@ -263,7 +263,7 @@ impl<'a> Installed<'a> {
     }
 
     /// Asserts that the chain currently makes progress, by running an experiment.
-    pub fn the_chain_lives(&self, name: &str) {
+    pub fn assert_chain_makes_progress(&self, name: &str) {
         self.namespace.apply(&experiment(name, "expect: [{progress: {within: 1m}}, {agreement: {}}]"));
         let (phase, status) = self.verdict(name);
         assert_eq!(phase, "Passed", "{status}");
@@ -352,7 +352,7 @@ pub fn partition(name: &str, lasts: &str) -> String {
 }
 
 /// Runs a program that must succeed; returns what it printed.
-pub fn demand(command: &mut Command) -> String {
+pub fn checked_output(command: &mut Command) -> String {
     let Output { status, stdout, stderr } = command.output().expect("the program can be started");
     assert!(status.success(), "{command:?}: {status}\n{}", String::from_utf8_lossy(&stderr));
     String::from_utf8_lossy(&stdout).into_owned()

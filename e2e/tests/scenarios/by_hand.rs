@@ -15,16 +15,16 @@ fn a_detached_testnet_is_told_split_cut_healed_and_loaded() {
     let here = Here::new();
     let lab = here.lab();
     let status = by_hand::is_brought_up_once(&here);
-    let mut told: Vec<i32> = status.nodes.iter().map(|node| node.pid).collect();
+    let mut reported: Vec<i32> = status.nodes.iter().map(|node| node.pid).collect();
     let mut real: Vec<i32> = lab.processes_of(Kind::Node).iter().map(|node| node.pid).collect();
-    told.sort_unstable();
+    reported.sort_unstable();
     real.sort_unstable();
-    assert_eq!(told, real, "the pids are the nodes'");
+    assert_eq!(reported, real, "the pids are the nodes'");
 
     by_hand::a_split_stops_finality_until_healed(&here);
     by_hand::a_split_ends_by_itself(&here);
-    by_hand::a_one_way_cut_is_told_apart(&here);
-    by_hand::mistakes_are_told(&here);
+    by_hand::a_one_way_cut_differs_from_a_two_way_cut(&here);
+    by_hand::wrong_arguments_are_usage_errors(&here);
     by_hand::transfers_become_final(&here);
     by_hand::a_command_runs_at_a_node(&here);
     by_hand::a_command_reads_its_input_to_the_end(&here);

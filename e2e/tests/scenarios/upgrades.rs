@@ -70,9 +70,9 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 
     let faults = "{name: up, at: 0, upgrade: [v-0, v-1], to: {program: ./new, env: {WORD: upgrade}}}";
     let outcome = lab.passes(&experiment(&lab, faults, "{recover: {within: 1m}}, agreement"));
-    let is_told =
+    let is_reported =
         outcome.faults.iter().any(|fault| fault.evidence.starts_with("v-0, v-1: from old (sha256:"));
-    assert!(is_told, "{:?}", outcome.faults);
+    assert!(is_reported, "{:?}", outcome.faults);
     assert!(lab.report("report.html").contains("What the nodes ran"));
     assert!(lab.ok(&["logs", "v-0"]).contains("new upgrade from the group"));
 

@@ -97,7 +97,7 @@ impl Chooser {
     }
 
     /// Returns how long the chain is left undisturbed before the next disturbance.
-    pub fn peace(&mut self) -> Duration {
+    pub fn quiet_time(&mut self) -> Duration {
         self.between(1_000, 8_000)
     }
 
@@ -137,7 +137,7 @@ mod tests {
     fn a_seed_is_a_sequence() {
         let sequence = |seed| {
             let mut chooser = chooser(seed);
-            (0..50).map(|_| (chooser.next(), chooser.peace())).collect::<Vec<_>>()
+            (0..50).map(|_| (chooser.next(), chooser.quiet_time())).collect::<Vec<_>>()
         };
         assert_eq!(sequence(7), sequence(7));
         assert_ne!(sequence(7), sequence(8));

@@ -145,9 +145,9 @@ impl<'a> Soak<'a> {
             let next = self.chooser.next();
             self.disturb(&next)?;
             self.recover(&next)?;
-            let peace = self.chooser.peace();
+            let quiet_time = self.chooser.quiet_time();
             "peace".clone_into(&mut self.doing);
-            self.watch_for(peace)?;
+            self.watch_for(quiet_time)?;
         }
         self.keep_one_away()?;
         ensure!(matches!(self.absence, Absence::Over { .. }), "{AWAY} has not come back");

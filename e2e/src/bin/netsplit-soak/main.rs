@@ -139,7 +139,7 @@ fn busy(runs: u32) -> Result<Runs> {
     let name = "a busy machine is never a failing chain";
     let trial = |testnet: &Testnet, experiment: &Experiment, what: &str, runs: u32| {
         let how = format!("of {what} beside two busy loops");
-        let mut result = again_and_again(name, testnet, experiment, &how, runs, true)?;
+        let mut result = run_repeatedly(name, testnet, experiment, &how, runs, true)?;
         result.check.detail = format!("{what}: {}", result.check.detail);
         anyhow::Ok(result)
     };
@@ -168,10 +168,10 @@ fn clean(runs: u32) -> Result<Runs> {
     "link: {from: [validator-0], to: [validator-1, validator-2], latency: 60ms, jitter: 10ms, loss: 2%}"
         .clone_into(&mut experiment.fault);
     let name = "links that are as configured raise no alarm";
-    again_and_again(name, &testnet, &experiment, "with nothing wrong", runs, false)
+    run_repeatedly(name, &testnet, &experiment, "with nothing wrong", runs, false)
 }
 
-fn again_and_again(
+fn run_repeatedly(
     name: &'static str,
     testnet: &Testnet,
     experiment: &Experiment,

@@ -45,14 +45,14 @@ fn a_running_testnet_can_be_scaled_up_and_down() {
     let generation = here.get("testnet/quickstart", ".metadata.generation");
     assert_eq!(here.get("testnet/quickstart", ".status.observedGeneration"), generation);
     here.wait_for("testnet/quickstart", "jsonpath={.status.ready}=7");
-    here.the_chain_lives("more");
+    here.assert_chain_makes_progress("more");
 
     let lab = Lab::on(here.cluster, &here.namespace.name);
     let mut followed = lab.start(&["logs", "validator-0", "-n", "1", "-f"]);
     followed.wait_for("\n", PATIENCE);
     here.cluster.ok(scale(1));
     // The experiment waits for the new pods.
-    here.the_chain_lives("fewer");
+    here.assert_chain_makes_progress("fewer");
     until_rolled(&here, "quickstart", &[1, 4]);
     here.wait_for("testnet/quickstart", "jsonpath={.status.ready}=5");
     followed.wait_for("node starts", PATIENCE);

@@ -10,7 +10,7 @@ use std::{
 use netsplit_e2e::Cluster;
 use serde_json::Value;
 
-use crate::{alone, installed::demand};
+use crate::{alone, installed::checked_output};
 
 /// A values file that sets every value except those for PodMonitors, whose kind the test cluster does not
 /// know.
@@ -223,9 +223,9 @@ fn the_api_server_accepts_every_object_of_the_chart() {
     };
     for (values, count) in [("", 12), (EVERYTHING, 14)] {
         let mut template = helm(cluster, &["template", name, "--namespace", name], &[]);
-        let made = demand(template.arg("--values").arg(file("values.yaml", values)));
+        let made = checked_output(template.arg("--values").arg(file("values.yaml", values)));
         let mut apply = cluster.kubectl(&["apply", "--dry-run=server", "--validate=strict", "--filename"]);
-        let taken = demand(apply.arg(file("objects.yaml", &made)));
+        let taken = checked_output(apply.arg(file("objects.yaml", &made)));
         assert_eq!(taken.lines().count(), count, "{taken}");
     }
 }

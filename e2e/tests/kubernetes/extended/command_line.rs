@@ -23,8 +23,8 @@ fn a_testnet_by_hand() {
     let before = by_hand::is_brought_up_once(&place);
     by_hand::a_split_stops_finality_until_healed(&place);
     by_hand::a_split_ends_by_itself(&place);
-    by_hand::a_one_way_cut_is_told_apart(&place);
-    by_hand::mistakes_are_told(&place);
+    by_hand::a_one_way_cut_differs_from_a_two_way_cut(&place);
+    by_hand::wrong_arguments_are_usage_errors(&place);
     by_hand::transfers_become_final(&place);
     by_hand::a_command_runs_at_a_node(&place);
     // Older versions are affected by kubernetes/kubernetes#89899.

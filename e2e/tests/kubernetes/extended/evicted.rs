@@ -8,7 +8,7 @@ use std::{
 
 use netsplit_e2e::{Claim, Cluster, Edit as _, Volume, http_get, until, until_some};
 
-use crate::installed::{Installed, PATIENCE, demand, experiment, height_at, quickstart};
+use crate::installed::{Installed, PATIENCE, checked_output, experiment, height_at, quickstart};
 
 const ALONE: &str = "validator-0";
 const OTHERS: [&str; 5] = ["validator-1", "validator-2", "validator-3", "full-0", "full-1"];
@@ -57,7 +57,7 @@ impl Counter {
     }
 
     fn packets(&self) -> u64 {
-        let rules = demand(&mut self.nft(&["list", "table", "ip", "e2e"]));
+        let rules = checked_output(&mut self.nft(&["list", "table", "ip", "e2e"]));
         let words: Vec<&str> = rules.split_whitespace().collect();
         let counts = words.windows(2).filter(|pair| pair[0] == "packets");
         counts.map(|pair| pair[1].parse::<u64>().unwrap_or_else(|_| panic!("{rules}"))).sum()
@@ -141,5 +141,5 @@ fn a_pod_that_is_evicted_behind_a_cut_keeps_its_data_and_the_cut() {
     here.namespace.ok(&["delete", "experiment/alone"]);
     until("it catches up", PATIENCE, || height_at(node) > Some(seen + 20));
     assert!(inside.packets() > before_start, "what crosses is counted");
-    here.the_chain_lives("after");
+    here.assert_chain_makes_progress("after");
 }

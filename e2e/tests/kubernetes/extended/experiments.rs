@@ -46,7 +46,7 @@ fn a_deleted_fault_is_healed(here: &Installed<'_>) {
         here.until_fault_is("cut", "proven");
     }
     here.namespace.ok(&["delete", "experiment/cut"]);
-    here.the_chain_lives("after");
+    here.assert_chain_makes_progress("after");
 
     // When its testnet is deleted the fault is healed, and the experiment is aborted with a reason.
     here.namespace.apply(&partition("last", "1h"));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::{
     alone,
     extended::own_operator::admission::install_definitions,
-    installed::{Installed, demand, testnet},
+    installed::{Installed, checked_output, testnet},
 };
 
 fn document(kind: &str, name: &str, spec: &Value) -> Value {
@@ -95,7 +95,7 @@ pub fn accepts_documents_at_their_limits(cluster: &Cluster) {
             .expect("two documents");
 
         let mut create = namespace.kubectl(&["create", "--dry-run=server", "--output=json", "--filename"]);
-        let answer = demand(create.arg(file));
+        let answer = checked_output(create.arg(file));
         let mut objects = serde_json::Deserializer::from_str(&answer).into_iter::<Value>();
         let mut next = || objects.next().expect("an object for each document").expect("it is JSON");
         // The stored objects are read in the same way as the operator reads them.

@@ -51,7 +51,7 @@ fn a_verdict_is_about_one_chain() {
     here.wait_for("testnet/quickstart", "condition=Ready");
     let second = here.uid(pod);
     assert!(second.is_some() && second != first, "it counts the nodes of an earlier testnet as its own");
-    here.the_chain_lives("lone");
+    here.assert_chain_makes_progress("lone");
     assert_eq!(here.uid(pod), second);
 
     let long = |name: &str| {

@@ -8,7 +8,7 @@ use std::{ops::Range, process::Command, time::Duration};
 
 use netsplit_e2e::{Cluster, Lab, Link, until, with_generous_limits};
 
-use crate::installed::{Installed, PATIENCE, QUICKSTART, SPLIT_BRAIN, demand};
+use crate::installed::{Installed, PATIENCE, QUICKSTART, SPLIT_BRAIN, checked_output};
 
 const EXAMPLE: &str = include_str!("../../../../examples/far-apart.yaml");
 /// The limit of a single step, far above what it takes on an idle machine.
@@ -100,7 +100,7 @@ fn connects_within(here: &Installed<'_>, (from, to): (&str, &str), wanted: Range
     let once = || -> f64 {
         let mut nsenter = Command::new("nsenter");
         nsenter.arg(format!("--net=/proc/{pid}/ns/net")).args(["bash", "-c", script, &address]);
-        let printed = demand(&mut nsenter);
+        let printed = checked_output(&mut nsenter);
         printed.trim().parse::<f64>().unwrap_or_else(|_| panic!("microseconds: {printed}")) / 1_000.0
     };
     let mut all: Vec<f64> = std::iter::repeat_with(once).take(5).collect();

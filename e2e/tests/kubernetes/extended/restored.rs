@@ -6,7 +6,7 @@ use std::time::Duration;
 use netsplit_e2e::{Claim, Cluster, Edit as _, until, until_some};
 use serde_json::{Value, json};
 
-use crate::installed::{Installed, PATIENCE, demand, experiment, height_at, testnet};
+use crate::installed::{Installed, PATIENCE, checked_output, experiment, height_at, testnet};
 
 const TESTNET: &str = "testnet/quickstart";
 const CLAIM: &str = "data-quickstart-validator-0";
@@ -29,7 +29,7 @@ fn backup(here: &Installed<'_>, objects: &[&str]) -> Value {
 fn create(here: &Installed<'_>, objects: &Value) {
     let file = tempfile::NamedTempFile::new().expect("a temporary file can be made");
     std::fs::write(file.path(), objects.to_string()).expect("it can be written");
-    demand(here.namespace.kubectl(&["create", "--filename"]).arg(file.path()));
+    checked_output(here.namespace.kubectl(&["create", "--filename"]).arg(file.path()));
 }
 
 fn write_status(here: &Installed<'_>, object: &str, status: &Value) {
@@ -110,7 +110,7 @@ fn what_had_finished_stays_finished() {
     let here = Installed::shared("finished");
     here.namespace.apply(&testnet("quickstart", 2, ""));
     here.wait_for(TESTNET, "condition=Ready");
-    here.the_chain_lives("earlier");
+    here.assert_chain_makes_progress("earlier");
     let mut finished = status(&here, "experiment/earlier");
     // This simulates an experiment whose time to live had been changed.
     finished["observedGeneration"] = 3.into();

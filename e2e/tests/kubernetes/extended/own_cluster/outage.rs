@@ -68,6 +68,6 @@ fn faults_expire_and_runs_are_invalid_when_the_api_server_is_down() {
             "{name}: {reason}"
         );
     }
-    here.the_chain_lives("after");
+    here.assert_chain_makes_progress("after");
     assert_eq!(here.restarts(&here.leader()), "0", "the operator did not need a restart");
 }

@@ -6,7 +6,7 @@ use netsplit_e2e::{process_of_pod, until, until_some};
 
 use crate::{
     everywhere::{Place as _, clocks::Witness, node_faults},
-    installed::{Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, demand, experiment, partition},
+    installed::{Installed, PATIENCE, SHORT_LEASE, SHORT_LEASE_OVER, checked_output, experiment, partition},
     namespaced::{API_PORT, Namespaced},
 };
 
@@ -64,7 +64,7 @@ fn a_clock_offset_survives_a_new_pod_and_a_new_leader_and_expires_with_its_lease
     // The operator and the pod's agent are killed: their successors renew the lease, and the offset stays.
     let processes = [here.process(&here.leader(), "netsplit"), here.process(pod, "netsplit")];
     for process in processes {
-        demand(Command::new("kill").args(["-KILL", &process.to_string()]));
+        checked_output(Command::new("kill").args(["-KILL", &process.to_string()]));
     }
     let second = Duration::from_secs(1);
     for _ in 0..(LEASE + Duration::from_secs(5)).as_secs() {
@@ -85,9 +85,9 @@ fn a_clock_offset_survives_a_new_pod_and_a_new_leader_and_expires_with_its_lease
 
     here.cluster.ok(here.cluster.helm(&["uninstall", "netsplit", "--namespace", &here.namespace.name]));
     let agent = here.process(pod, "netsplit").to_string();
-    demand(Command::new("kill").args(["-STOP", &agent]));
+    checked_output(Command::new("kill").args(["-STOP", &agent]));
     until("the node resets its clock", 2 * LEASE, || witness.is_at(after, 0));
-    demand(Command::new("kill").args(["-KILL", &agent]));
+    checked_output(Command::new("kill").args(["-KILL", &agent]));
     here.namespace.ok(&["delete", "experiment/skewed", "testnet/quickstart", "--timeout=10s"]);
     here.nothing_is_left();
 }

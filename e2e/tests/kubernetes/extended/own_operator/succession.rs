@@ -7,7 +7,7 @@ use std::{
 
 use netsplit_e2e::{Cluster, http_get, until};
 
-use crate::installed::{Installed, LEASE, PATIENCE, SHORT_SPLIT, demand, partition, split_brain};
+use crate::installed::{Installed, LEASE, PATIENCE, SHORT_SPLIT, checked_output, partition, split_brain};
 
 /// How much longer than configured a fault may last when its operator is killed a second before its end. With
 /// Chaos Mesh 2.8.3 it was 19 to 30 s.
@@ -34,13 +34,13 @@ fn of_two_operators_one_leads() {
     here.until_fault_is("split-brain", "proven");
     let first = here.leader();
     let process = here.process(&first, "netsplit").to_string();
-    demand(Command::new("kill").args(["-STOP", &process]));
+    checked_output(Command::new("kill").args(["-STOP", &process]));
     let hung = Instant::now();
     until("the other one leads", PATIENCE, || ![&first, ""].contains(&here.leader().as_str()));
     let second = here.leader();
     here.until_event("another operator began it");
     assert!(hung.elapsed() < LEASE, "the fault's lease had expired by then: {:?}", hung.elapsed());
-    demand(Command::new("kill").args(["-CONT", &process]));
+    checked_output(Command::new("kill").args(["-CONT", &process]));
 
     let (phase, status) = here.verdict("split-brain");
     assert_eq!(phase, "Passed", "{status}");
@@ -66,11 +66,11 @@ fn of_two_operators_one_leads() {
     let unreachable = UnreachableAgent::begin(&here, "quickstart-validator-0");
     here.namespace.apply(&partition("half", "1h"));
     until("the others are cut off", PATIENCE, || {
-        let rules = demand(&mut within(&here, "quickstart-validator-2", &["list", "sets"]));
+        let rules = checked_output(&mut within(&here, "quickstart-validator-2", &["list", "sets"]));
         rules.contains(".from")
     });
     let process = here.process(&here.leader(), "netsplit").to_string();
-    demand(Command::new("kill").args(["-KILL", &process]));
+    checked_output(Command::new("kill").args(["-KILL", &process]));
     let killed = Instant::now();
     drop(unreachable);
     here.until_fault_is("half", "proven");
@@ -84,14 +84,14 @@ impl<'a> UnreachableAgent<'a> {
     fn begin(here: &'a Installed<'a>, pod: &'a str) -> Self {
         let drops = "add table ip no_operator; add chain ip no_operator input { type filter hook input priority 0; }; add rule ip no_operator input \
                      tcp sport 26610 drop";
-        demand(&mut within(here, pod, &[drops]));
+        checked_output(&mut within(here, pod, &[drops]));
         Self(here, pod)
     }
 }
 
 impl Drop for UnreachableAgent<'_> {
     fn drop(&mut self) {
-        demand(&mut within(self.0, self.1, &["delete table ip no_operator"]));
+        checked_output(&mut within(self.0, self.1, &["delete table ip no_operator"]));
     }
 }
 
@@ -104,7 +104,7 @@ fn within(here: &Installed<'_>, pod: &str, arguments: &[&str]) -> Command {
 
 /// Parses a time as the API server writes it.
 fn unix_time(text: &str) -> Duration {
-    let printed = demand(Command::new("date").args(["--date", text, "+%s.%N"]));
+    let printed = checked_output(Command::new("date").args(["--date", text, "+%s.%N"]));
     Duration::from_secs_f64(printed.trim().parse().unwrap_or_else(|_| panic!("{text:?} is no time")))
 }
 
