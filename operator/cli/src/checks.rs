@@ -14,7 +14,7 @@ use netsplit_spec::{Expectation, Experiment, Origin, Problem, Testnet, checks::S
 use crate::{cli::Place, problem::Usage};
 
 /// Returns whether the experiment has anything for [`problems`] to check.
-pub fn are_in(experiment: &Experiment) -> bool {
+pub fn are_needed(experiment: &Experiment) -> bool {
     let has_check =
         experiment.expect.iter().any(|one| matches!(one, Expectation::Query(_) | Expectation::Script(_)));
     has_check || experiment.upgrades().next().is_some()
@@ -23,7 +23,7 @@ pub fn are_in(experiment: &Experiment) -> bool {
 /// Checks an experiment that is about to run. Fails with all [`problems`] of the experiment and of the
 /// testnet's `loadScript`, or if the program of an upgrade is missing.
 pub fn ensure(experiment: &Experiment, testnet: &Testnet, place: Place) -> Result<(), Usage> {
-    let all = problems(experiment, testnet, place).into_iter().chain(of_load_script(testnet, place));
+    let all = problems(experiment, testnet, place).into_iter().chain(load_script_problem(testnet, place));
     let lines: Vec<String> = all.map(|problem| problem.to_string()).collect();
     if !lines.is_empty() {
         return Err(Usage(lines.join("\n")));
@@ -51,9 +51,9 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
                 // An error in the chain itself is reported when its testnet is checked.
                 let message =
                     inspector.as_ref().ok()?.check(query.holds.as_ref().or(query.equal.as_ref())?).err()?;
-                Mistake { field: field.to_owned(), message }
+                FieldError { field: field.to_owned(), message }
             }
-            Expectation::Script(check) => of_script("script", &check.script, folder, place)?,
+            Expectation::Script(check) => script_error("script", &check.script, folder, place)?,
             _ => return None,
         };
         Some(mistake.at(
@@ -74,26 +74,27 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
 }
 
 /// Returns the problem with a testnet's `loadScript`, if it has one.
-pub fn of_load_script(testnet: &Testnet, place: Place) -> Option<Problem> {
-    let mistake = of_script("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
+pub fn load_script_problem(testnet: &Testnet, place: Place) -> Option<Problem> {
+    let mistake =
+        script_error("loadScript", testnet.load_script.as_ref()?, testnet.folder.as_deref(), place)?;
     Some(mistake.at(&testnet.origin, &format!("Testnet/{}", testnet.name), "spec"))
 }
 
-struct Mistake {
+struct FieldError {
     field: String,
     message: String,
 }
 
-impl Mistake {
+impl FieldError {
     fn at(self, origin: &Origin, document: &str, within: &str) -> Problem {
         origin.problem(document, &format!("{within}.{}", self.field), self.message)
     }
 }
 
-fn of_script(field: &str, script: &Script, folder: Option<&Path>, place: Place) -> Option<Mistake> {
+fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Place) -> Option<FieldError> {
     if matches!(place, Place::Kubernetes) {
         let message = "on Kubernetes it runs in a pod, and needs an `image` that has its program".to_owned();
-        return script.image.is_none().then(|| Mistake { field: field.to_owned(), message });
+        return script.image.is_none().then(|| FieldError { field: field.to_owned(), message });
     }
     let program = script.words().into_iter().next()?;
     let message = if program.contains('/') {
@@ -112,5 +113,5 @@ fn of_script(field: &str, script: &Script, folder: Option<&Path>, place: Place) 
         }
         format!("there is no program `{program}` on the PATH: for one beside this file write `./{program}`")
     };
-    Some(Mistake { field: format!("{field}.run"), message })
+    Some(FieldError { field: format!("{field}.run"), message })
 }

@@ -264,7 +264,7 @@ pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBu
 
 /// Returns the sibling file that is named after the testnet, if its definition of the testnet differs from
 /// `used`.
-pub fn namesake(file: &Path, used: &Testnet, set: &Overrides) -> Option<PathBuf> {
+pub fn conflicting_sibling(file: &Path, used: &Testnet, set: &Overrides) -> Option<PathBuf> {
     let path = folder(file).join(format!("{}.yaml", used.name));
     let other = testnet(read(&path, set).ok()?, "", Some(&used.name)).ok()?;
     (other != *used).then_some(path)

@@ -37,7 +37,7 @@ static OUTLIVES_READER: AtomicBool = AtomicBool::new(false);
 
 /// Makes a closed standard output an ordinary write error, like a full disk, instead of a reason to exit.
 /// Call this when the command has work that must not be lost.
-pub fn outlive_reader() {
+pub fn survive_closed_output() {
     OUTLIVES_READER.store(true, Ordering::Relaxed);
 }
 
@@ -89,12 +89,12 @@ fn to_standard_error(text: &str) {
 /// Escapes the characters that control a terminal, except for line feeds and tabs. It uses JSON's escape
 /// sequences, so JSON output keeps its meaning.
 pub fn printable(text: &str) -> Cow<'_, str> {
-    if !text.contains(steers) {
+    if !text.contains(is_terminal_control) {
         return Cow::Borrowed(text);
     }
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {
-        if steers(character) {
+        if is_terminal_control(character) {
             let escape = format!("\\u{:04x}", u32::from(character));
             shown.push_str(&escape);
         } else {
@@ -104,7 +104,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
-fn steers(character: char) -> bool {
+fn is_terminal_control(character: char) -> bool {
     match character {
         '\n' | '\t' => false,
         // These bidirectional control characters make a terminal reorder text.

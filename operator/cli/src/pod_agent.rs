@@ -92,7 +92,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
     };
     tokio::select! {
         ended = agent::run(options) => ended.context("the link agent failed"),
-        _ = interrupt.asked() => Ok(()),
+        _ = interrupt.signalled() => Ok(()),
     }
 }
 

@@ -27,7 +27,7 @@ pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     // Create the state directory before checking it, so that a new one gets the owner of its parent
     // directory.
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
-    let script = crate::checks::of_load_script(testnet, crate::cli::Place::Machine)
+    let script = crate::checks::load_script_problem(testnet, crate::cli::Place::Machine)
         .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
     let checks = [program(testnet, state), script, state_is_ours, room(state, nodes)];
     let problems: Vec<String> =

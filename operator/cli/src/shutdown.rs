@@ -103,12 +103,12 @@ impl Interrupt {
     }
 
     /// Waits for the first signal, or returns immediately if it has already arrived.
-    pub async fn asked(&self) -> Signal {
+    pub async fn signalled(&self) -> Signal {
         let mut states = STATE.subscribe();
         loop {
             let first = states.borrow_and_update().first;
             if let Some(first) = first {
-                self.ends_anyway();
+                self.mark_shutting_down();
                 return first.signal;
             }
             states.changed().await.expect("a static sender is never dropped");
@@ -116,27 +116,27 @@ impl Interrupt {
     }
 
     /// Returns whether a signal has arrived.
-    pub fn is_asked(&self) -> bool {
-        let is_asked = STATE.borrow().first.is_some();
-        if is_asked {
-            self.ends_anyway();
+    pub fn is_signalled(&self) -> bool {
+        let is_signalled = STATE.borrow().first.is_some();
+        if is_signalled {
+            self.mark_shutting_down();
         }
-        is_asked
+        is_signalled
     }
 
     /// Runs `work`, and cancels it if a signal arrives first. If a signal has already arrived, the work is
     /// not started.
-    pub async fn unless_asked<T>(&self, work: impl Future<Output = T>) -> Result<T, Interrupted> {
+    pub async fn unless_signalled<T>(&self, work: impl Future<Output = T>) -> Result<T, Interrupted> {
         tokio::select! {
             biased;
-            signal = self.asked() => Err(Interrupted(signal)),
+            signal = self.signalled() => Err(Interrupted(signal)),
             done = work => Ok(done),
         }
     }
 
     /// Declares that the command is already shutting down. A first signal only requests a shutdown, so it
     /// then changes neither the final messages nor the exit code.
-    pub fn ends_anyway(&self) {
+    pub fn mark_shutting_down(&self) {
         self.is_ending.store(true, Ordering::Relaxed);
     }
 }
@@ -212,13 +212,13 @@ struct Listener {
 impl Listener {
     fn start() -> Result<()> {
         let (report, installed) = mpsc::channel();
-        let tell = move |result| report.send(result).expect("the starter waits for the result");
+        let send_result = move |result| report.send(result).expect("the starter waits for the result");
         let listen = move || match Self::install() {
             Ok(listener) => {
-                tell(Ok(()));
+                send_result(Ok(()));
                 listener.run();
             }
-            Err(error) => tell(Err(error)),
+            Err(error) => send_result(Err(error)),
         };
         let thread = std::thread::Builder::new().name("signals".to_owned());
         thread.spawn(listen).context("cannot start a thread for signals")?;

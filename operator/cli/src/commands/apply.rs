@@ -27,7 +27,7 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
 /// the experiment's own file is applied first, because the verdict must be about that definition. A signal
 /// does not interrupt this change, which may restart the testnet.
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
-    let found = interrupt.unless_asked(started_by_user(target, request.testnet())).await??;
+    let found = interrupt.unless_signalled(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
     let given = request.given()?;
     request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
@@ -37,11 +37,11 @@ pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interru
         let current = found.handle.current_spec().await?;
         request.validate(given.as_ref().map_or(&current, |given| &given.testnet))?;
     }
-    settled(target, found, request, given.as_ref()).await
+    with_given_file(target, found, request, given.as_ref()).await
 }
 
 /// Does the same as [`for_run`], for a testnet that was running when its suite was checked.
-pub async fn again(
+pub async fn for_suite_run(
     target: &dyn Target,
     request: &Request,
     given: Option<&Described>,
@@ -49,11 +49,11 @@ pub async fn again(
 ) -> Result<Found> {
     let gone = || format!("testnet `{}` ran when the suite began, and runs no more", request.testnet());
     let found =
-        interrupt.unless_asked(started_by_user(target, request.testnet())).await??.with_context(gone)?;
-    settled(target, found, request, given).await?.with_context(gone)
+        interrupt.unless_signalled(started_by_user(target, request.testnet())).await??.with_context(gone)?;
+    with_given_file(target, found, request, given).await?.with_context(gone)
 }
 
-async fn settled(
+async fn with_given_file(
     target: &dyn Target,
     found: Found,
     request: &Request,

@@ -15,7 +15,7 @@ pub fn run(args: &CompareArgs) -> Result<ExitCode> {
     };
     if !args.gate.is_empty() {
         // The gate's exit code must not be lost if standard output is closed.
-        output::outlive_reader();
+        output::survive_closed_output();
     }
     if args.json {
         println!(

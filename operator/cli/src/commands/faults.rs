@@ -85,7 +85,7 @@ async fn add(
 }
 
 pub async fn heal(target: &dyn Target, args: &HealArgs) -> Result<()> {
-    let selector = meant(args)?;
+    let selector = selector_to_heal(args)?;
     let found = targets::find(target, args.testnet.testnet.as_deref()).await?;
     let healed = found.handle.heal(HealRequest { selector }).await?;
     if healed.is_empty() {
@@ -103,7 +103,7 @@ pub async fn heal(target: &dyn Target, args: &HealArgs) -> Result<()> {
 
 /// Returns the selector of the fault to heal, or `None` to heal all manual faults. The selector ignores the
 /// fault's effect and duration.
-fn meant(args: &HealArgs) -> Result<Option<Selector>, Usage> {
+fn selector_to_heal(args: &HealArgs) -> Result<Option<Selector>, Usage> {
     let wrong = |sentence: &str| Err(Usage(sentence.to_owned()));
     let has_options = args.one_way || args.duration.is_some() || !links(args.quality).is_empty();
     match args.groups.as_slice() {
@@ -142,7 +142,7 @@ mod tests {
     fn healed(arguments: &str) -> Result<Option<Selector>, String> {
         let line = format!("netsplit heal {arguments}");
         match Cli::try_parse_from(line.split_whitespace()).map_err(|error| error.to_string())?.command {
-            Command::Heal(args) => meant(&args).map_err(|usage| usage.0),
+            Command::Heal(args) => selector_to_heal(&args).map_err(|usage| usage.0),
             other => panic!("{other:?}"),
         }
     }

@@ -109,7 +109,7 @@ pub fn one(args: &ExperimentArgs, overrides: &Overrides) -> Result<Request> {
 
 /// Wraps an experiment that was generated or modified, and so has no file. `file` is the name of its source
 /// in messages.
-pub fn made(experiment: Experiment, file: &str) -> Result<RequestedExperiment> {
+pub fn generated(experiment: Experiment, file: &str) -> Result<RequestedExperiment> {
     Ok(RequestedExperiment { document: document_of(&experiment)?, experiment, file: file.to_owned() })
 }
 
@@ -209,7 +209,9 @@ impl Request {
         let name = self.testnet();
         if let Some(Described { file, testnet }) = self.given()? {
             let is_own = self.testnet_file.is_none();
-            let unused = is_own.then(|| documents::namesake(&self.path, &testnet, &self.overrides)).flatten();
+            let unused = is_own
+                .then(|| documents::conflicting_sibling(&self.path, &testnet, &self.overrides))
+                .flatten();
             let note = unused.map(|other| {
                 format!(
                     "note: {file} has its own testnet `{name}`; `-f {}` takes the other one",

@@ -19,11 +19,11 @@ use netsplit_report::{
 use netsplit_spec::Testnet;
 
 use super::{
-    apply, page, rebuilt,
+    apply,
+    event_log::EventLog,
+    page, rebuilt,
     request::{self, Request, Selection},
-    start,
-    story::Story,
-    suite,
+    start, suite,
 };
 use crate::{
     checks,
@@ -43,13 +43,13 @@ const LOOK_DEADLINE: Duration = Duration::from_secs(2);
 
 pub async fn run(target: &dyn Target, args: &RunArgs) -> Result<ExitCode> {
     match request::select(args)? {
-        Selection::One(request) => Ok(alone(target, args, &request).await?.outcome.verdict.exit_code()),
+        Selection::One(request) => Ok(run_single(target, args, &request).await?.outcome.verdict.exit_code()),
         Selection::Suite(files) => suite::run(target, args, files).await,
     }
 }
 
-async fn alone(target: &dyn Target, args: &RunArgs, request: &Request) -> Result<Finished> {
-    output::outlive_reader();
+async fn run_single(target: &dyn Target, args: &RunArgs, request: &Request) -> Result<Finished> {
+    output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let options = Options {
         report: args.report.as_deref(),
@@ -92,7 +92,7 @@ pub(super) enum Output {
     /// The verdict is printed to standard output as JSON, and the timeline to standard error.
     Json,
     /// Both are printed to standard error.
-    Aside,
+    Stderr,
     /// Neither is printed, because the command prints its own line for each run. Errors still go to standard
     /// error.
     Quiet,
@@ -114,7 +114,7 @@ pub(super) struct Run<'a> {
     /// The name under which the testnet runs. It differs from the configured name if that one is in use.
     name: String,
     interrupt: &'a Interrupt,
-    story: Story,
+    event_log: EventLog,
     /// Whether the testnet has started. A later error is reported as `RunBrokeOff` rather than
     /// `TestnetNotStarted`.
     is_up: bool,
@@ -155,7 +155,7 @@ impl<'a> Run<'a> {
             asked,
             name,
             interrupt,
-            story: Story::of(&asked.experiment),
+            event_log: EventLog::of(&asked.experiment),
             is_up: false,
             testnet: None,
         }
@@ -170,7 +170,7 @@ impl<'a> Run<'a> {
         let nodes = netsplit_spec::node_names(testnet);
         self.prepare(&nodes)?;
         self.testnet = Some(testnet.clone());
-        self.tell(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
+        self.print_progress(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
         let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
             Ok(launched) => launched,
             // Do not read any logs, because a testnet with that name may belong to another user.
@@ -194,7 +194,7 @@ impl<'a> Run<'a> {
 
     /// Runs the experiment on a user's testnet, and writes the report.
     pub async fn on_running(mut self, found: &Found) -> Result<Finished> {
-        if checks::are_in(&self.asked.experiment) {
+        if checks::are_needed(&self.asked.experiment) {
             checks::ensure(&self.asked.experiment, &found.handle.current_spec().await?, self.target.kind())?;
         }
         rebuilt::ensure_programs_unchanged(&self.asked.experiment, found).await?;
@@ -213,7 +213,7 @@ impl<'a> Run<'a> {
         self.conclude(ended, &nodes).await
     }
 
-    fn tell(&self, line: &str) {
+    fn print_progress(&self, line: &str) {
         if self.options.output != Output::Quiet {
             say(line);
         }
@@ -224,13 +224,13 @@ impl<'a> Run<'a> {
     }
 
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
-        let patience = start::patience(self.target, testnet, self.options.timeout);
+        let start_timeout = start::start_timeout(self.target, testnet, self.options.timeout);
         tokio::select! {
-            state = start::wait_for_first_final(launched, patience, self.options.output == Output::Quiet) => {
+            state = start::wait_for_first_final(launched, start_timeout, self.options.output == Output::Quiet) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
-                self.tell(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
+                self.print_progress(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
             }
-            signal = self.interrupt.asked() => return Ok(Ended::before_up(signal)),
+            signal = self.interrupt.signalled() => return Ok(Ended::before_up(signal)),
         }
         self.follow(&*launched.handle, true).await
     }
@@ -238,17 +238,17 @@ impl<'a> Run<'a> {
     /// Runs the experiment and prints its timeline as it happens.
     async fn follow(&mut self, handle: &dyn Handle, begins_with_testnet: bool) -> Result<Ended> {
         self.is_up = true;
-        match self.interrupt.unless_asked(page::for_run(handle)).await {
-            Ok(address) => self.tell(&address),
+        match self.interrupt.unless_signalled(page::for_run(handle)).await {
+            Ok(address) => self.print_progress(&address),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }
         // A signal does not interrupt this call, because an experiment that was created without our knowledge
         // could not be aborted.
         let mut events = handle.run(self.asked, begins_with_testnet).await?;
-        let Self { story, options, interrupt, .. } = self;
+        let Self { event_log, options, interrupt, .. } = self;
         let judged = tokio::select! {
-            judged = print_events(&mut events, story, options.output) => Ok(judged),
-            signal = interrupt.asked() => Err(signal),
+            judged = print_events(&mut events, event_log, options.output) => Ok(judged),
+            signal = interrupt.signalled() => Err(signal),
         };
         let ended = match judged {
             Ok(judged) => judged.map(Ended::Judged),
@@ -278,7 +278,7 @@ impl<'a> Run<'a> {
         let reason = format!("ended by {signal}");
         let judged = async {
             anyhow::ensure!(handle.end_run(&reason).await?, "an interrupted run has no verdict here");
-            print_events(events, &mut self.story, self.options.output).await
+            print_events(events, &mut self.event_log, self.options.output).await
         };
         let judged = tokio::time::timeout(END_DEADLINE, judged).await;
         match judged {
@@ -290,7 +290,7 @@ impl<'a> Run<'a> {
     /// Prints the verdict and writes the report, with the logs of these nodes if the run did not pass. A
     /// usage error is returned to the caller.
     async fn conclude(&self, ended: Result<Ended>, nodes: &[String]) -> Result<Finished> {
-        self.interrupt.ends_anyway();
+        self.interrupt.mark_shutting_down();
         let state = self.look().await;
         let mut outcome = match ended {
             Ok(Ended::Judged(outcome)) => *outcome,
@@ -322,9 +322,9 @@ impl<'a> Run<'a> {
             match about.and_then(|about| self.keep_report(wanted, &outcome, &about, &written)) {
                 Ok(dir) => {
                     has_report = dir == wanted;
-                    self.tell(&format!("report: {}", dir.join("report.html").display()));
+                    self.print_progress(&format!("report: {}", dir.join("report.html").display()));
                     if !written.is_empty() {
-                        self.tell(&format!(
+                        self.print_progress(&format!(
                             "logs of the nodes: {}",
                             dir.join(logs::FOLDER).join("*.log").display()
                         ));
@@ -333,7 +333,7 @@ impl<'a> Run<'a> {
                 Err(error) => say(&format!("error: cannot write the report: {error:#}")),
             }
         } else if !written.is_empty() {
-            self.tell("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
+            self.print_progress("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
         }
         match self.options.output {
             Output::Text => print_verdict(&format!("\n{}", outcome.summary())),
@@ -341,7 +341,7 @@ impl<'a> Run<'a> {
                 &serde_json::to_string_pretty(&outcome.brief())
                     .context("cannot write the verdict as JSON")?,
             ),
-            Output::Aside => say(&format!("\n{}", outcome.summary())),
+            Output::Stderr => say(&format!("\n{}", outcome.summary())),
             Output::Quiet => {}
         }
         Ok(Finished { outcome, has_report })
@@ -363,7 +363,7 @@ impl<'a> Run<'a> {
 
     /// Builds the outcome of a run for which the testnet returned no verdict.
     fn without_verdict(&self, phase: Phase, why: Problem, testnet: Option<&State>) -> RunOutcome {
-        let mut outcome = self.story.end(phase, why.text, testnet);
+        let mut outcome = self.event_log.end(phase, why.text, testnet);
         outcome.verdict.reason_codes = vec![why.reason];
         outcome
     }
@@ -394,7 +394,7 @@ impl<'a> Run<'a> {
 /// Prints the timeline until the verdict.
 async fn print_events(
     events: &mut Updates<ExperimentEvent>,
-    story: &mut Story,
+    event_log: &mut EventLog,
     output: Output,
 ) -> Result<Box<RunOutcome>> {
     loop {
@@ -402,7 +402,7 @@ async fn print_events(
         if !event.verdict.is_empty() {
             return serde_json::from_str(&event.verdict).context("the verdict is malformed");
         }
-        story.see(&event);
+        event_log.record(&event);
         let line = format!("{:>7.1}s  {:<18} {}", event.at_ms as f64 / 1000.0, event.kind, event.text);
         let is_done = output == Output::Quiet || (output == Output::Text && print(&line).is_ok());
         if !is_done {

@@ -25,7 +25,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     let (found, began) = (targets::find(target, args.testnet.testnet.as_deref()).await?, Instant::now());
     let (name, current) = (found.name(), found.handle.current_spec().await?);
     let wanted = with_counts(current.clone(), &args.counts)?;
-    ensure_at_rest(&found)?;
+    ensure_idle(&found)?;
 
     let (plan, spinner) = (plan_testnet(&wanted), start::spinner());
     let height = found.state.nodes.iter().map(|node| node.final_height).max().unwrap_or(0);
@@ -47,7 +47,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
             tokio::time::sleep(POLL).await;
         }
     };
-    let timeout = args.timeout.map_or(target.patience(), |given| given.0);
+    let timeout = args.timeout.map_or(target.default_timeout(), |given| given.0);
     let scaled = tokio::time::timeout(timeout, scale).await;
     spinner.finish_and_clear();
     let Ok(scaled) = scaled else {
@@ -89,7 +89,7 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
 
 /// Fails while an experiment or a fault is active. A new node would be on no side of a partition, and would
 /// therefore bridge it.
-fn ensure_at_rest(found: &Found) -> Result<(), Usage> {
+fn ensure_idle(found: &Found) -> Result<(), Usage> {
     let name = found.name();
     if found.belongs_to_run || !found.state.experiment.is_empty() {
         return Err(Usage(format!("an experiment runs on testnet `{name}`: scale it afterwards")));

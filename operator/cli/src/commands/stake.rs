@@ -9,7 +9,7 @@ use netsplit_engine::table;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
 
-use super::wallet::telling;
+use super::wallet::with_spinner;
 use crate::{
     cli::{StakeArgs, StakeChange},
     problem::Usage,
@@ -28,7 +28,7 @@ pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
     }
     let staker = Staker::new(&plan, super::wallet::ledger(&found, &plan, None).await?, args.delegator);
     if let Some(change) = &args.change {
-        telling(async |tell| apply(&staker, change, target.patience(), tell).await).await?;
+        with_spinner(async |tell| apply(&staker, change, target.default_timeout(), tell).await).await?;
     }
     let candidates = staker.candidates().await?;
     if args.json {

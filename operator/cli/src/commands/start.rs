@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
 
-use super::{patience::Patience, up};
+use super::{start_timeout::StartTimeout, up};
 use crate::{
     cli::StartArgs,
     shutdown::Interrupt,
@@ -30,12 +30,12 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
         },
     };
     let launch = async |interrupt: &Interrupt| target.resume(&name, interrupt).await;
-    up::bring_up(target, launch, Patience::new(args.timeout, target.patience()), true).await
+    up::bring_up(target, launch, StartTimeout::new(args.timeout, target.default_timeout()), true).await
 }
 
 /// Returns how long a new testnet may take to finalize its first block.
-pub fn patience(target: &dyn Target, testnet: &Testnet, given: Option<units::Duration>) -> Patience {
-    Patience::new(given, target.patience() + testnet.first_final())
+pub fn start_timeout(target: &dyn Target, testnet: &Testnet, given: Option<units::Duration>) -> StartTimeout {
+    StartTimeout::new(given, target.default_timeout() + testnet.first_final())
 }
 
 /// Returns a hint if a link's rate is so low that sessions may time out while they open. Otherwise returns an
@@ -55,19 +55,19 @@ fn narrow_links(testnet: &Testnet) -> String {
 
 /// Waits until every node has a final block, or a new final block if the testnet was resumed. Shows progress
 /// on standard error.
-pub async fn first_final(launched: &mut Launched, patience: Patience) -> Result<State> {
-    wait_for_first_final(launched, patience, false).await
+pub async fn first_final(launched: &mut Launched, start_timeout: StartTimeout) -> Result<State> {
+    wait_for_first_final(launched, start_timeout, false).await
 }
 
 /// Does the same as [`first_final`], but shows no progress if `is_quiet` is set.
 pub async fn wait_for_first_final(
     launched: &mut Launched,
-    patience: Patience,
+    start_timeout: StartTimeout,
     is_quiet: bool,
 ) -> Result<State> {
     let spinner = if is_quiet { ProgressBar::hidden() } else { spinner() };
     let began = tokio::time::Instant::now();
-    let mut deadline = patience.begin(began);
+    let mut deadline = start_timeout.begin(began);
     let mut last = String::from("no state was received");
     let mut problem = String::new();
     let mut printed = String::new();
@@ -94,7 +94,7 @@ pub async fn wait_for_first_final(
             spinner.finish_and_clear();
             bail!("testnet `{}` cannot start: {}", state.name, state.problem);
         }
-        deadline.see(&state, tokio::time::Instant::now());
+        deadline.update(&state, tokio::time::Instant::now());
         problem.clone_from(&state.problem);
         if problem != printed && tokio::time::Instant::now() >= quiet_until {
             printed.clone_from(&problem);

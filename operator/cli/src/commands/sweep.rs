@@ -26,32 +26,32 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
         target.check(&variant.testnet).await?;
     }
     args.report.as_deref().map_or(Ok(()), report::prepare)?;
-    output::outlive_reader();
+    output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
-    let mut sweeper = Sweeper {
+    let mut runner = SweepRunner {
         target,
         args,
         experiment: lowest.request.asked.experiment.name,
         sweep: Sweep::new(args.vary.clone(), args.repeat),
         runs: Vec::new(),
     };
-    let ended = sweeper.run_all(&interrupt).await;
-    interrupt.ends_anyway();
+    let ended = runner.run_all(&interrupt).await;
+    interrupt.mark_shutting_down();
     if let Err(error) = ended {
-        if sweeper.runs.is_empty() {
+        if runner.runs.is_empty() {
             return Err(error);
         }
         // The runs so far remain valid, so they are still reported.
         eprintln!("error: {error:#}");
     }
-    let view = sweeper.view();
+    let view = runner.view();
     match args.report.as_deref().map(|dir| view.write(dir)) {
         Some(Ok(page)) => eprintln!("\nreport: {}", page.display()),
         Some(Err(error)) => eprintln!("error: cannot write the report: {error:#}"),
         None => {}
     }
     run::print_result(args.common.json, &view.json(), &view.summary());
-    Ok(if sweeper.sweep.is_conclusive() { ExitCode::Passed } else { ExitCode::Invalid })
+    Ok(if runner.sweep.is_conclusive() { ExitCode::Passed } else { ExitCode::Invalid })
 }
 
 /// The experiment and its testnet, with the varied field set to one value.
@@ -75,7 +75,7 @@ impl Variant {
     }
 }
 
-struct Sweeper<'a> {
+struct SweepRunner<'a> {
     target: &'a dyn Target,
     args: &'a SweepArgs,
     experiment: String,
@@ -83,7 +83,7 @@ struct Sweeper<'a> {
     runs: Vec<report::Run>,
 }
 
-impl Sweeper<'_> {
+impl SweepRunner<'_> {
     async fn run_all(&mut self, interrupt: &Interrupt) -> Result<()> {
         let args = self.args;
         while let Some(value) = self.sweep.next() {
@@ -100,7 +100,7 @@ impl Sweeper<'_> {
             };
             eprintln!("[{}] {}={}", self.runs.len() + 1, args.vary.path, args.vary.text(value));
             let finished = Run::new(self.target, &request.asked, options, interrupt).on_new(&testnet).await?;
-            if interrupt.is_asked() {
+            if interrupt.is_signalled() {
                 break;
             }
             let verdict = finished.outcome.verdict;

@@ -8,7 +8,7 @@ use netsplit_proto::control::Testnet as State;
 use netsplit_spec::{Feature, Testnet};
 use netsplit_supervisor::options::Observe;
 
-use super::{apply, page, patience::Patience, screen, start, status};
+use super::{apply, page, screen, start, start_timeout::StartTimeout, status};
 use crate::{
     cli::UpArgs,
     documents, output, overrides,
@@ -48,7 +48,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
     let launch = async |interrupt: &Interrupt| {
         target.up(&testnet, !args.detach, args.fresh, args.observe, interrupt).await
     };
-    bring_up(target, launch, start::patience(target, &testnet, args.timeout), args.detach).await
+    bring_up(target, launch, start::start_timeout(target, &testnet, args.timeout), args.detach).await
 }
 
 /// Applies the file to the running testnet; fails if they do not differ.
@@ -65,7 +65,7 @@ async fn change(target: &dyn Target, found: &Found, file: &str, testnet: &Testne
 pub async fn bring_up(
     target: &dyn Target,
     launch: impl AsyncFnOnce(&Interrupt) -> Result<Launched>,
-    patience: Patience,
+    start_timeout: StartTimeout,
     detached: bool,
 ) -> Result<()> {
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
@@ -78,13 +78,13 @@ pub async fn bring_up(
         },
     };
     let state = tokio::select! {
-        state = start::first_final(&mut launched, patience) => state,
-        signal = interrupt.asked() => Err(Interrupted(signal).into()),
+        state = start::first_final(&mut launched, start_timeout) => state,
+        signal = interrupt.signalled() => Err(Interrupted(signal).into()),
     };
     let state = match state {
         Ok(state) => state,
         Err(error) => {
-            interrupt.ends_anyway();
+            interrupt.mark_shutting_down();
             let advice = target.give_up(&launched, error.is::<Interrupted>()).await?;
             return Err(error.context(advice));
         }
@@ -96,11 +96,11 @@ pub async fn bring_up(
     let seconds = launched.since.elapsed().as_secs_f64();
     println!("{} is up: {resumed}first block final after {seconds:.1} s", state.name);
     // After Ctrl-C, the command exits without printing the addresses.
-    if let Ok(addresses) = interrupt.unless_asked(page::for_up(&*launched.handle)).await {
+    if let Ok(addresses) = interrupt.unless_signalled(page::for_up(&*launched.handle)).await {
         println!("{addresses}");
     }
     if detached {
-        interrupt.ends_anyway();
+        interrupt.mark_shutting_down();
         let reports_peers = status::supports(&*launched.handle, Feature::Peers).await;
         print!("{}", status::text(&state, reports_peers));
         let takes_load = status::supports(&*launched.handle, Feature::Load).await;
@@ -108,7 +108,7 @@ pub async fn bring_up(
         return Ok(());
     }
     let watched = watch(&mut launched, state, &interrupt).await;
-    interrupt.ends_anyway();
+    interrupt.mark_shutting_down();
     eprintln!("{} {}", if launched.resumes { "stopping" } else { "taking down" }, launched.name);
     launched.handle.end().await?;
     watched
@@ -153,7 +153,7 @@ async fn watch(launched: &mut Launched, first: State, interrupt: &Interrupt) -> 
                     lines = draw(screen_text(&state), lines, live);
                 }
             }
-            _ = interrupt.asked() => return Ok(()),
+            _ = interrupt.signalled() => return Ok(()),
         }
     }
 }

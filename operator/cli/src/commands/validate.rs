@@ -95,12 +95,12 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             Document::Testnet(testnet) => {
                 let name = format!("Testnet/{}", testnet.name);
                 let is_for_a_cluster = matches!(place, Place::Kubernetes);
-                let refusal = mistake_in_chain(testnet)
-                    .or_else(|| is_for_a_cluster.then(|| refusal_of_a_cluster(testnet)).flatten());
+                let refusal = chain_error(testnet)
+                    .or_else(|| is_for_a_cluster.then(|| kubernetes_error(testnet)).flatten());
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
-                checked.problems.extend(crate::checks::of_load_script(testnet, place));
+                checked.problems.extend(crate::checks::load_script_problem(testnet, place));
                 checked.documents.push(name);
             }
             Document::Chain(chain) => {
@@ -112,7 +112,7 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                 if !given.iter().any(uses_chain) {
                     let trial = crate::chains::trial(chain);
                     let mistake =
-                        trial.map_or_else(|error| Some(format!("{error:#}")), |it| mistake_in_chain(&it));
+                        trial.map_or_else(|error| Some(format!("{error:#}")), |it| chain_error(&it));
                     checked.problems.extend(mistake.map(|why| of_file(path, why)));
                 }
             }
@@ -135,14 +135,14 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
 }
 
 /// Returns the first error in a template or an expression of the testnet's chain.
-fn mistake_in_chain(testnet: &Testnet) -> Option<String> {
+fn chain_error(testnet: &Testnet) -> Option<String> {
     let checked = crate::chains::validate(testnet).and_then(|()| crate::chains::programs(testnet));
     checked.err().map(|mistake| mistake.to_string())
 }
 
 /// Returns why a testnet that is valid on one machine cannot run on any Kubernetes cluster, or `None` if it
 /// can.
-pub fn refusal_of_a_cluster(testnet: &Testnet) -> Option<String> {
+pub fn kubernetes_error(testnet: &Testnet) -> Option<String> {
     if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
         return Some(
             "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),

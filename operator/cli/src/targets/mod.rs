@@ -48,7 +48,7 @@ pub trait Target {
     }
 
     /// Returns the default timeout for a testnet's first final block.
-    fn patience(&self) -> Duration;
+    fn default_timeout(&self) -> Duration;
 
     /// Checks whether testnets can run here. Each failed check says what to do.
     async fn doctor(&self) -> Result<Vec<Check>>;

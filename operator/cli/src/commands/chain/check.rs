@@ -27,7 +27,7 @@ use super::listeners;
 use crate::{
     chains,
     cli::ChainCheckArgs,
-    commands::{patience::Patience, start},
+    commands::{start, start_timeout::StartTimeout},
     documents,
     problem::{ChainFailed, Usage},
     shutdown::{Interrupt, Signal},
@@ -85,13 +85,13 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let noted = Arc::clone(&steps);
     let trace = Arc::new(move |step| note(&mut noted.lock(), step));
     let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
-    let patience = start::patience(target, &testnet, args.timeout);
+    let start_timeout = start::start_timeout(target, &testnet, args.timeout);
 
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut launched = target.launch(&testnet, true, &interrupt).await?;
-    let mut trial = Trial { target, plan, chain, declaration, patience, found: Findings::default() };
-    let tried = interrupt.unless_asked(trial.run(&mut launched)).await;
-    interrupt.ends_anyway();
+    let mut trial = Trial { target, plan, chain, declaration, start_timeout, found: Findings::default() };
+    let tried = interrupt.unless_signalled(trial.run(&mut launched)).await;
+    interrupt.mark_shutting_down();
     launched.handle.end().await?;
     tried??;
 
@@ -141,13 +141,13 @@ struct Trial<'a> {
     plan: TestnetPlan,
     chain: Declared,
     declaration: Arc<Declaration>,
-    patience: Patience,
+    start_timeout: StartTimeout,
     found: Findings,
 }
 
 impl Trial<'_> {
     async fn run(&mut self, launched: &mut Launched) -> Result<()> {
-        let started = start::first_final(launched, self.patience).await;
+        let started = start::first_final(launched, self.start_timeout).await;
         if let Err(error) = &started {
             self.found.problems.push(format!("{error:#}").trim().to_owned());
         }
@@ -308,8 +308,8 @@ impl Trial<'_> {
         let first = async |client: &Arc<dyn ChainClient>| -> Result<Vec<BlockSeen>, ClientError> {
             client.blocks(query).await?.take(BLOCKS).try_collect().await
         };
-        let Ok(read) = timeout(self.patience.limit, join_all(clients.iter().map(first))).await else {
-            let seconds = self.patience.limit.as_secs();
+        let Ok(read) = timeout(self.start_timeout.limit, join_all(clients.iter().map(first))).await else {
+            let seconds = self.start_timeout.limit.as_secs();
             self.found.problems.push(format!(
                 "{}: not every node has {BLOCKS} final blocks after {seconds} s; a chain that makes blocks on demand needs `produce`",
                 self.declaration.place_of("height")
@@ -355,11 +355,11 @@ impl Trial<'_> {
             }
             Ok(())
         };
-        match timeout(self.patience.limit, arrives).await {
+        match timeout(self.start_timeout.limit, arrives).await {
             Ok(ended) => ended,
             Err(_) => bail!(
                 "its value is in `block.transactions` of no final block after {} s",
-                self.patience.limit.as_secs()
+                self.start_timeout.limit.as_secs()
             ),
         }
     }

@@ -39,7 +39,10 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
             if stretch.faults.is_empty() { "no fault".to_owned() } else { stretch.faults.join(", ") };
         let phase = preview.phase(stretch);
         writeln!(out, "\n{} to {}  {phase}: {faults}", time(stretch.from_ms), time(stretch.to_ms))?;
-        write_lines(out, &together(preview, stretch).unwrap_or_else(|| each_by_itself(preview, stretch)))?;
+        write_lines(
+            out,
+            &combined_effect(preview, stretch).unwrap_or_else(|| separate_effects(preview, stretch)),
+        )?;
     }
     Ok(())
 }
@@ -94,7 +97,7 @@ fn span(links: &[Links]) -> String {
 }
 
 /// Describes the combined effect of a stretch's faults. Returns `None` if that takes too many lines.
-fn together(preview: &Preview<'_>, stretch: &Stretch) -> Option<Vec<String>> {
+fn combined_effect(preview: &Preview<'_>, stretch: &Stretch) -> Option<Vec<String>> {
     let names = &preview.names;
     let groups = stretch.links.groups()?;
     let suspended = by_value(&stretch.nodes);
@@ -150,17 +153,17 @@ fn links(
 
 /// Describes each fault separately. Only the faults that begin with this stretch are included, so that a long
 /// fault is not described a hundred times.
-fn each_by_itself(preview: &Preview<'_>, stretch: &Stretch) -> Vec<String> {
+fn separate_effects(preview: &Preview<'_>, stretch: &Stretch) -> Vec<String> {
     let beginning =
         preview.valid.faults.iter().filter(|fault| fault.at.as_millis() as u64 == stretch.from_ms);
-    let mut lines: Vec<String> = beginning.map(|fault| by_itself(preview, stretch, fault)).collect();
+    let mut lines: Vec<String> = beginning.map(|fault| effect_of(preview, stretch, fault)).collect();
     if lines.len() < stretch.faults.len() {
         lines.push("the faults from above go on".to_owned());
     }
     lines
 }
 
-fn by_itself(preview: &Preview<'_>, stretch: &Stretch, fault: &ValidFault) -> String {
+fn effect_of(preview: &Preview<'_>, stretch: &Stretch, fault: &ValidFault) -> String {
     let does = match stretch.links.rules().find(|rule| rule.fault == fault.id) {
         Some(rule) => match &rule.ends {
             Ends::Sides(sides) => format!("{}: cut between these sides", preview.names.sides(sides)),

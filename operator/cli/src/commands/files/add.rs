@@ -66,7 +66,7 @@ impl Source {
                 if chunk.is_empty() || onward.send(chunk.into()).await.is_err() {
                     return anyhow::Ok(());
                 }
-                progress.tell(&format!(
+                progress.update(&format!(
                     "{} of {} to {}",
                     DecimalBytes(sent),
                     DecimalBytes(self.size),

@@ -37,7 +37,7 @@ pub struct Download<'a> {
     /// Whether to wait for nodes that do not answer.
     pub needs_all: bool,
     /// How long to wait while no data arrives.
-    pub patience: Duration,
+    pub idle_timeout: Duration,
 }
 
 /// The progress that a node last reported.
@@ -129,12 +129,12 @@ impl<'a> Download<'a> {
             };
             let news = format!("{whole} of {} nodes have it; {}", reports.len(), last.text());
             ensure!(
-                moved.elapsed() < self.patience,
+                moved.elapsed() < self.idle_timeout,
                 "nothing has arrived for {}: {news}\nthe nodes go on until `netsplit files rm {:.12}`",
-                format_duration(self.patience),
+                format_duration(self.idle_timeout),
                 self.id
             );
-            progress.tell(&news);
+            progress.update(&news);
             tokio::time::sleep(POLL).await;
         }
         for report in reports.extract_if(.., |report| !report.is_whole()) {
@@ -151,7 +151,7 @@ impl<'a> Download<'a> {
         // Catch Ctrl-C before creating the temporary file, so that no partial copy is left behind.
         let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
         let mut copy = beside(path)?;
-        interrupt.unless_asked(self.copy(held, copy.as_file_mut(), progress)).await??;
+        interrupt.unless_signalled(self.copy(held, copy.as_file_mut(), progress)).await??;
         copy.persist_noclobber(path)?;
         Ok(())
     }
@@ -180,7 +180,7 @@ impl<'a> Download<'a> {
         let mut chunks = pin!(node.read(&self.id).await?);
         while let Some(chunk) = chunks.try_next().await? {
             to.write_all(&chunk)?;
-            progress.tell(&format!(
+            progress.update(&format!(
                 "{} copied from {}",
                 DecimalBytes(hasher.update(&chunk).count()),
                 node.node

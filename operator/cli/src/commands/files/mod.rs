@@ -75,7 +75,8 @@ pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
         }
         Command::Get { id, output, timeout } => {
             let id = complete(id, &clients(&|_| true)).await?;
-            let download = Download { nodes: &nodes, id, needs_all: named.is_some(), patience: timeout.0 };
+            let download =
+                Download { nodes: &nodes, id, needs_all: named.is_some(), idle_timeout: timeout.0 };
             download.run(output.as_deref()).await?
         }
         Command::List => list(&nodes).await,

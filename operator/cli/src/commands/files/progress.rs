@@ -17,7 +17,7 @@ impl Progress {
         Self { spinner: start::spinner(), last_line: Instant::now() }
     }
 
-    pub fn tell(&mut self, text: &str) {
+    pub fn update(&mut self, text: &str) {
         if self.spinner.is_hidden() && self.last_line.elapsed().as_secs() >= 2 {
             self.last_line = Instant::now();
             eprintln!("{text}");

@@ -37,7 +37,7 @@ pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
     if args.follow {
         let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
         let added = added(target, &testnet, &selectors, logged.nodes);
-        merge.follow(&mut printer, added, interrupt.asked()).await?;
+        merge.follow(&mut printer, added, interrupt.signalled()).await?;
     }
     printer.flush()?;
     ensure!(printer.failures == 0, "{} of {} logs are incomplete", printer.failures, printer.nodes.len());

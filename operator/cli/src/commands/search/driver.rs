@@ -48,7 +48,7 @@ struct Done {
 
 impl Driver<'_> {
     pub async fn run(&self, mut search: Search) -> Result<ExitCode> {
-        output::outlive_reader();
+        output::survive_closed_output();
         let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
         if search.counts.runs() > 0 {
             let place = self.folder.path().display();
@@ -57,7 +57,7 @@ impl Driver<'_> {
         }
         self.folder.write(&self.view(&search))?;
         let ended = self.run_all(&mut search, &interrupt).await;
-        interrupt.ends_anyway();
+        interrupt.mark_shutting_down();
         let view = self.view(&search);
         let written = self.folder.write(&view).and_then(|()| self.folder.remove_running());
         if let Err(error) = ended.and(written) {
@@ -81,7 +81,7 @@ impl Driver<'_> {
         let mut ended = Ok(());
         loop {
             while ended.is_ok()
-                && !interrupt.is_asked()
+                && !interrupt.is_signalled()
                 && let Some(job) = search.next(self.generator, self.limits)
             {
                 let slot = free.pop_first().context("the search wants more testnets than it may have")?;
@@ -90,7 +90,7 @@ impl Driver<'_> {
             let Some(done) = running.next().await else { return ended };
             search.pass(std::mem::replace(&mut clock, Instant::now()).elapsed());
             free.insert(done.slot);
-            ended = ended.and(self.take(search, done, interrupt.is_asked()));
+            ended = ended.and(self.take(search, done, interrupt.is_signalled()));
         }
     }
 
@@ -107,7 +107,7 @@ impl Driver<'_> {
         let finished = async {
             let testnet = renamed(job.case.testnet(&self.testnet));
             let experiment = Experiment { testnet: testnet.name.clone(), ..job.case.experiment.clone() };
-            let asked = request::made(experiment, &self.file)?;
+            let asked = request::generated(experiment, &self.file)?;
             Run::new(self.target, &asked, options, interrupt).on_new(&testnet).await
         };
         let finished = finished.await;

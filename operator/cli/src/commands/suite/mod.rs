@@ -12,7 +12,7 @@ use netsplit_report::{
     suite::{self, Member, Suite, Turn},
 };
 
-use self::plan::{Ground, Job, Plan};
+use self::plan::{Job, Plan, TestnetSource};
 use super::{
     apply,
     request::Files,
@@ -28,7 +28,7 @@ use crate::{
 
 pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<ExitCode> {
     let jobs = checked(target, args, files).await?;
-    output::outlive_reader();
+    output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let members = jobs.iter().map(member).collect();
     let suite = Suite::new(members, args.repeats(), netsplit_engine::unix_ms());
@@ -37,7 +37,7 @@ pub async fn run(target: &dyn Target, args: &RunArgs, files: Files) -> Result<Ex
         runner.suite.write(dir).map_err(|error| Usage(format!("{error:#}")))?;
     }
     runner.run_all(&jobs).await;
-    interrupt.ends_anyway();
+    interrupt.mark_shutting_down();
     Ok(runner.conclude())
 }
 
@@ -79,7 +79,7 @@ impl Runner<'_> {
     async fn run_all(&mut self, jobs: &[Job]) {
         let turns = self.suite.turns();
         for (done, turn) in turns.iter().enumerate() {
-            if let Err(Interrupted(signal)) = self.interrupt.unless_asked(std::future::ready(())).await {
+            if let Err(Interrupted(signal)) = self.interrupt.unless_signalled(std::future::ready(())).await {
                 let why = format!("the suite was ended by {}", signal.name());
                 for turn in &turns[done..] {
                     self.suite.skip(*turn, &why);
@@ -113,14 +113,15 @@ impl Runner<'_> {
             is_in_suite: true,
             timeout: self.args.timeout,
             keep: self.args.keep,
-            output: if self.args.json { Output::Aside } else { Output::Text },
+            output: if self.args.json { Output::Stderr } else { Output::Text },
         };
         let asked = &job.request.asked;
         let run = Run::new(self.target, asked, options, self.interrupt);
-        let Finished { outcome, has_report } = match &job.ground {
-            Ground::New => run.on_new(&job.testnet).await?,
-            Ground::Running(given) => {
-                let found = apply::again(self.target, &job.request, given.as_deref(), self.interrupt).await?;
+        let Finished { outcome, has_report } = match &job.source {
+            TestnetSource::New => run.on_new(&job.testnet).await?,
+            TestnetSource::Running(given) => {
+                let found =
+                    apply::for_suite_run(self.target, &job.request, given.as_deref(), self.interrupt).await?;
                 run.on_running(&found).await?
             }
         };

@@ -20,14 +20,14 @@ use crate::{
 pub struct Job {
     pub request: Request,
     pub testnet: Testnet,
-    pub ground: Ground,
+    pub source: TestnetSource,
     /// The notes to print when the job starts.
     pub notes: Vec<String>,
 }
 
 /// Whether an experiment runs on a new testnet or on a running one. This is decided in advance, so that an
 /// experiment never picks up a testnet that another experiment started.
-pub enum Ground {
+pub enum TestnetSource {
     New,
     /// A testnet that a user has started. If a file defines it, that file is applied first.
     Running(Option<Box<Described>>),
@@ -117,7 +117,7 @@ impl Plan {
             self.problems.note(checks::ensure(&job.request.asked.experiment, &job.testnet, target.kind()));
         }
         let mut seen: Vec<&Testnet> = Vec::new();
-        for job in self.jobs.iter().filter(|job| matches!(job.ground, Ground::New)) {
+        for job in self.jobs.iter().filter(|job| matches!(job.source, TestnetSource::New)) {
             let name = &job.testnet.name;
             if args.keep && (args.repeats() > 1 || seen.iter().any(|other| other.name == *name)) {
                 self.problems.note(Err::<(), _>(Usage(format!(
@@ -135,7 +135,7 @@ impl Plan {
 impl Job {
     fn on_new(request: Request, named: &[Named]) -> Result<Self> {
         let Located { testnet, note } = request.locate(named)?;
-        Ok(Self { request, testnet, ground: Ground::New, notes: note.into_iter().collect() })
+        Ok(Self { request, testnet, source: TestnetSource::New, notes: note.into_iter().collect() })
     }
 
     async fn on_running(request: Request, found: &Found, args: &RunArgs) -> Result<Self> {
@@ -148,7 +148,12 @@ impl Job {
         let current = found.handle.current_spec().await?;
         let Some(given) = request.given()? else {
             overrides::ensure_none_for(&request.overrides, name)?;
-            return Ok(Self { request, testnet: current, ground: Ground::Running(None), notes: Vec::new() });
+            return Ok(Self {
+                request,
+                testnet: current,
+                source: TestnetSource::Running(None),
+                notes: Vec::new(),
+            });
         };
         let differences = changes::between(&current, &given.testnet);
         let obstacles: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
@@ -161,7 +166,12 @@ impl Job {
             .into());
         }
         let testnet = given.testnet.clone();
-        Ok(Self { request, testnet, ground: Ground::Running(Some(Box::new(given))), notes: Vec::new() })
+        Ok(Self {
+            request,
+            testnet,
+            source: TestnetSource::Running(Some(Box::new(given))),
+            notes: Vec::new(),
+        })
     }
 
     fn origins(&self) -> Vec<&Origin> {

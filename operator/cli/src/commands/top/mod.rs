@@ -48,7 +48,7 @@ pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut terminal = ratatui::try_init().context("cannot set up the terminal")?;
     let ended = show(&mut terminal, &*handle, page, view, &interrupt).await;
-    interrupt.ends_anyway();
+    interrupt.mark_shutting_down();
     ratatui::try_restore().context("cannot restore the terminal: `reset` does")?;
     ended
 }
@@ -106,7 +106,7 @@ async fn show(
                     return Ok(());
                 }
             }
-            _ = interrupt.asked() => return Ok(()),
+            _ = interrupt.signalled() => return Ok(()),
         }
     }
 }

@@ -69,7 +69,7 @@ pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
             let action = user.action(change).await?;
             user.send(&user.sender()?, &user.ledger, action).await?;
             if let Change::Refund { lock } = change {
-                user.say_if_only_noticed(lock).await?;
+                user.warn_if_refund_pending(lock).await?;
             }
             Ok(())
         }
@@ -109,7 +109,7 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
 
 /// Shows a spinner while `work` waits for a transaction. The lines that `work` reports are printed to
 /// standard error, above the spinner.
-pub async fn telling<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
+pub async fn with_spinner<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
     let spinner = start::spinner().with_message("waiting for its block");
     let done = work(&|line| spinner.suspend(|| eprintln!("{line}"))).await;
     spinner.finish_and_clear();
@@ -152,12 +152,12 @@ impl User<'_> {
     fn sender(&self) -> Result<Sender> {
         let WalletArgs { from, nonce, fuel, timeout, .. } = self.args;
         let key = if from == READY { ready_key(&self.plan) } else { self.accounts.key(from)? };
-        let patience = self.target.patience() + self.first_final;
+        let patience = self.target.default_timeout() + self.first_final;
         Ok(Sender { key, patience: timeout.map_or(patience, |given| given.0), nonce: *nonce, fuel: *fuel })
     }
 
     async fn send(&self, sender: &Sender, ledger: &Ledger, action: Action) -> Result<()> {
-        let done = telling(async |tell| sender.send(ledger, action, tell).await).await?;
+        let done = with_spinner(async |tell| sender.send(ledger, action, tell).await).await?;
         self.args.print(&done, &text::transaction(&done))?;
         ensure!(
             done.receipt.is_none_or(|receipt| receipt.failure.is_none()),
@@ -167,7 +167,7 @@ impl User<'_> {
     }
 
     /// Warns if a refund only gave notice. The first refund of a maker's lock does not return the funds.
-    async fn say_if_only_noticed(&self, id: &Hash) -> Result<()> {
+    async fn warn_if_refund_pending(&self, id: &Hash) -> Result<()> {
         if let LockState::Noticed { refund_at } = self.ledger.lock_record(id).await?.state {
             eprintln!(
                 "the money is not back yet: this was the notice of the refund. Repeat the command after block {refund_at}"
@@ -236,13 +236,13 @@ impl User<'_> {
 
     async fn finish(&self, swap: &Swap<'_>, id: &Hash) -> Result<()> {
         let last = RefCell::new(String::new());
-        let tell_news = |line: &str| {
+        let print_if_changed = |line: &str| {
             if last.replace(line.to_owned()) != line {
                 eprintln!("{line}");
             }
         };
         let limit = self.args.timeout.map_or(Duration::MAX, |given| given.0);
-        let Ok(ending) = tokio::time::timeout(limit, swap.finish(id, &tell_news)).await else {
+        let Ok(ending) = tokio::time::timeout(limit, swap.finish(id, &print_if_changed)).await else {
             bail!("the swap has not ended: repeat this command until it has")
         };
         let word = match ending? {

@@ -113,7 +113,7 @@ async fn operator(cluster: &Cluster) -> Check {
 async fn rights(cluster: &Cluster) -> Check {
     let name = "your rights";
     let reviews: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
-    let mut lacking = Vec::new();
+    let mut denied = Vec::new();
     for (group, resource, subresource, verb, without) in RIGHTS {
         let attributes = ResourceAttributes {
             group: Some(group.to_owned()),
@@ -130,17 +130,17 @@ async fn rights(cluster: &Cluster) -> Check {
         let review = SelfSubjectAccessReview { spec, ..SelfSubjectAccessReview::default() };
         match reviews.create(&PostParams::default(), &review).await {
             Ok(answer) if answer.status.as_ref().is_some_and(|status| status.allowed) => {}
-            Ok(_) if lacking.contains(&without) => {}
-            Ok(_) => lacking.push(without),
+            Ok(_) if denied.contains(&without) => {}
+            Ok(_) => denied.push(without),
             Err(error) => {
                 let detail = format!("they cannot be checked: {error}");
                 return check(name, CheckStatus::Warn, detail, String::new());
             }
         }
     }
-    if lacking.is_empty() {
+    if denied.is_empty() {
         return check(name, CheckStatus::Ok, "every command works".to_owned(), String::new());
     }
     let fix = format!("ask for the role `edit` in namespace {}", cluster.namespace);
-    check(name, CheckStatus::Fail, format!("they do not allow {}", lacking.join(", ")), fix)
+    check(name, CheckStatus::Fail, format!("they do not allow {}", denied.join(", ")), fix)
 }

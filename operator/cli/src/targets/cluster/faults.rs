@@ -27,7 +27,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 pub async fn add(cluster: &Cluster, testnet: &Testnet, request: AddFaultRequest) -> Result<Fault> {
     let shape = selector::requested(testnet, &request).map_err(Usage)?;
-    for object in by_hand(cluster, &testnet.name).await? {
+    for object in manual_faults(cluster, &testnet.name).await? {
         let name = object.metadata.name.clone().unwrap_or_default();
         if is_over(&object) {
             let uid = object.metadata.uid.context("an object of the API server has a UID")?;
@@ -94,7 +94,7 @@ pub async fn heal(cluster: &Cluster, testnet: &Testnet, request: HealRequest) ->
     };
     let mut healed = Vec::new();
     let mut deleted = Vec::new();
-    for object in by_hand(cluster, &testnet.name).await? {
+    for object in manual_faults(cluster, &testnet.name).await? {
         let sides = shape_of(testnet, &object).map(|shape| shape.sides());
         if is_over(&object) || wanted.as_ref().is_some_and(|wanted| sides.as_ref() != Some(wanted)) {
             continue;
@@ -133,7 +133,7 @@ async fn until_open(cluster: &Cluster, uid: &str) -> Result<()> {
     }
 }
 
-async fn by_hand(cluster: &Cluster, testnet: &str) -> Result<Vec<crd::Experiment>> {
+async fn manual_faults(cluster: &Cluster, testnet: &str) -> Result<Vec<crd::Experiment>> {
     let found = made_by_hand(&cluster.experiments(), testnet).await;
     found.map_err(|error| cluster.explain(error, "cannot list the faults"))
 }

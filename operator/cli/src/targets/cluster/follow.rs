@@ -23,7 +23,7 @@ pub struct Follower {
 impl Follower {
     /// Returns the events that are new in this state of the object. The last event of a run carries the
     /// verdict. Fails if the operator has rejected the experiment.
-    pub fn see(&mut self, object: &Experiment) -> Result<Vec<ExperimentEvent>> {
+    pub fn events_of(&mut self, object: &Experiment) -> Result<Vec<ExperimentEvent>> {
         let Some(status) = &object.status else { return Ok(Vec::new()) };
         match status.phase.as_deref() {
             // Only a run that began has a verdict.
@@ -179,18 +179,18 @@ mod tests {
     #[test]
     fn each_event_is_returned_once_and_the_verdict_last() {
         let mut follower = Follower::default();
-        assert!(follower.see(&object(&serde_json::Value::Null)).unwrap().is_empty());
+        assert!(follower.events_of(&object(&serde_json::Value::Null)).unwrap().is_empty());
         let waits = object(&serde_json::json!({ "phase": "Waiting", "reasons": ["waits for testnet net"] }));
-        assert_eq!(follower.see(&waits).unwrap()[0].text, "waits for testnet net");
-        assert!(follower.see(&waits).unwrap().is_empty(), "returned already");
+        assert_eq!(follower.events_of(&waits).unwrap()[0].text, "waits for testnet net");
+        assert!(follower.events_of(&waits).unwrap().is_empty(), "returned already");
         assert_eq!(follower.new_events(&outcome(2).timeline).unwrap().len(), 2);
         let again = object(&serde_json::json!({ "phase": "Waiting", "reasons": ["goes on later"] }));
-        assert_eq!(follower.see(&again).unwrap()[0].at_ms, outcome(2).timeline[1].at_ms);
+        assert_eq!(follower.events_of(&again).unwrap()[0].at_ms, outcome(2).timeline[1].at_ms);
         let text = serde_json::to_string(&outcome(3)).unwrap();
         let ended = object(
             &serde_json::json!({ "phase": "Passed", "finishedAt": "2026-01-01T00:00:05Z", "outcome": text }),
         );
-        let events = follower.see(&ended).unwrap();
+        let events = follower.events_of(&ended).unwrap();
         let [third, verdict] = events.as_slice() else { panic!("{events:?}") };
         assert_eq!((third.kind.as_str(), third.text.as_str()), ("phase", "event 2"));
         let outcome: RunOutcome = serde_json::from_str(&verdict.verdict).unwrap();
@@ -202,14 +202,14 @@ mod tests {
         let refused = object(&serde_json::json!({
             "phase": "Invalid", "reasons": ["no node is called so"], "finishedAt": "2026-01-01T00:00:05Z",
         }));
-        let error = Follower::default().see(&refused).unwrap_err();
+        let error = Follower::default().events_of(&refused).unwrap_err();
         assert!(error.is::<Usage>() && error.to_string() == "no node is called so", "{error}");
         // An experiment that started and then became Invalid has a verdict.
         let ended = object(&serde_json::json!({
             "phase": "Invalid", "reasons": ["it broke off"], "startedAt": "2026-01-01T00:00:05Z",
             "finishedAt": "2026-01-01T00:00:07.500Z",
         }));
-        let events = Follower::default().see(&ended).unwrap();
+        let events = Follower::default().events_of(&ended).unwrap();
         let outcome: RunOutcome = serde_json::from_str(&events[0].verdict).unwrap();
         assert_eq!((outcome.verdict.phase, outcome.verdict.lasted_ms), (Phase::Invalid, 2_500));
     }

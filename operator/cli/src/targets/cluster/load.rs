@@ -33,7 +33,7 @@ use crate::{
 const PENDING: usize = 64;
 /// How long to wait for the testnet's own load to be suspended, which includes the time for its pending
 /// transfers to be finalized.
-const MADE_WAY_WITHIN: Duration = Duration::from_secs(20);
+const SUSPENDED_WITHIN: Duration = Duration::from_secs(20);
 /// How long to keep retrying a write of the mark after conflicts with other writers.
 const MARKED_WITHIN: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(200);
@@ -61,7 +61,7 @@ pub async fn begin(
     let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
     mark.acquire().await?;
     if testnet.load.is_some() {
-        let waited = interrupt.unless_asked(mark.until_own_load_ended()).await;
+        let waited = interrupt.unless_signalled(mark.until_own_load_ended()).await;
         if let Err(error) = waited.map_err(anyhow::Error::from).flatten() {
             mark.release().await?;
             return Err(error);
@@ -73,9 +73,9 @@ pub async fn begin(
         let ended = tokio::select! {
             ended = send(&slot, rate, lasts, &out) => ended,
             lost = mark.keep() => Err(lost),
-            signal = interrupt.asked() => Err(Interrupted(signal).into()),
+            signal = interrupt.signalled() => Err(Interrupted(signal).into()),
         };
-        interrupt.ends_anyway();
+        interrupt.mark_shutting_down();
         if let Err(error) = ended.and(mark.release().await) {
             out.send(Err(error)).await.ok();
         }
@@ -178,7 +178,7 @@ impl LoadMark {
 
     /// Waits until the operator reports that the testnet's own load is suspended.
     async fn until_own_load_ended(&self) -> Result<()> {
-        let deadline = Instant::now() + MADE_WAY_WITHIN;
+        let deadline = Instant::now() + SUSPENDED_WITHIN;
         loop {
             let object = self.object().await?;
             let conditions = object.status.map(|status| status.conditions).unwrap_or_default();

@@ -48,7 +48,7 @@ use crate::{problem::Usage, shutdown::Interrupt};
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 
 /// How long to retry while the API server does not respond.
-const AWAY_FOR: Duration = Duration::from_secs(30);
+const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// The testnets of one namespace of a cluster.
 pub struct Kubernetes(Cluster);
@@ -92,7 +92,7 @@ impl Target for Kubernetes {
         format!("netsplit --on kubernetes --namespace {}", self.0.namespace)
     }
 
-    fn patience(&self) -> Duration {
+    fn default_timeout(&self) -> Duration {
         Duration::from_mins(5)
     }
 
@@ -127,7 +127,7 @@ impl Target for Kubernetes {
 
     async fn check(&self, testnet: &Testnet) -> Result<()> {
         check_chain(testnet)?;
-        if let Some(why) = crate::commands::validate::refusal_of_a_cluster(testnet) {
+        if let Some(why) = crate::commands::validate::kubernetes_error(testnet) {
             return Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)).into());
         }
         operator::ensure(&self.0).await
@@ -137,13 +137,13 @@ impl Target for Kubernetes {
         let since = Instant::now();
         let name = testnet.name.clone();
         check_chain(testnet)?;
-        let there = interrupt.unless_asked(self.get(&name)).await??;
+        let there = interrupt.unless_signalled(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             bail!(runs_already(&self.command(), &name));
         }
-        interrupt.unless_asked(operator::ensure(&self.0)).await??;
+        interrupt.unless_signalled(operator::ensure(&self.0)).await??;
         if there.is_some() {
-            interrupt.unless_asked(self.take_down(&name, false)).await??;
+            interrupt.unless_signalled(self.take_down(&name, false)).await??;
         }
         let object = crd::Testnet::of(testnet)
             .map_err(|error| Usage(format!("testnet `{name}` cannot be an object of Kubernetes: {error}")))?;
@@ -264,7 +264,7 @@ async fn state_of(
     first_reconcile: &mut FirstReconcile,
 ) -> Result<State> {
     let name = &testnet.name;
-    let deadline = Instant::now() + AWAY_FOR;
+    let deadline = Instant::now() + RETRY_FOR;
     loop {
         let failed = match cluster.testnets().get_opt(name).await {
             Ok(None) => bail!("testnet `{name}` was deleted"),

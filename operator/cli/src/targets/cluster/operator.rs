@@ -101,7 +101,7 @@ impl Operator {
         Some(Self { namespace: deployment.namespace()?, only, deployment })
     }
 
-    fn looks_after(&self, namespace: &str) -> bool {
+    fn manages(&self, namespace: &str) -> bool {
         self.only.as_deref().is_none_or(|only| only == namespace)
     }
 
@@ -196,7 +196,7 @@ async fn look(cluster: &Cluster) -> kube::Result<State> {
         }
     }
     let mut problem = None;
-    for operator in operators.iter().filter(|operator| operator.looks_after(&cluster.namespace)) {
+    for operator in operators.iter().filter(|operator| operator.manages(&cluster.namespace)) {
         match operator.trouble(cluster).await {
             Ok(Some(trouble)) => problem = Some(trouble),
             Ok(None) => return Ok(State::Starting { namespace: operator.namespace.clone() }),
@@ -214,8 +214,8 @@ async fn look(cluster: &Cluster) -> kube::Result<State> {
 fn is_for(lease: &Lease, operators: &[Operator], namespace: &str) -> bool {
     let place = lease.namespace().unwrap_or_default();
     let mut there = operators.iter().filter(|operator| operator.namespace == place).peekable();
-    let is_by_hand = there.peek().is_none() && lease.owner_references().is_empty();
-    place == namespace || is_by_hand || there.any(|operator| operator.looks_after(namespace))
+    let is_installed_manually = there.peek().is_none() && lease.owner_references().is_empty();
+    place == namespace || is_installed_manually || there.any(|operator| operator.manages(namespace))
 }
 
 /// Returns the state for a namespace in which no operator was found, with advice.
@@ -243,7 +243,7 @@ fn no_operator(namespace: &str, operators: &[Operator], is_all: bool) -> State {
 pub async fn pod_spec(cluster: &Cluster) -> kube::Result<Option<PodSpec>> {
     let (deployments, _) = list::<Deployment>(cluster, &ListParams::default().labels(OURS)).await?;
     let mut operators = deployments.into_iter().filter_map(Operator::of);
-    let operator = operators.find(|operator| operator.looks_after(&cluster.namespace));
+    let operator = operators.find(|operator| operator.manages(&cluster.namespace));
     Ok(operator.and_then(|operator| operator.deployment.spec.template.spec))
 }
 

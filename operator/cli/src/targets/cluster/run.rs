@@ -135,7 +135,7 @@ async fn follow(
         };
         away = false;
         looked_at |= object.status.as_ref().is_some_and(|status| status.phase.is_some());
-        for event in follower.see(&object)? {
+        for event in follower.events_of(&object)? {
             let is_last = !event.verdict.is_empty();
             if sender.send(Ok(event)).await.is_err() || is_last {
                 return Ok(());

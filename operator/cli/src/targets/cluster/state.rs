@@ -145,9 +145,9 @@ fn phase_word(phase: Option<&str>) -> &'static str {
 /// Returns an experiment's faults that have not been healed yet.
 pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
     let name = object.metadata.name.clone().unwrap_or_default();
-    let by_hand =
+    let is_manual =
         object.metadata.labels.as_ref().and_then(|labels| labels.get(MADE_BY)).is_some_and(|by| by == "hand");
-    let owner = if by_hand { USER.to_owned() } else { name.clone() };
+    let owner = if is_manual { USER.to_owned() } else { name.clone() };
     let Some(status) = object.status.as_ref().filter(|status| status.finished_at.is_none()) else {
         return Vec::new();
     };
@@ -162,7 +162,7 @@ pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
         let lasts = configured.map(|(_, configured)| configured.lasts).filter(|lasts| *lasts < UNTIL_HEALED);
         let words = configured.map(|(_, configured)| super::faults::describe(&configured.kind));
         Fault {
-            id: if by_hand && place == 0 { name.clone() } else { format!("{name}/{}", fault.id) },
+            id: if is_manual && place == 0 { name.clone() } else { format!("{name}/{}", fault.id) },
             description: words.unwrap_or_else(|| fault.id.clone()),
             owner: owner.clone(),
             since_ms,

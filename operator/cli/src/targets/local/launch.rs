@@ -62,7 +62,7 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
         since,
         lock,
         resumes: false,
-        ends_with: own.then_some(RUN),
+        owner: own.then_some(RUN),
         observe: Observe::default(),
     })
 }
@@ -84,7 +84,7 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
         check_new(&testnet)?;
         down::remove(&dir)?;
     }
-    Ok(Start { dir, testnet, since, lock, resumes, ends_with: own.then_some(UP), observe })
+    Ok(Start { dir, testnet, since, lock, resumes, owner: own.then_some(UP), observe })
 }
 
 /// Prepares a stopped testnet to resume as it was.
@@ -102,7 +102,7 @@ pub async fn resume(name: &str) -> Result<Start> {
     let observe = Observe::read(&dir)?;
     observe.check_program()?;
     observe.check_ports(node_names(&testnet).len())?;
-    Ok(Start { dir, testnet, since, lock, resumes: true, ends_with: None, observe })
+    Ok(Start { dir, testnet, since, lock, resumes: true, owner: None, observe })
 }
 
 /// Waits until nothing runs in a directory; returns its lock and its contents.
@@ -171,7 +171,7 @@ pub struct Start {
     /// Whether the nodes resume with existing data.
     resumes: bool,
     /// The command that owns the testnet, or `None` if the testnet outlives the command.
-    ends_with: Option<&'static str>,
+    owner: Option<&'static str>,
     observe: Observe,
 }
 
@@ -186,8 +186,9 @@ impl Start {
             .create(&dir.root)
             .map_err(|error| paths::not_ours(&dir.root, error))?;
         // Data that existed before this command is always kept afterwards.
-        let passing = self.ends_with.filter(|_| !self.resumes);
-        let passing = passing.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
+        let ephemeral_mark = self.owner.filter(|_| !self.resumes);
+        let ephemeral_mark =
+            ephemeral_mark.map(|command| lock::mark(&dir.ephemeral_file(), command)).transpose()?;
         let testnet = self.testnet.or_rules(Some(Testnet::NEWEST_RULES));
         let spec = serde_json::to_vec_pretty(&testnet).context("cannot write the testnet as JSON")?;
         std::fs::write(dir.spec_file(), spec)
@@ -205,11 +206,11 @@ impl Start {
         let mut client = connect(&dir, &mut supervisor).await?;
         drop(self.lock);
         // Dropping this stream stops a testnet that the command owns.
-        let own = self.ends_with.is_some();
+        let own = self.owner.is_some();
         let states = updates(client.watch_testnet(WatchTestnetRequest { own }).await)?;
         let name = dir.name.clone();
         let pid = supervisor.id().context("the testnet's supervisor has ended")?;
-        let started = Some(Started { pid, _passing: passing });
+        let started = Some(Started { pid, _ephemeral_mark: ephemeral_mark });
         let handle = Box::new(Supervised { dir, client, started });
         Ok(Launched { name, handle, states, since: self.since, resumes: self.resumes })
     }

@@ -60,7 +60,7 @@ impl Target for Local {
         "here".to_owned()
     }
 
-    fn patience(&self) -> Duration {
+    fn default_timeout(&self) -> Duration {
         Duration::from_mins(1)
     }
 
@@ -107,7 +107,7 @@ impl Target for Local {
     }
 
     async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_asked(launch::for_run(testnet, own)).await??.begin().await
+        interrupt.unless_signalled(launch::for_run(testnet, own)).await??.begin().await
     }
 
     async fn up(
@@ -118,7 +118,7 @@ impl Target for Local {
         observe: Observe,
         interrupt: &Interrupt,
     ) -> Result<Launched> {
-        interrupt.unless_asked(launch::up(testnet, own, fresh, observe)).await??.begin().await
+        interrupt.unless_signalled(launch::up(testnet, own, fresh, observe)).await??.begin().await
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -126,7 +126,7 @@ impl Target for Local {
     }
 
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_asked(launch::resume(name)).await??.begin().await
+        interrupt.unless_signalled(launch::resume(name)).await??.begin().await
     }
 
     async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<String> {
@@ -163,8 +163,8 @@ static RUN: LazyLock<String> = LazyLock::new(|| format!("{:016x}", rand::random:
 
 async fn found(dir: TestnetDir) -> Option<Found> {
     let (client, state) = client::running(&dir).await?;
-    let ends_with = std::fs::read_to_string(dir.ephemeral_file()).unwrap_or_default();
-    let belongs_to_run = ends_with.trim() == launch::RUN;
+    let owner = std::fs::read_to_string(dir.ephemeral_file()).unwrap_or_default();
+    let belongs_to_run = owner.trim() == launch::RUN;
     Some(Found { state, belongs_to_run, handle: Box::new(Supervised { dir, client, started: None }) })
 }
 
@@ -182,7 +182,7 @@ struct Started {
     /// The supervisor's process ID.
     pid: u32,
     /// The marker file of an ephemeral testnet, which stays locked while this command owns the testnet.
-    _passing: Option<File>,
+    _ephemeral_mark: Option<File>,
 }
 
 impl Supervised {

@@ -72,7 +72,7 @@ async fn find(cluster: &Cluster) -> Result<Found> {
     // The role `edit` may not list machines. In that case, the scheduler reveals whether there is a second
     // one.
     let machines = Api::<Node>::all(cluster.client.clone()).list(&ListParams::default()).await;
-    if machines.is_ok_and(|machines| machines.iter().filter(|machine| takes_pods(machine)).count() == 1) {
+    if machines.is_ok_and(|machines| machines.iter().filter(|machine| is_schedulable(machine)).count() == 1) {
         return Ok(Found::OneMachine);
     }
     let operator =
@@ -87,7 +87,7 @@ async fn find(cluster: &Cluster) -> Result<Found> {
 
 /// Returns whether pods can be scheduled on a machine. Checking the taints also covers machines that are
 /// cordoned or not ready.
-fn takes_pods(machine: &Node) -> bool {
+fn is_schedulable(machine: &Node) -> bool {
     let mut taints = machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     taints.all(|taint| taint.effect == "PreferNoSchedule")
 }

@@ -11,7 +11,7 @@ use netsplit_spec::Experiment;
 use serde_json::Value;
 
 #[derive(Debug)]
-pub struct Story {
+pub struct EventLog {
     experiment: String,
     testnet: String,
     /// The time at which the run began. Until it begins, this is the time at which it was requested.
@@ -19,7 +19,7 @@ pub struct Story {
     timeline: Vec<TimelineEvent>,
 }
 
-impl Story {
+impl EventLog {
     pub fn of(experiment: &Experiment) -> Self {
         Self {
             experiment: experiment.name.clone(),
@@ -29,7 +29,7 @@ impl Story {
         }
     }
 
-    pub fn see(&mut self, event: &ExperimentEvent) {
+    pub fn record(&mut self, event: &ExperimentEvent) {
         // A kind that only a newer supervisor knows becomes a note.
         let kind = serde_json::from_value(Value::from(event.kind.as_str())).unwrap_or(TimelineKind::Note);
         // On Kubernetes, the first events are notes about what the run is waiting for. The run begins with
@@ -110,7 +110,7 @@ mod tests {
         let [netsplit_spec::Document::Experiment(experiment)] = documents.as_slice() else {
             panic!("{documents:?}")
         };
-        let mut story = Story::of(experiment);
+        let mut event_log = EventLog::of(experiment);
         for (at_ms, kind) in [(0, "note"), (4_000, "fault-applied"), (5_000, "something-new")] {
             let event = ExperimentEvent {
                 at_ms,
@@ -118,7 +118,7 @@ mod tests {
                 text: kind.to_owned(),
                 ..ExperimentEvent::default()
             };
-            story.see(&event);
+            event_log.record(&event);
         }
         let fault =
             |owner: &str| Fault { owner: owner.to_owned(), state: "proven".to_owned(), ..Fault::default() };
@@ -127,7 +127,7 @@ mod tests {
             faults: vec![fault("e"), fault("user")],
             ..State::default()
         };
-        let outcome = story.end(Phase::Invalid, "the disk is full".to_owned(), Some(&state));
+        let outcome = event_log.end(Phase::Invalid, "the disk is full".to_owned(), Some(&state));
         let kinds: Vec<TimelineKind> = outcome.timeline.iter().map(|event| event.kind).collect();
         assert_eq!(
             kinds,

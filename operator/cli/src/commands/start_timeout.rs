@@ -9,26 +9,26 @@ use tokio::time::Instant;
 use crate::units;
 
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct StartTimeout {
     pub limit: Duration,
     /// Whether the limit restarts at each new head. The default limit does, because a chain with epochs
     /// finalizes its first block only after many others. A limit that the user has set counts from the start.
     follows_head: bool,
 }
 
-impl Patience {
+impl StartTimeout {
     pub fn new(given: Option<units::Duration>, default: Duration) -> Self {
         Self { limit: given.map_or(default, |given| given.0), follows_head: given.is_none() }
     }
 
     pub fn begin(self, now: Instant) -> Deadline {
-        Deadline { patience: self, at: now + self.limit, head: 0 }
+        Deadline { start_timeout: self, at: now + self.limit, head: 0 }
     }
 }
 
 #[derive(Debug)]
 pub struct Deadline {
-    patience: Patience,
+    start_timeout: StartTimeout,
     pub at: Instant,
     /// The highest head so far.
     head: u64,
@@ -36,7 +36,7 @@ pub struct Deadline {
 
 impl Deadline {
     /// Moves the deadline while the head advances and no node has a new final block yet.
-    pub fn see(&mut self, state: &State, now: Instant) {
+    pub fn update(&mut self, state: &State, now: Instant) {
         let head = state.nodes.iter().map(|node| node.height).max().unwrap_or(0);
         let awaits_first_step = state.nodes.iter().all(|node| node.final_height <= state.resumed_height);
         // If the head is further ahead than this, finality is stuck rather than waiting for the end of an
@@ -44,8 +44,8 @@ impl Deadline {
         let is_in_reach = head.saturating_sub(state.resumed_height) <= MAX_UNFINAL_BLOCKS;
         // The first height that the nodes report does not count as an advance.
         let has_advanced = self.head > 0 && head > self.head;
-        if self.patience.follows_head && has_advanced && awaits_first_step && is_in_reach {
-            self.at = now + self.patience.limit;
+        if self.start_timeout.follows_head && has_advanced && awaits_first_step && is_in_reach {
+            self.at = now + self.start_timeout.limit;
         }
         self.head = self.head.max(head);
     }
@@ -63,10 +63,10 @@ mod tests {
     /// one pair per second.
     fn deadline(given: Option<Duration>, heights: &[(u64, u64)]) -> u64 {
         let start = Instant::now();
-        let mut deadline = Patience::new(given.map(units::Duration), LIMIT).begin(start);
+        let mut deadline = StartTimeout::new(given.map(units::Duration), LIMIT).begin(start);
         for (second, &(height, final_height)) in (1..).zip(heights) {
             let nodes = vec![Node { height, final_height, ..Node::default() }, Node::default()];
-            deadline.see(&State { nodes, ..State::default() }, start + Duration::from_secs(second));
+            deadline.update(&State { nodes, ..State::default() }, start + Duration::from_secs(second));
         }
         (deadline.at - start).as_secs()
     }
