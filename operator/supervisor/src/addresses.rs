@@ -46,7 +46,7 @@ impl Addresses {
 
     /// Returns the address block to request.
     pub fn block_of(&self, testnet: &str) -> u8 {
-        let [derived, ..] = number(testnet).to_le_bytes();
+        let [derived, ..] = stable_hash(testnet).to_le_bytes();
         self.block.unwrap_or(derived)
     }
 
@@ -86,11 +86,11 @@ impl Addresses {
 fn derived(testnet: &str, key: &str) -> impl Iterator<Item = u16> + use<> {
     let name = format!("{testnet}/{key}");
     let width = u64::from(PORTS.end - PORTS.start);
-    (0..TRIES).map(move |attempt| PORTS.start + (number(&format!("{name}/{attempt}")) % width) as u16)
+    (0..TRIES).map(move |attempt| PORTS.start + (stable_hash(&format!("{name}/{attempt}")) % width) as u16)
 }
 
 /// Hashes a text. The result is evenly distributed, and the same in every version of netsplit.
-fn number(text: &str) -> u64 {
+fn stable_hash(text: &str) -> u64 {
     netsplit_spec::seed_of(text)
 }
 

@@ -169,8 +169,8 @@ impl Control for Service {
             .map_err(|error| Status::invalid_argument(format!("{error:#}")))?;
         valid.begins_with_testnet = request.begins_with_testnet;
         let testnet = Arc::clone(&self.testnet);
-        let listed = self.runs.begin(request.run);
-        let run = |sender| experiment::run(testnet, valid, listed, sender);
+        let registration = self.runs.begin(request.run);
+        let run = |sender| experiment::run(testnet, valid, registration, sender);
         Ok(Response::new(stream_of(run, experiment::to_event)))
     }
 

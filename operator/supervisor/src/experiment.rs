@@ -34,10 +34,10 @@ pub struct Runs(Arc<Mutex<HashMap<String, EndReason>>>);
 
 impl Runs {
     /// Registers a run until the returned guard is dropped.
-    pub fn begin(&self, run: String) -> Listed {
+    pub fn begin(&self, run: String) -> Registration {
         let end = EndReason::default();
         self.0.lock().insert(run.clone(), Arc::clone(&end));
-        Listed { runs: self.clone(), run, end }
+        Registration { runs: self.clone(), run, end }
     }
 
     /// Asks a run to end, and returns whether a run with that name exists. A run with an empty name cannot be
@@ -50,13 +50,13 @@ impl Runs {
 }
 
 #[derive(Debug)]
-pub struct Listed {
+pub struct Registration {
     runs: Runs,
     run: String,
     end: EndReason,
 }
 
-impl Drop for Listed {
+impl Drop for Registration {
     fn drop(&mut self) {
         self.runs.0.lock().remove(&self.run);
     }
@@ -66,12 +66,12 @@ impl Drop for Listed {
 pub async fn run(
     testnet: Arc<Testnet>,
     valid: ValidExperiment,
-    listed: Listed,
+    registration: Registration,
     events: mpsc::Sender<Progress>,
 ) -> Result<()> {
     let journal = File {
         path: testnet.dir.experiment_file(),
-        end: Arc::clone(&listed.end),
+        end: Arc::clone(&registration.end),
         problem: None,
         memory: OutOfMemory::from_now(),
     };

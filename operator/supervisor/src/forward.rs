@@ -35,7 +35,7 @@ pub fn forward(
                 Ok((client, _)) => {
                     let (backend, node) = (Arc::clone(&backend), node.clone());
                     tokio::spawn(async move {
-                        if let Err(error) = carry(&*backend, &node, port, client).await {
+                        if let Err(error) = proxy(&*backend, &node, port, client).await {
                             tracing::debug!(%error, node, port, "a forwarded connection ended");
                         }
                         drop(slot);
@@ -51,7 +51,7 @@ pub fn forward(
     Ok(address)
 }
 
-async fn carry(backend: &dyn Backend, node: &str, port: u16, mut client: TcpStream) -> Result<()> {
+async fn proxy(backend: &dyn Backend, node: &str, port: u16, mut client: TcpStream) -> Result<()> {
     client.set_nodelay(true)?;
     let mut node = backend.connect(node, port).await?;
     tokio::io::copy_bidirectional(&mut client, &mut node).await?;

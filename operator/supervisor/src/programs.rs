@@ -185,8 +185,10 @@ mod tests {
             file
         };
         let why = |file: PathBuf| format!("{:#}", try_start(&file).unwrap_err());
-        let lacks = script("lacks", "#!/bin/sh\necho cannot load libexample.so >&2\nexit 127\n");
-        assert!(why(lacks).ends_with("does not start (exit status: 127): cannot load libexample.so"));
+        let missing_library = script("lacks", "#!/bin/sh\necho cannot load libexample.so >&2\nexit 127\n");
+        assert!(
+            why(missing_library).ends_with("does not start (exit status: 127): cannot load libexample.so")
+        );
         let other = script("other", "#!/no/such/interpreter\n");
         assert!(why(other).contains("cannot be started: No such file or directory"));
         assert!(why(script("text", "\0\0")).contains("Exec format error"));
