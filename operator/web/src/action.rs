@@ -51,7 +51,7 @@ impl Recipe {
     pub fn of(testnet: &TestnetId, action: &Action) -> Self {
         let (words, fault) = match action {
             Action::Fault(shape) => {
-                let (arguments, fault) = written(shape);
+                let (arguments, fault) = arguments_and_field(shape);
                 (format!("{} {arguments}", shape.verb()), Some(("20s", fault)))
             }
             // Without `--kill` the command replaces the pod, which needs a volume for the node's data.
@@ -71,7 +71,7 @@ impl Recipe {
 
 /// Returns a fault's command-line arguments, and its field in an experiment. The page never creates one-way
 /// faults.
-fn written(shape: &Shape) -> (String, String) {
+fn arguments_and_field(shape: &Shape) -> (String, String) {
     let list = |nodes: &Vec<String>| format!("[{}]", nodes.join(", "));
     let sides: Vec<String> = shape.sides().0.iter().map(|side| side.join(",")).collect();
     let sides = sides.join(" ");

@@ -123,13 +123,14 @@ async fn stream(State(site): State<Arc<Site>>, Path(id): Path<String>) -> Result
     let updates = Updates::new(&site.find(&id)?.1);
     let too_many =
         |_| (StatusCode::TOO_MANY_REQUESTS, format!("{MAX_VIEWERS} pages are open already: close one"));
-    let seat = Arc::clone(&site.viewers).try_acquire_owned().map_err(too_many)?;
-    let events = futures::stream::unfold((site, id, updates, seat), |(site, id, mut updates, seat)| async {
-        // End the stream when the testnet is gone or has been replaced.
-        let (_, monitor) = site.find(&id).ok().filter(|(_, monitor)| updates.is_of(monitor))?;
-        let event = Event::default().data(updates.next(&monitor).await);
-        Some((Ok::<_, Infallible>(event), (site, id, updates, seat)))
-    });
+    let permit = Arc::clone(&site.viewers).try_acquire_owned().map_err(too_many)?;
+    let events =
+        futures::stream::unfold((site, id, updates, permit), |(site, id, mut updates, permit)| async {
+            // End the stream when the testnet is gone or has been replaced.
+            let (_, monitor) = site.find(&id).ok().filter(|(_, monitor)| updates.is_of(monitor))?;
+            let event = Event::default().data(updates.next(&monitor).await);
+            Some((Ok::<_, Infallible>(event), (site, id, updates, permit)))
+        });
     Ok(Sse::new(events).into_response())
 }
 
