@@ -27,7 +27,7 @@ pub fn replace(file: &Path, text: &[u8]) -> io::Result<()> {
 /// missing.
 pub fn writable(folder: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(folder)
-        .with_context(|| format!("cannot make the folder {}", folder.display()))?;
+        .with_context(|| format!("cannot create the folder {}", folder.display()))?;
     let trial: PathBuf = folder.join(format!(".netsplit-{}", std::process::id()));
     let made = std::fs::File::create(&trial).and_then(|_| std::fs::remove_file(&trial));
     made.with_context(|| format!("cannot write into {}", folder.display()))
@@ -46,7 +46,7 @@ pub fn cannot_write(file: &Path, error: &Error) -> String {
         }
         ErrorKind::QuotaExceeded => {
             format!(
-                "this user's share of the disk (quota) is used up, so nothing can be written in {folder}: free some space there"
+                "this user's disk quota is used up, so nothing can be written in {folder}: free some space there"
             )
         }
         _ => format!("cannot write {}: {error}", file.display()),
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(std::fs::read_dir(dir.path().join("a/b")).unwrap().count(), 0, "nothing stays");
         std::fs::write(dir.path().join("file"), "").unwrap();
         let error = format!("{:#}", writable(&dir.path().join("file/out")).unwrap_err());
-        assert!(error.starts_with("cannot make the folder /") && error.contains("file/out"), "{error}");
+        assert!(error.starts_with("cannot create the folder /") && error.contains("file/out"), "{error}");
     }
 
     #[test]

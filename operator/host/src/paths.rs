@@ -41,7 +41,7 @@ impl TestnetDir {
 
     pub fn at(root: &Path) -> Result<Self> {
         let name =
-            root.file_name().and_then(|name| name.to_str()).context("a testnet's directory has a name")?;
+            root.file_name().and_then(|name| name.to_str()).context("the directory has no valid name")?;
         Ok(Self { name: name.to_owned(), root: root.to_owned() })
     }
 
@@ -78,7 +78,8 @@ impl TestnetDir {
     /// Returns a message that says what to do about an [unrelated](Self::is_unrelated) directory.
     pub fn unrelated_text(&self) -> String {
         format!(
-            "{} holds files that are no testnet's: move them, or set NETSPLIT_STATE_DIR to another directory",
+            "{} contains files that do not belong to a testnet: move them, or set \
+             NETSPLIT_STATE_DIR to another directory",
             self.root.display()
         )
     }
@@ -235,7 +236,7 @@ pub fn obstacle(directory: &Path) -> Result<Option<String>> {
         return Ok(None);
     }
     let found = first_other_owner(directory, geteuid().as_raw());
-    let found = found.with_context(|| format!("cannot look into {}", directory.display()))?;
+    let found = found.with_context(|| format!("cannot inspect {}", directory.display()))?;
     Ok(found.map(|owner| belongs_to(directory, owner)))
 }
 
@@ -282,7 +283,7 @@ fn state_root() -> Result<PathBuf> {
     let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     if let Some(dir) = set("NETSPLIT_STATE_DIR") {
         return std::path::absolute(&dir)
-            .with_context(|| format!("NETSPLIT_STATE_DIR {} is no path", dir.display()));
+            .with_context(|| format!("NETSPLIT_STATE_DIR {} is not a valid path", dir.display()));
     }
     if let Some(dir) = set("XDG_STATE_HOME") {
         return Ok(dir.join("netsplit"));

@@ -103,12 +103,12 @@ fn replacement(character: char) -> Option<Replacement> {
         '\t' | '\n' | '\r' => return None,
         '\u{a0}' | '\u{202f}' => ("a no-break space", " "),
         '\u{1680}' | '\u{2000}'..='\u{200a}' | '\u{205f}' | '\u{3000}' => ("a typographic space", " "),
-        '\u{85}' | '\u{2028}' | '\u{2029}' => ("a separator of lines", " "),
+        '\u{85}' | '\u{2028}' | '\u{2029}' => ("a line separator", " "),
         '\u{200b}' => ("a zero-width space", ""),
         '\u{200c}' | '\u{200d}' | '\u{2060}' => ("a zero-width joiner", ""),
         '\u{ad}' => ("a soft hyphen", ""),
         '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
-            ("a mark of writing direction", "")
+            ("a text direction mark", "")
         }
         '\u{feff}' => ("a byte-order mark", ""),
         '\u{201c}'..='\u{201f}' | '\u{ab}' | '\u{bb}' => ("a typographic quote", "\""),

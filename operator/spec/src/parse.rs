@@ -90,7 +90,7 @@ pub(crate) fn chain_object(name: &str, spec: &impl Serialize) -> Result<Arc<Decl
 
 fn refuse_named_files(report: &mut Report, place: &str, files: &BTreeMap<String, ChainFile>) {
     for (path, _) in files.iter().filter(|(_, file)| file.from.is_some()) {
-        report.problem(&format!("{place}.{path}.from"), "an object has no files beside it: write `text`");
+        report.problem(&format!("{place}.{path}.from"), "objects cannot refer to files: write `text`");
     }
 }
 
@@ -197,7 +197,7 @@ fn find_chains(drafts: &mut [(Report, Draft)], external: Option<ExternalInputs<'
                 known.iter().map(|chain| chain.name.as_str()).chain(bundled::ALL.iter().map(|one| one.name));
             let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
             let message =
-                format!("{unknown} (a `kind: Chain` of your own stands in this file, or in one beside it)");
+                format!("{unknown} (put your own `kind: Chain` in this file, or in the same folder)");
             report.problem("spec.chain.name", message);
         }
     }

@@ -9,7 +9,7 @@ use crate::tree::MAX_BYTES;
 /// The reason why bytes cannot be decoded as text. Each message is meant to follow `cannot read FILE: `.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    #[error("it is a spreadsheet's workbook or another archive, not text: save the sheet as CSV")]
+    #[error("it is a spreadsheet workbook or another archive, not text: save the sheet as CSV")]
     Archive,
     #[error("it is compressed: unpack it first")]
     Compressed,

@@ -58,7 +58,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
             if testnet.snapshot_lag.is_some() {
                 report.problem(
                     "spec.snapshotLag",
-                    "no validator vouches for a snapshot of a mined chain: remove it",
+                    "`pow` has no snapshots, because it has no validators to confirm them: remove it",
                 );
             }
         }
@@ -87,14 +87,14 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
             (
                 group.stake.is_some() && !(is_staked && role == Role::Validator),
                 "stake",
-                "only validators of `dpos` have one: remove it",
+                "only validators of `dpos` have a stake: remove it",
             ),
             (group.stake == Some(0), "stake", "0 is too small: the minimum is 1"),
-            (group.hash_rate.is_some() && role != Role::Miner, "hashRate", "only miners have one: remove it"),
+            (group.hash_rate.is_some() && role != Role::Miner, "hashRate", "is only for miners: remove it"),
             (
                 group.count > 0 && testnet.hash_rate_of(group).is_some_and(|rate| rate < LEAST_HASH_RATE),
                 "hashRate",
-                "each miner needs at least 0.1%: raise it, or lower those of others",
+                "each miner needs at least 0.1%: raise it, or lower the `hashRate` of other groups",
             ),
             (
                 role != Role::Miner && matches!(attack, Some(Attack::Selfish | Attack::Majority)),
@@ -108,7 +108,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
                         Some(Attack::Equivocate | Attack::Withhold | Attack::Flood | Attack::Lie)
                     ),
                 "byzantine",
-                "this attack is one on validators: for `pow` write `selfish` or `majority`",
+                "this attack needs validators: for `pow` write `selfish` or `majority`",
             ),
         ];
         for (_, field, why) in rules.into_iter().filter(|(is_broken, ..)| *is_broken) {
@@ -118,7 +118,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     if testnet.named_hash_rate().0 > Share::ALL.as_millionths().into() {
         report.problem(
             "spec.nodes",
-            "the miners have more than 100% together: `hashRate` is that of each node of its group",
+            "the miners have more than 100% together: `hashRate` applies to each node of a group",
         );
     }
 }

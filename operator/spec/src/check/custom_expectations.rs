@@ -101,7 +101,7 @@ impl Place<'_> {
         let path = self.field(if log.never.is_some() { "never" } else { "seen" });
         match regex::bytes::RegexBuilder::new(pattern).size_limit(PATTERN_BYTES).build() {
             Ok(compiled) if compiled.is_match(b"") && compiled.is_match(b"\0") => {
-                report.problem(&path, "matches every line: look for a `|` at an end, or a `*`");
+                report.problem(&path, "matches every line: check for a `|` at either end, or a `*`");
             }
             Ok(_) if escapes_line_break(pattern) => {
                 report.problem(&path, "has `\\n`, but each line is matched alone: look for one of the lines");
@@ -119,7 +119,7 @@ impl Place<'_> {
         }
         let all = if log.never.is_some() {
             if log.within.is_some() || log.after.is_some() {
-                report.problem(self.path, "`never` is about the whole run: remove `within` and `after`");
+                report.problem(self.path, "`never` applies to the whole run: remove `within` and `after`");
             }
             vec![None]
         } else {

@@ -31,7 +31,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     }
     for (field, path) in [("rpcPath", &chain.rpc_path), ("metricsPath", &chain.metrics_path)] {
         if path.as_ref().is_some_and(|path| !path.starts_with('/')) {
-            report.problem(&format!("spec.{field}"), "is a path at the node itself: begin it with `/`");
+            report.problem(&format!("spec.{field}"), "must be a path on the node itself: begin it with `/`");
         }
     }
     let companions = [
@@ -55,7 +55,7 @@ fn ports(report: &mut Report, chain: &Declaration) {
     for (field, port) in peers.chain(others.into_iter().filter_map(|(field, port)| Some((field, port?)))) {
         if RESERVED_PORTS.contains(&port) {
             let message =
-                format!("netsplit's probes use 26603 to 26605: give the node another port than {port}");
+                format!("netsplit's probes use 26603 to 26605: give the node a port other than {port}");
             report.problem(&format!("spec.ports.{field}"), message);
         }
     }

@@ -340,7 +340,7 @@ fn expectation_of(
                 let other = if is_declared { ", or give the Chain a `finality` with a `depth`" } else { "" };
                 report.problem(
                     &path,
-                    format!("only miners make forks that heal: write `agreement: {{}}`{other}"),
+                    format!("only mined chains have temporary forks: write `agreement: {{}}`{other}"),
                 );
             }
             Some(vec![ValidExpectation::Forks(draft.forks)])
@@ -436,7 +436,7 @@ pub(super) fn faults_of(
     if experiment.faults.len() > 1 && experiment.faults.iter().any(|fault| fault.height.is_some()) {
         report.problem(
             path,
-            "needs `after` with a fault's name: with a `height`, it is not known which is the last",
+            "needs `after` with a fault's name: with a `height`, the order of the faults is not known",
         );
         return None;
     }

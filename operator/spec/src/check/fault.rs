@@ -148,14 +148,14 @@ fn disk_of(
         report.problem(&path, message);
     }
     if can_be_set && selection.table.is_mined() {
-        report.problem(&path, "nodes of `pow` write no log, which this fault acts on: remove it");
+        report.problem(&path, "`pow` nodes have no consensus log for this fault to act on: remove it");
     }
     let nodes = selected(report, &path, disk, selection).filter(|_| can_be_set)?;
     without_role(
         report,
         &path,
         nodes,
-        (Role::Light, "a light node writes no log: name other nodes"),
+        (Role::Light, "a light node has no consensus log: name other nodes"),
         selection.table,
     )
 }

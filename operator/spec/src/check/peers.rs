@@ -36,12 +36,12 @@ pub(super) fn discovery(report: &mut Report, testnet: &Testnet, table: &NodeTabl
     if !testnet.capabilities().has(Feature::Discovery) {
         report.problem(
             "spec.discovery",
-            "only the chain `netsplit` has it: give the nodes a `topology` instead",
+            "only the chain `netsplit` has discovery: give the nodes a `topology` instead",
         );
     } else if testnet.topology.as_ref().is_some_and(|topology| *topology != Topology::Mesh) {
         report.problem(
             "spec.discovery",
-            "nodes that find their peers have no `topology`: remove one of the two",
+            "discovery cannot be combined with a `topology`: remove one of the two",
         );
     }
     if !discovery.uses(DiscoveryMethod::List) && !discovery.uses(DiscoveryMethod::Dns) {
@@ -51,7 +51,7 @@ pub(super) fn discovery(report: &mut Report, testnet: &Testnet, table: &NodeTabl
     if let Some(seed) = seeds.iter().flatten().find(|seed| table.role(**seed) == Role::Light) {
         report.problem(
             "spec.discovery.seeds",
-            format!("{} is a light node, which takes no calls: name another seed", table.name(*seed)),
+            format!("{} is a light node, which accepts no connections: name another seed", table.name(*seed)),
         );
     }
     match seeds.map(|seeds| seeds.len()) {

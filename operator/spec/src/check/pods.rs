@@ -186,7 +186,7 @@ fn spread(report: &mut Report, path: &str, spread: &TopologySpreadConstraint) {
     if spread.max_skew < 1 {
         report.problem(
             &format!("{path}.maxSkew"),
-            "must be 1 or more: it limits by how many pods two places may differ",
+            "must be 1 or more: it is the largest allowed difference in the number of pods",
         );
     }
     if spread.topology_key.is_empty() {

@@ -152,7 +152,7 @@ pub(super) fn occurrences(
     if all.len() > MAX_FAULTS {
         let total = all.len() + unlisted;
         let message =
-            format!("run {total} times in total, repeats included: at most {MAX_FAULTS} are allowed");
+            format!("occur {total} times in total, repeats included: at most {MAX_FAULTS} are allowed");
         report.problem("spec.faults", message);
     }
     all

@@ -51,7 +51,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
     if full.peek().is_some() && full.all(|group| group.conduct.byzantine.is_some()) {
         report.problem(
             "spec.nodes",
-            "all validators and full nodes are Byzantine: add an honest one, which a verdict can be about",
+            "all validators and full nodes are Byzantine: add an honest one, because only those are judged",
         );
     }
 }
@@ -83,9 +83,9 @@ fn conduct(report: &mut Report, path: &str, group: &NodeGroup, testnet: &Testnet
     refuse(
         identities.is_some() && !poses,
         "identities",
-        "only `byzantine: sybil` and `eclipse` have them: remove it",
+        "only `byzantine: sybil` and `eclipse` have identities: remove it",
     );
-    refuse(victim.is_some() && !eclipses, "victim", "only `byzantine: eclipse` has one: remove it");
+    refuse(victim.is_some() && !eclipses, "victim", "only `byzantine: eclipse` has a victim: remove it");
     refuse(victim.is_none() && eclipses, "victim", "is missing: write for example `victim: full-0`");
     if let Some(victim) = victim {
         let fits = table

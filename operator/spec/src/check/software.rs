@@ -78,7 +78,7 @@ fn program_and_image(report: &mut Report, path: &str, program: Option<&str>, ima
     };
     if let Some(image) = image.filter(|image| !is_image(image)) {
         let message =
-            format!("`{}` is no image: write for example `registry.example/my-node:1.2`", clip(image));
+            format!("`{}` is not an image: write for example `registry.example/my-node:1.2`", clip(image));
         report.problem(&format!("{path}.image"), message);
     }
 }
@@ -101,7 +101,7 @@ pub(super) fn identifiers<'a>(report: &mut Report, path: &str, names: impl Itera
             && name.chars().all(|one| one.is_ascii_alphanumeric() || one == '_')
     };
     for name in names.filter(|name| !is_identifier(name)) {
-        let message = "a name has letters, digits and `_`, and begins with no digit";
+        let message = "a name has only letters, digits and `_`, and must not begin with a digit";
         report.problem(&format!("{path}.{}", clip(name)), message);
     }
 }
@@ -111,7 +111,7 @@ pub(super) fn files(report: &mut Report, place: &str, files: &BTreeMap<String, C
         let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
         let below = format!("{path}/");
         let why = if path.split('/').any(is_odd) {
-            "is no path below the node's folder: write for example `config/genesis.json`"
+            "is not a path inside the node's folder: write for example `config/genesis.json`"
         } else if path == "data" || files.keys().any(|other| other.starts_with(&below)) {
             "is a folder: give the file another name"
         } else {
@@ -184,8 +184,8 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
 }
 
-const NEEDS_PROGRAM: &str = "one machine runs no image: add `program` with the same version";
-const NEEDS_IMAGE: &str = "is a file of this machine, which no pod has: add `image` with the same version";
+const NEEDS_PROGRAM: &str = "images only run on Kubernetes: add `program` with the same version";
+const NEEDS_IMAGE: &str = "is a local file, which pods cannot access: add `image` with the same version";
 
 fn is_local_file<'a>(
     program: &str,

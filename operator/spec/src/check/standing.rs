@@ -48,7 +48,7 @@ impl Standing {
             return Ok(vec![leader]);
         }
         let (part, whole) = fraction(selector).ok_or_else(|| {
-            format!("`{}` is no selector: write `stake:1/3` or `leader:next`", clip(selector))
+            format!("`{}` is not a selector: write `stake:1/3` or `leader:next`", clip(selector))
         })?;
         let mut ranked = self.powers.clone();
         ranked.sort_by_key(|(node, power)| (Reverse(*power), *node));

@@ -78,7 +78,7 @@ pub(crate) fn check(
         if !testnet.capabilities().has(Feature::Retention) {
             report.problem(
                 "spec.retention",
-                "only the chain `netsplit` has it; another one keeps what its node keeps: remove it",
+                "only the chain `netsplit` has it, and other chains manage their own history: remove it",
             );
         }
     }
@@ -115,7 +115,7 @@ fn mix(report: &mut Report, load: &crate::Load, testnet: &Testnet) {
         Some(offers) if load.mix.is_some_and(|mix| mix.trades > 0) => {
             between(report, "spec.load.offers", offers.into(), 1, 100_000);
         }
-        Some(_) => report.problem("spec.load.offers", "is for trades: add them to `mix`, or remove it"),
+        Some(_) => report.problem("spec.load.offers", "needs trades: add `trades` to `mix`, or remove it"),
         None => {}
     }
 }

@@ -15,7 +15,7 @@ pub(super) const TESTNET: &[Rule] = &[
     SHORT_NAME,
     (
         "self.spec.nodes.all(g, size(self.metadata.name) + size(g.name) <= 51)",
-        "spec.nodes: the names of the testnet and of a group have at most 51 characters together",
+        "spec.nodes: the names of the testnet and of a group may have at most 51 characters together",
     ),
 ];
 
@@ -129,7 +129,7 @@ pub(crate) fn testnet() -> Value {
         },
         {
             "rule": same_of_validators("has(g.stake) ? g.stake : 0"),
-            "message": "`stake` is that of the genesis: `netsplit stake` changes it on the chain",
+            "message": "`stake` is fixed at genesis: use `netsplit stake` to change it on the chain",
         },
         {
             "rule": "has(self.ipFamily) == has(oldSelf.ipFamily) && (!has(self.ipFamily) || self.ipFamily == oldSelf.ipFamily)",
@@ -182,7 +182,7 @@ pub(crate) fn fault() -> Value {
         },
         {
             "rule": "has(self.clock) == has(self.offset)",
-            "message": "`clock` and `offset` go together: write both, or none",
+            "message": "`clock` and `offset` go together: write both, or neither",
         },
         {
             "rule": "has(self.disk) ? has(self.delay) != has(self.full) : !has(self.delay) && !has(self.full)",
@@ -190,7 +190,7 @@ pub(crate) fn fault() -> Value {
         },
         {
             "rule": "has(self.every) == has(self.repeat)",
-            "message": "`every` and `repeat` go together: write both, or none",
+            "message": "`every` and `repeat` go together: write both, or neither",
         },
         {
             "rule": "!has(self.rest) || has(self.partition)",

@@ -89,7 +89,7 @@ impl HasForm for Share {
 /// Returns the form of a share, such as `2%` or `0.05%`. Zero needs no unit.
 pub(crate) fn share(expected: &'static str) -> Form<Share> {
     with_unit(expected, units::parse_share, || format!("0|{NUMBER}{SPACE}(%|percent|pct)"))
-        .refuse_bare_number(TEXT_OR_ZERO, "a share needs its sign: write for example 2%")
+        .refuse_bare_number(TEXT_OR_ZERO, "a share needs a % sign: write for example 2%")
 }
 
 /// Returns the form of a bit rate, such as `10mbit` or `10 Mbit/s`.

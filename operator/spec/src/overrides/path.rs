@@ -65,7 +65,7 @@ fn field(rest: &mut &str) -> Result<Step, String> {
 
 fn items(rest: &mut &str) -> Result<Step, String> {
     Ok(Step::Items(match up_to(rest, ']')? {
-        "" => return Err("`[]` names no item: write a place from 0, a name, or `[*]` for all".to_owned()),
+        "" => return Err("`[]` names no item: write an index from 0, a name, or `[*]` for all".to_owned()),
         "*" => Items::All,
         word => word.parse().map_or_else(|_| Items::Named(word.to_owned()), Items::At),
     }))
@@ -73,7 +73,7 @@ fn items(rest: &mut &str) -> Result<Step, String> {
 
 /// Returns the text before `end`, and advances `rest` past `end`.
 fn up_to<'a>(rest: &mut &'a str, end: char) -> Result<&'a str, String> {
-    let (within, after) = rest.split_once(end).ok_or_else(|| format!("the path lacks a closing `{end}`"))?;
+    let (within, after) = rest.split_once(end).ok_or_else(|| format!("the path needs a closing `{end}`"))?;
     *rest = after;
     Ok(within)
 }

@@ -109,7 +109,7 @@ fn takes(schema: &'static Json, value: &Value) -> bool {
 }
 
 fn dead_end(path: &str, step: &Step, places: &[Place]) -> String {
-    let Step::Field(name) = step else { return format!("`{path}` is no list: write its fields after a `.`") };
+    let Step::Field(name) = step else { return format!("`{path}` is not a list: put its fields after `.`") };
     let all = || places.iter().flat_map(|place| forms(place.schema));
     let fields = all().filter_map(|form| form["properties"].as_object()).flat_map(serde_json::Map::keys);
     let mut fields: Vec<&str> = fields.map(String::as_str).collect();
@@ -118,7 +118,7 @@ fn dead_end(path: &str, step: &Step, places: &[Place]) -> String {
     if !fields.is_empty() {
         format!("{path}: {}", suggest::unknown("field", name, &fields))
     } else if all().any(|form| form.get("items").is_some()) {
-        format!("`{path}` is a list: write `{path}[0].{}`, with a place, a name, or `*` for all", clip(name))
+        format!("`{path}` is a list: write `{path}[0].{}`, with an index, a name, or `*` for all", clip(name))
     } else {
         format!("`{path}` has no fields: write `{path}=VALUE`")
     }

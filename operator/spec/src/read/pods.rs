@@ -151,7 +151,7 @@ impl<'de> Deserializer<'de> for Typed<'_, '_> {
             report.at(
                 Some(node.line),
                 &path,
-                format!("`{text}` is not text to Kubernetes: write `\"{text}\"`"),
+                format!("`{text}` is not a string in Kubernetes: write `\"{text}\"`"),
             );
         }
         visitor.visit_str(text)

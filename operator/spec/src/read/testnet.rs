@@ -85,7 +85,7 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
         }
         let message = match suggest::nearest(text, [Chain::Netsplit.as_str()]) {
             Some(near) => format!("unknown chain `{}`, did you mean `{near}`?", clip(text)),
-            None => format!("a Chain is named so: write `{{name: {}}}`", clip(text)),
+            None => format!("a Chain is selected by its name: write `{{name: {}}}`", clip(text)),
         };
         report.at(Some(node.line), path, message);
         return None;

@@ -66,7 +66,7 @@ fn layer(report: &mut Report, node: &Node, path: &str) -> Option<Layer> {
         if report.problems.len() == before {
             report.problem(
                 path,
-                "a layer has one shape, such as `{ring: {}}`: write a list to combine several",
+                "a layer must have one shape, such as `{ring: {}}`: write a list to combine several",
             );
         }
         return None;

@@ -108,7 +108,7 @@ impl Builder {
         // If a limit was exceeded, the anchor was not stored, so report the limit first.
         self.count(Size::default(), line)?;
         let Some(anchored) = self.anchors.get(&anchor) else {
-            return Err(TextProblem::on(line, "an alias cannot stand for a value that contains it"));
+            return Err(TextProblem::on(line, "an alias cannot refer to a value that contains it"));
         };
         let size = anchored.size;
         if self.stack.len() + size.depth > MAX_DEPTH {

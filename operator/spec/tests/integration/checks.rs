@@ -21,7 +21,7 @@ fn each_error_is_named_with_its_line() {
         ("", r#"log: {never: "a\n"}"#, "has a line break"),
         ("", r"log: {never: 'a[^\n]\nb'}", "each line is matched alone"),
         ("", "log: {never: a, seen: b}", "needs either `never` or `seen`"),
-        ("", "log: {never: a, within: 1s}", "is about the whole run"),
+        ("", "log: {never: a, within: 1s}", "applies to the whole run"),
         ("", "log: {seen: a}", "log.within: is missing"),
         ("", "log: {seen: a, within: 1s, after: crash}", "needs a fault"),
         ("", "log: {never: a, of: [w]}", "log.of[0]"),

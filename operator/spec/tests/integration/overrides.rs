@@ -161,11 +161,11 @@ fn a_wrong_path_says_what_to_write() {
         ("metadata.name=other", "only fields within `spec`"),
         ("spec={}", "only fields within `spec`"),
         ("spec.nodes.count=2", "`spec.nodes` is a list: write `spec.nodes[0].count`"),
-        ("spec.links[0]=1", "`spec.links` is no list"),
+        ("spec.links[0]=1", "`spec.links` is not a list"),
         ("spec.links.latency.ms=1", "has no fields"),
         ("spec.links.latency", "has no value"),
         ("spec.links.latency=", "the value is empty"),
-        ("spec.nodes[0.count=1", "lacks a closing `]`"),
+        ("spec.nodes[0.count=1", "needs a closing `]`"),
         ("spec..seed=1", "has no name"),
         ("spec.faults[0].kill=[a", "is YAML"),
     ] {

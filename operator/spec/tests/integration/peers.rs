@@ -136,8 +136,8 @@ fn roles_that_cannot_work_are_refused() {
         (include_str!("../../../../examples/churn.yaml"), include_str!("../../../../examples/eclipse.yaml"));
     for (example, right, wrong, problem) in [
         (churn, "join: [late]", "join: [validator-1]", "could sign twice"),
-        (churn, "join: [late]", "disk: [phone], full: true", "writes no log"),
-        (churn, "seeds: [validator]", "seeds: [phone]", "takes no calls"),
+        (churn, "join: [late]", "disk: [phone], full: true", "has no consensus log"),
+        (churn, "seeds: [validator]", "seeds: [phone]", "accepts no connections"),
         (
             churn,
             "discovery: {seeds: [validator], outbound: 3}",

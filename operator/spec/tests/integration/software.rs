@@ -25,9 +25,9 @@ fn errors_are_named() {
     let fault = |fields: &str| format!("faults: [{{{fields}}}]");
     let fine = || "expect: [agreement]".to_owned();
     for (group, spec, words) in [
-        ("image: 'My Node'", fine(), "nodes[0].image: `My Node` is no image"),
+        ("image: 'My Node'", fine(), "nodes[0].image: `My Node` is not an image"),
         ("args: ['{{ node.name }}']", fine(), "the built-in chain has no templates"),
-        ("files: {../x: y}", fine(), "is no path below the node's folder"),
+        ("files: {../x: y}", fine(), "is not a path inside the node's folder"),
         ("sidecars: [{name: node, command: x}]", fine(), "has a process `node` already"),
         ("", fault("at: 1s, for: 1s, kill: [a], process: app"), "`a-0` has no `sidecars`"),
         (SIDECAR, fault("at: 1s, for: 1s, pause: [a], process: ap"), "did you mean `app`"),

@@ -91,7 +91,7 @@ fn each_kind_of_error_in_a_testnet() {
         (
             testnet(&format!("{ok}{nodes}  chain: {{cometbft: {{}}}}\n  retention: {{blocks: 500}}\n")),
             "a.yaml:8: Testnet/t: spec.retention: ",
-            "keeps what its node keeps",
+            "manage their own history",
         ),
         (
             testnet(&format!("{ok}{nodes}  links: {{latency: 2ms, jitter: 20ms}}\n")),
