@@ -79,7 +79,7 @@ spec:
 fn durability_finds_a_transaction_that_is_lost_or_repeated() {
     let lab = Lab::new();
     for (defect, words) in
-        [("lose", "the chain of n-0 lacks 1 of"), ("repeat", "the chain of n-0 repeats 1 of")]
+        [("lose", "the chain of n-0 is missing 1 of"), ("repeat", "the chain of n-0 repeats 1 of")]
     {
         let (code, outcome) = lab.experiment(&forgetful(
             &lab,

@@ -156,19 +156,20 @@ impl HonestPeer {
             Ruling::invalid_because(gap)
         } else if longest_ms <= self.within_ms && self.longest_with_lag_ms > self.within_ms {
             let detail = format!(
-                "host overloaded: netsplit was held up when a node lost its honest peers, so it may have had none for {}",
+                "host overloaded: netsplit was delayed when a node lost its honest peers, so the node may \
+                 have had none for {}",
                 seconds(self.longest_with_lag_ms)
             );
             Ruling::invalid(Reason::HostOverloaded, detail)
         } else if longest_ms <= self.within_ms {
-            let detail = format!("the longest time without one was {longest}");
+            let detail = format!("the longest time without an honest peer was {longest}");
             Ruling::passed_with(record, &[Need::Streams], detail, Some(longest_ms))
         } else if record.gaps.of_run(record.so_far()).is_some() {
             let detail = format!("no honest peer was seen for {longest} after a change of operator");
             Ruling::invalid(Reason::RunNotWatched, detail)
         } else {
             let detail = format!(
-                "no honest peer was seen for {longest}, but netsplit was held up or the node's block stream was \
+                "no honest peer was seen for {longest}, but netsplit was delayed or the node's block stream was \
                  disconnected for a part of that time"
             );
             Ruling::invalid(Reason::NodeNotWatched, detail)

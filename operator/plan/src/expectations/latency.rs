@@ -128,7 +128,8 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         }
         if is_missed_with(avoided + hung) {
             let why = format!(
-                "{detail}; but {hung} fell due while their node hung for more than the {spare_ms} ms that this leaves of {}",
+                "{detail}; but {hung} fell due while their node hung for more than {spare_ms} ms, which is \
+                 the margin to the limit of {}",
                 format_duration(limit)
             );
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
@@ -140,7 +141,8 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         let undated = window.undated_slower_than(limit.as_millis() as u64);
         if is_missed_with(avoided + hung + window.unusable + undated) {
             let why = format!(
-                "{detail}; but {undated} more were too slow, whose ids `send` gave only in the closing"
+                "{detail}; but {undated} more were too slow, and `send` gave their ids only during the \
+                 final audit"
             );
             return Some(Ruling::invalid(Reason::LoadNotSent, why));
         }

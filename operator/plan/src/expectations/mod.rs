@@ -277,7 +277,7 @@ impl Judge {
         watch.see(record, observed, step_ms);
         if let Some(length) = watch.announce().map(seconds) {
             let text = format!(
-                "{}: missed on a busy host; watching for {length} whether the chain comes back",
+                "{}: missed on a busy host; watching for {length} to see whether the chain recovers",
                 self.text
             );
             log.note(TimelineKind::Note, text);

@@ -70,7 +70,7 @@ impl Pauses {
         let was_suspended =
             |(node, _)| self.window(node, limit.from_ms, limit.lasts_ms()).from_ms > limit.to_ms;
         if ruling.is_met() && record.honest().all(was_suspended) {
-            let detail = format!("other faults held every node, or left no quorum: none could {verb}");
+            let detail = format!("other faults suspended every node or left no quorum: none could {verb}");
             return Ruling::invalid(Reason::AllNodesHeld, detail);
         }
         ruling

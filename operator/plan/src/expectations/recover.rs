@@ -199,7 +199,7 @@ impl Recover {
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
         let mut detail = format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms));
         if all.iter().any(|one| one.window.to_ms > healed_ms + self.within_ms) {
-            detail.push_str(", or after the other faults that held it");
+            detail.push_str(", or after the other faults that blocked it");
         }
         let limit = Span::new(healed_ms, healed_ms + self.within_ms);
         let passed = Ruling::passed(evidence, detail, Some(slowest_ms));

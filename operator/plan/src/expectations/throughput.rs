@@ -41,7 +41,7 @@ fn miss_by_dropped(record: &Record<'_>, window: &Window, at_least: f64) -> Optio
     }
     let rate = window.per_second(window.kept());
     let lasted = seconds(window.span.lasts_ms());
-    let detail = format!("{rate:.1}/s: the chain took only {} new transfers in {lasted}", window.kept());
+    let detail = format!("{rate:.1}/s: the chain kept only {} new transfers in {lasted}", window.kept());
     let delay = delay(record, window, rate / at_least, true);
     Some(Ruling::late(record, delay, Reason::ThroughputTooLow, window.with_unmeasured(detail)))
 }

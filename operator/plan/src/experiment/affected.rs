@@ -100,10 +100,10 @@ impl State {
     pub fn no_effect(&self, fault: &FaultState) -> Option<String> {
         fault.heal_requested_at_ms?;
         let on_node = fault.unaffected.first().map(|node| {
-            format!("no effect on {}, which was down or held for its whole time", self.nodes.name(*node))
+            format!("no effect on {}, which was down or suspended throughout", self.nodes.name(*node))
         });
         on_node.or_else(|| {
-            fault.is_covered.then(|| "no effect, since all its links were cut for its whole time".to_owned())
+            fault.is_covered.then(|| "no effect, because all its links were cut throughout".to_owned())
         })
     }
 

@@ -53,11 +53,8 @@ impl Record<'_> {
                 Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
             }),
             Need::Answers(fault) => self.faults[fault].unanswered.first().map(|node| {
-                let text = format!(
-                    "{} never answered with what `{}` gave it to run",
-                    self.nodes.name(*node),
-                    id(fault)
-                );
+                let text =
+                    format!("{} never answered after the upgrade `{}`", self.nodes.name(*node), id(fault));
                 Problem::new(Reason::HealNotProven, text)
             }),
             Need::Streams => self.unwatched().map(|node| self.not_watched(&[node], self.lately())),
@@ -81,7 +78,7 @@ impl Record<'_> {
         let silent = running().filter(|(index, _)| self.final_audit.audited_height(*index).is_none());
         let silent = listed(silent.map(|(_, node)| node.name.clone()));
         if !silent.is_empty() {
-            let text = format!("{silent} did not answer the closing audit");
+            let text = format!("{silent} did not answer the final audit");
             return Some(self.unanswered(text, self.lately()));
         }
         let behind = running().filter_map(|(index, node)| {
@@ -91,7 +88,7 @@ impl Record<'_> {
         let behind = listed(behind);
         (!behind.is_empty()).then(|| {
             let text = format!(
-                "blocks up to height {needed} had to be compared, but the final ones end on {behind}"
+                "blocks up to height {needed} had to be compared, but some nodes are behind: {behind}"
             );
             Problem::new(Reason::BlocksNotCompared, text)
         })

@@ -150,7 +150,7 @@ impl ExitLog {
     pub fn add(&mut self, log: &mut Log, node: &str, exit: &ProcessExit, is_ended_by_fault: bool) {
         // A full disk and `join` make the node end its own process.
         let is_intended = is_ended_by_fault && exit.cause == ExitCause::ByItself;
-        let under_fault = if is_intended { ", which a fault ends" } else { "" };
+        let under_fault = if is_intended { " (stopped by a fault)" } else { "" };
         log.note(TimelineKind::Note, format!("{node}{under_fault}: {exit}"));
         self.0.push(ExitEvent { at_ms: log.now_ms, node: node.to_owned(), exit: exit.clone() });
         if self.0.len() > MAX_EXITS {

@@ -337,7 +337,7 @@ impl FaultState {
             (Some(first_ms), Some(again_ms)) if again_ms > first_ms => {
                 let after = seconds(again_ms - first_ms);
                 Some(format!(
-                    "it was applied again after {after}, so its {} were free in between",
+                    "it was applied again after {after}, so its {} were unaffected in between",
                     self.kind().words().targets
                 ))
             }

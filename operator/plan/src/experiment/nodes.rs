@@ -410,7 +410,7 @@ impl NodeState {
             self.exited_at_ms = Some(log.now_ms);
         }
         if self.was_up && went && is_expected {
-            log.note(TimelineKind::NodeDown, format!("{} is down by a fault", self.name));
+            log.note(TimelineKind::NodeDown, format!("{} is down due to a fault", self.name));
         } else if self.was_up && (restarted || went) && !is_expected {
             let how = match seen.ending {
                 _ if restarted => "exited and was restarted without a fault",

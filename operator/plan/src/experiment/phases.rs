@@ -48,7 +48,7 @@ impl State {
         } else if let Some(node) = self.nodes.list.iter().find(|node| !node.is_watched()) {
             if (self.last_step_ms..now_ms).contains(&(self.started_ms + PENDING_NOTE_MS)) {
                 let what = if node.up { "has not reported its blocks" } else { "does not run" };
-                log.note(TimelineKind::Note, format!("waits for {}, which {what}", node.name));
+                log.note(TimelineKind::Note, format!("waiting for {}, which {what}", node.name));
             }
             if let Some(why) = self.exit_before_the_run(now_ms, observed) {
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));

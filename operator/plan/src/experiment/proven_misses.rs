@@ -66,7 +66,7 @@ impl State {
         });
         let of_fault = |fault: &FaultState| {
             let since_ms = fault.unconfirmed_since_ms(now_ms)?;
-            let text = format!("fault `{}` was not shown to be as planned at that time", fault.plan.id);
+            let text = format!("fault `{}` was not proven to be working at that time", fault.plan.id);
             Some(Unsound { since_ms, problem: Problem::new(Reason::FaultNotProven, text) })
         };
         let all = of_machine.chain(of_links).chain(self.faults.iter().filter_map(of_fault));

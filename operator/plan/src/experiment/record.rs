@@ -233,7 +233,8 @@ impl Record<'_> {
     pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
         let at = seconds(at_ms.saturating_sub(self.started_ms));
         let text = format!(
-            "host overloaded, or a node slow to answer or held by a fault: the block at {at} may have been read late, so {doubt}"
+            "host overloaded, or a node slow to answer or suspended by a fault: the block at {at} may have \
+             been read late, so {doubt}"
         );
         Problem::new(Reason::HostOverloaded, text)
     }
@@ -267,7 +268,7 @@ impl Record<'_> {
             during(Span::new(middle_ms, middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
         let mut parts = Vec::new();
         if !suspending.is_empty() {
-            parts.push(format!("{} held {}", names(&suspending), self.describe_suspended(&suspending)));
+            parts.push(format!("{} suspended {}", names(&suspending), self.describe_suspended(&suspending)));
         }
         if !others.is_empty() {
             parts.push(format!(

@@ -64,7 +64,7 @@ impl State {
             } else if let Some(silent_ms) = self.permanent_stall_ms(now_ms, zero_ms) {
                 let silent = seconds(silent_ms);
                 let text = format!(
-                    "fault `{id}` waits for height {height}, but the chain has stood at {reached} for {silent}"
+                    "fault `{id}` waits for height {height}, but the chain has been at {reached} for {silent}"
                 );
                 self.give_up(log, Problem::new(Reason::FaultNotApplied, text));
                 return;

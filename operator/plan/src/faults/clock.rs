@@ -25,8 +25,8 @@ impl<N> Kind<N> for ClockFault<N> {
     fn words(&self) -> Words {
         Words {
             targets: "clocks",
-            healed: "right",
-            proof: "clocks off, as the nodes and their times show",
+            healed: "restored",
+            proof: "clocks shifted, as the nodes and their times show",
             witness: "some node's clock",
         }
     }

@@ -37,7 +37,7 @@ impl<N> Kind<N> for DiskFault<N> {
     fn words(&self) -> Words {
         Words {
             targets: "disks",
-            healed: "right",
+            healed: "restored",
             proof: "delayed writes counted by the nodes",
             witness: "the admin socket of a node",
         }

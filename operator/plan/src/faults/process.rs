@@ -53,7 +53,7 @@ impl<N> Kind<N> for SuspensionFault<N> {
 
     fn words(&self) -> Words {
         let proof = match self.what {
-            NodeFault::Upgrade => "the nodes run something else than before",
+            NodeFault::Upgrade => "the nodes run different software than before",
             NodeFault::Pause if self.process.is_some() => "the process is stopped",
             NodeFault::Pause => "processes stopped, no node answers",
             _ if self.process.is_some() => "the process is gone",

@@ -117,8 +117,8 @@ mod tests {
             ("links", "open", false),
             ("links", "open", false),
             ("nodes", "running", false),
-            ("clocks", "right", false),
-            ("disks", "right", false),
+            ("clocks", "restored", false),
+            ("disks", "restored", false),
             ("nodes", "running", false),
         ];
         assert_eq!(kinds, expected);

@@ -350,7 +350,7 @@ fn a_check_that_the_engine_never_works_on_is_invalid() {
         "durability",
     ] {
         let run = World::default().run(&experiment(&format!("expect: [{check}]")), &|_| false);
-        is_invalid(&run, Reason::RunBrokeOff, "broken off");
+        is_invalid(&run, Reason::RunBrokeOff, "stopped running");
     }
 }
 
@@ -381,7 +381,11 @@ fn durability_needs_transactions_and_their_blocks() {
     let wrong = || Wrong { count: 2, id: "c0ffee".to_owned(), height: 12 };
     let unread = || Unread("late".to_owned());
     passes(&of(9, false, &[EachOnce, Pruned]), "9 transactions, each once on 1 node; 1 more had pruned");
-    fails(&of(9, true, &[unread(), Missing(wrong())]), Reason::TransactionLost, "validator-1 lacks 2 of 9");
+    fails(
+        &of(9, true, &[unread(), Missing(wrong())]),
+        Reason::TransactionLost,
+        "validator-1 is missing 2 of 9",
+    );
     fails(&of(9, false, &[Repeated(wrong())]), Reason::TransactionRepeated, "c0ffee, was final in block 12");
     is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");
     is_invalid(&of(9, false, &[Pruned]), Reason::BlocksNotRead, "no node keeps");

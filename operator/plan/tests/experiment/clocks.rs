@@ -37,7 +37,7 @@ fn a_clock_that_is_off_until_its_heal_passes() {
     let run = run(&mut World::default());
     assert_eq!(run.verdict.phase, Phase::Passed, "{:?}", run.verdict);
     let story = timeline(&run);
-    let proven = ": clocks off, as the nodes and their times show";
+    let proven = ": clocks shifted, as the nodes and their times show";
     assert!(story.contains("skew proven") && story.contains(proven), "{story}");
     assert!(!story.contains("without a fault"), "{story}");
 }
@@ -47,7 +47,7 @@ fn a_clock_that_was_not_seen_off_or_right_again_is_invalid() {
     let unproven = World { proves: Box::new(|_| false), ..World::default() };
     let stays = World { confirms: false, ..World::default() };
     let strays = World { violated: after(7_000), ..World::default() };
-    let parts = ["not proven for", "its clocks were not seen right within", "was not as configured"];
+    let parts = ["not proven for", "its clocks were not seen restored within", "was not as configured"];
     for (mut world, part) in [unproven, stays, strays].into_iter().zip(parts) {
         let run = run(&mut world);
         assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);

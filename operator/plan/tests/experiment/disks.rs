@@ -16,7 +16,7 @@ fn a_slow_disk_is_proven_and_healed_and_its_node_is_expected_to_go_on() {
     let run = World { lost_node: Some(1), ..World::default() }.run(&valid, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
     let run = World { confirms: false, ..World::default() }.run(&valid, &|_| false);
-    assert!(run.verdict.reasons[0].contains("its disks were not seen right within"), "{:?}", run.verdict);
+    assert!(run.verdict.reasons[0].contains("its disks were not seen restored within"), "{:?}", run.verdict);
 }
 
 #[test]
@@ -27,7 +27,7 @@ fn the_exit_of_a_node_whose_disk_is_full_does_not_count_against_it() {
     let run = World::default().run(&valid, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:?}", run.verdict);
     let told = |part: &str| run.state.timeline().iter().any(|event| event.text.contains(part));
-    assert!(told("validator-1 is down by a fault") && told("validator-1 runs again"));
+    assert!(told("validator-1 is down due to a fault") && told("validator-1 runs again"));
     assert!(!told("though no fault asked"));
 }
 

@@ -256,7 +256,7 @@ fn a_missed_progress_names_the_whole_pause_and_its_cause() {
     let faults = "faults: [{name: crash, at: 5s, for: 7s, kill: [validator-0]}, \
                   {name: hang, at: 5s, for: 7s, pause: [validator-1]}]";
     let verdict = verdict(World::default(), &format!("{faults}\n  expect: [{{progress: {{within: 3s}}}}]"));
-    let said = "no block finalized for 7.30s from 5.00s on; `crash` and `hang` held 2 of 4 validators, and a block needs 3";
+    let said = "no block finalized for 7.30s from 5.00s on; `crash` and `hang` suspended 2 of 4 validators, and a block needs 3";
     ends(&verdict, Phase::Failed, &Reason::NoBlockFinalized, said);
 }
 

@@ -50,7 +50,7 @@ const HONEST_PEER: &str = "honestPeer: {of: [full], within: 2s}";
 
 #[test]
 fn honest_peer_allows_so_long_without_one() {
-    let met = "Passed met: the longest time without one was 2.00s";
+    let met = "Passed met: the longest time without an honest peer was 2.00s";
     assert_eq!(said(eclipsed(6_000, 8_100), HONEST_PEER), met);
     let missed = "Failed NoHonestPeer: full-0 had no honest outbound peer for 2.10s";
     assert_eq!(said(eclipsed(6_000, 8_200), HONEST_PEER), missed);

@@ -29,7 +29,7 @@ fn the_chain_progresses_without_a_killed_validator_which_recovers() {
     let (_, id, link_sets) = &world.applied[0];
     assert_eq!((id.as_str(), link_sets.len()), ("crash", 0));
     let story = timeline(&run);
-    for line in ["validator-1 is down by a fault", "crash proven", "validator-1 runs again"] {
+    for line in ["validator-1 is down due to a fault", "crash proven", "validator-1 runs again"] {
         assert!(story.contains(line), "{line}: {story}");
     }
     assert!(!story.contains("without a fault"), "{story}");
@@ -107,7 +107,7 @@ fn a_stall_while_every_node_is_suspended_proves_nothing() {
     let faults = "faults: [{name: crash, at: 5s, for: 8s, kill: [validator, full]}]";
     let run = run(&mut World::default(), faults, "expect: [{stall: {within: 2s}}]");
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
-    assert!(run.verdict.reasons[0].contains("held every node"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons[0].contains("suspended every node"), "{:?}", run.verdict.reasons);
 }
 
 /// The pause disconnects the node's block stream. The other nodes are judged.
@@ -143,7 +143,7 @@ fn a_node_that_another_fault_suspends_is_judged_after_that_one() {
     let run = run(&mut World::default(), faults, expect);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:?}", run.verdict);
     let detail = &run.verdict.expectations[0].detail;
-    assert!(detail.ends_with("or after the other faults that held it"), "{detail}");
+    assert!(detail.ends_with("or after the other faults that blocked it"), "{detail}");
 }
 
 #[test]

@@ -113,7 +113,7 @@ fn a_version_that_never_answers_does_not_pass_even_if_it_is_taken_back() {
     let back =
         UPGRADE.replace("}}]", "}}, {at: 12s, upgrade: [validator-1], to: {}}]\n  expect: [agreement]");
     assert_eq!(run(&mut silent_until(10_000), &back).verdict.phase, Phase::Passed);
-    ends(&run(&mut silent_until(13_000), &back), Phase::Invalid, &Reason::HealNotProven, "what `up` gave");
+    ends(&run(&mut silent_until(13_000), &back), Phase::Invalid, &Reason::HealNotProven, "the upgrade `up`");
 }
 
 #[test]

@@ -20,7 +20,7 @@ impl Durability {
         let name = |chain: &ChainRead| step.record.nodes.name(chain.node);
         let broken = |chain: &ChainRead| {
             let (reason, what, Wrong { count, id, height }) = match &chain.found {
-                Found::Missing(wrong) => (Reason::TransactionLost, "lacks", wrong),
+                Found::Missing(wrong) => (Reason::TransactionLost, "is missing", wrong),
                 Found::Repeated(wrong) => (Reason::TransactionRepeated, "repeats", wrong),
                 _ => return None,
             };

@@ -204,7 +204,7 @@ impl Check {
         self.is_resumed = true;
         // A second attempt could pass where the first one has failed.
         if matches!(self.kind, Kind::Script(_)) && self.due().is_some() {
-            let text = "another operator took over while it ran, so its end is not known";
+            let text = "another operator took over while it ran, so its result is not known";
             self.finding = Some(Finding::invalid(Reason::RunNotWatched, text));
         }
     }
@@ -218,8 +218,7 @@ impl Check {
             return;
         }
         if news.is_none() && self.due_ms.is_some() {
-            self.finding =
-                Some(Finding::invalid(Reason::RunBrokeOff, "the work for this check has broken off"));
+            self.finding = Some(Finding::invalid(Reason::RunBrokeOff, "netsplit stopped running this check"));
             return;
         }
         let step = Step {

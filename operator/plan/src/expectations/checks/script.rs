@@ -60,23 +60,24 @@ impl Script {
         let was_overdue = self.is_overdue();
         self.overrun = self.overrun.filter(|_| end.is_none());
         if was_overdue && matches!(end, None | Some(ScriptEnd::Exited { code: 0, .. })) {
-            let what = format!("it had not ended after {}", seconds(self.within_ms));
+            let what = format!("it had not exited after {}", seconds(self.within_ms));
             return Some(Finding::missed(Reason::ScriptTimedOut, what, window));
         }
         let with = |what: String, last_line: &str| {
             if last_line.is_empty() { what } else { format!("{what}: {last_line}") }
         };
         Some(match end? {
-            ScriptEnd::Exited { code: 0, last_line } => {
-                Finding::Met { detail: with("it ended with code 0".to_owned(), last_line), measured_ms: None }
-            }
+            ScriptEnd::Exited { code: 0, last_line } => Finding::Met {
+                detail: with("it exited with code 0".to_owned(), last_line),
+                measured_ms: None,
+            },
             ScriptEnd::Exited { code, last_line } => Finding::missed(
                 Reason::ScriptFailed,
-                with(format!("it ended with code {code}"), last_line),
+                with(format!("it exited with code {code}"), last_line),
                 window,
             ),
             ScriptEnd::Late { last_line } => {
-                let what = format!("it had not ended after {}, and was killed", seconds(self.within_ms));
+                let what = format!("it had not exited after {}, and was killed", seconds(self.within_ms));
                 Finding::missed(Reason::ScriptTimedOut, with(what, last_line), window)
             }
             ScriptEnd::NotRun(why) => Finding::invalid(Reason::ScriptNotRun, why.as_str()),

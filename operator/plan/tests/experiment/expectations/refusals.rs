@@ -115,6 +115,6 @@ fn a_backlog_from_the_baseline_does_not_make_up_for_refused_transfers() {
         });
         said(world, "throughput: {atLeast: 15/s}")
     };
-    assert!(with(50).starts_with("Failed ThroughputTooLow: 10.0/s: the chain took only 72"), "{}", with(50));
+    assert!(with(50).starts_with("Failed ThroughputTooLow: 10.0/s: the chain kept only 72"), "{}", with(50));
     assert!(with(20).starts_with("Passed"), "{}", with(20));
 }
