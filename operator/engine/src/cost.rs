@@ -15,7 +15,7 @@ pub struct Cost {
 
 impl fmt::Display for Cost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a final block cost all nodes together ")?;
+        f.write_str("cost per final block, for all nodes together: ")?;
         // Only miners hash.
         if self.hashes > 0 {
             write!(f, "{} hashes of work and ", self.hashes)?;

@@ -93,7 +93,7 @@ impl fmt::Display for Graph {
             _ if self.is_as_asked() => f.write_str(", as the topology asks"),
             asked => write!(
                 f,
-                ": {} of the topology's {asked} are missing, and {} are not in it",
+                ": {} of the {asked} in the topology are missing, and {} others are not in the topology",
                 self.missing.count, self.extra.count
             ),
         }

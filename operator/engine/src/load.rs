@@ -80,7 +80,8 @@ impl LoadSlot {
 
     /// Changes the rate of the spec's load, or stops it. This fails while a manual load is running.
     pub async fn change_background(&self, rate: Option<u32>) -> Result<()> {
-        let _none_by_hand = self.by_hand.try_lock().context("a load by hand runs: wait for its end")?;
+        let _none_by_hand =
+            self.by_hand.try_lock().context("a manual load is running: wait until it ends")?;
         self.pause_background().await;
         match rate {
             Some(rate) => self.start_background(rate).await,
@@ -147,7 +148,7 @@ impl LoadSlot {
     }
 
     fn generator(&self, config: LoadConfig) -> Result<LoadGenerator> {
-        let source = self.source.clone().context("the testnet's chain takes no load")?;
+        let source = self.source.clone().context("the testnet's chain does not support load")?;
         let generator = LoadGenerator::start_with(config, source, self.finals.clone())?;
         *self.newest.lock() = Some(generator.live());
         Ok(generator)

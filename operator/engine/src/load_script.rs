@@ -55,9 +55,9 @@ async fn keep(backend: Arc<dyn Backend>, request: ScriptRequest, sender: watch::
         let why = match output.end(backend.run_script(&request, output.as_ref()).await) {
             ScriptEnd::Exited { code: 0, .. } => None,
             ScriptEnd::Exited { code, last_line } if last_line.is_empty() => {
-                Some(format!("it ended with code {code}"))
+                Some(format!("it exited with code {code}"))
             }
-            ScriptEnd::Exited { code, last_line } => Some(format!("it ended with code {code}: {last_line}")),
+            ScriptEnd::Exited { code, last_line } => Some(format!("it exited with code {code}: {last_line}")),
             ScriptEnd::Late { last_line } => Some(format!("it was killed: {last_line}")),
             ScriptEnd::NotRun(why) => Some(why),
         };

@@ -294,18 +294,19 @@ impl RunOutcome {
         out.extend(self.cost.map(|cost| format!("{cost}\n\n")));
         if let Some(load) = &self.load {
             let number = |path: &str| load.pointer(path).and_then(Value::as_f64).unwrap_or(0.0);
-            let unchecked = if self.is_load_unchecked() { ", no signature is checked" } else { "" };
+            let unchecked = if self.is_load_unchecked() { "; no signature is checked" } else { "" };
             let latency = if number("/committed") > 0.0 {
                 let figures = ["p50", "p90", "p99", "max"]
                     .map(|name| format!("{name} {:.0} ms", number(&format!("/latency/{name}Ms"))));
-                format!(", submit to final {}", figures.join(", "))
+                format!("; time to finality: {}", figures.join(", "))
             } else {
                 String::new()
             };
             let line = format!(
-                "load since its own start: {:.0} transfers final of {:.0} accepted ({:.0}/s){latency}{unchecked}\n",
-                number("/committed"),
+                "transfers since the load started: {:.0} accepted, {:.0} finalized ({:.0}/s)\
+                 {latency}{unchecked}\n",
                 number("/accepted"),
+                number("/committed"),
                 number("/committedPerSecond"),
             );
             out.push_str(&line);
@@ -373,10 +374,10 @@ mod tests {
         };
         let voted = summary(0);
         assert!(
-            voted.contains("together 0.020 s of CPU") && voted.contains("10 accepted (0/s)\n"),
+            voted.contains("together: 0.020 s of CPU") && voted.contains("10 accepted, 0 finalized (0/s)\n"),
             "{voted}"
         );
-        assert!(summary(900).contains("together 900 hashes of work and 0.020 s of CPU"));
+        assert!(summary(900).contains("together: 900 hashes of work and 0.020 s of CPU"));
     }
 
     #[test]
@@ -409,7 +410,8 @@ mod tests {
             "latencyHistogram": [{"upToMs": 100.0, "count": 800}, {"upToMs": 150.0, "count": 100}],
         });
         let summary = RunOutcome { load: Some(load), ..sample::passed() }.summary();
-        let said = "900 transfers final of 910 accepted (30/s), submit to final p50 91 ms, p90 120 ms, p99 149 ms, max 180 ms\n  \
+        let said = "transfers since the load started: 910 accepted, 900 finalized (30/s); \
+                    time to finality: p50 91 ms, p90 120 ms, p99 149 ms, max 180 ms\n  \
                     ≤100 ms █▁ ≤150 ms\n\n";
         assert!(summary.contains(said), "{summary}");
     }

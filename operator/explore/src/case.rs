@@ -107,7 +107,7 @@ fn describe(fault: &Fault) -> String {
         }
         FaultKind::KillOne { process, .. } => format!("kill {process} of {nodes}"),
         FaultKind::PauseOne { process, .. } => format!("pause {process} of {nodes}"),
-        FaultKind::Clock { offset, .. } => format!("clock of {nodes} off by {offset}"),
+        FaultKind::Clock { offset, .. } => format!("clock of {nodes} shifted by {offset}"),
         FaultKind::SlowDisk { delay, .. } => format!("disk of {nodes} slower by {}", format_duration(*delay)),
         other => format!("{} {nodes}", other.of_nodes().map_or("fault", |(fault, _)| fault.as_str())),
     };

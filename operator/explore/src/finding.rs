@@ -133,10 +133,10 @@ impl Finding {
     /// Describes how far the finding has been shrunk.
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
-            (Stage::Dismissed, _) => "it did not come again, and does not count".to_owned(),
+            (Stage::Dismissed, _) => "it did not recur, so it does not count".to_owned(),
             (Stage::Done, None) if self.rate.failed == 1 => "too rare to be shrunk".to_owned(),
             (Stage::Done, None) if self.needs_its_faults() => {
-                "not shrunk: it expects an effect of its faults".to_owned()
+                "not shrunk: any chain would miss this expectation with weaker faults".to_owned()
             }
             (Stage::Done, None) => "no smaller experiment failed".to_owned(),
             (Stage::Done | Stage::Confirming, Some(first)) => {

@@ -75,7 +75,7 @@ impl FromStr for Kind {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let found = Self::ALL.into_iter().find(|kind| kind.as_str() == text.trim());
-        found.ok_or_else(|| format!("write one of {}", Self::ALL.map(Self::as_str).join(", ")))
+        found.ok_or_else(|| format!("expected one of {}", Self::ALL.map(Self::as_str).join(", ")))
     }
 }
 

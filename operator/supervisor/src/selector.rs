@@ -69,7 +69,7 @@ mod tests {
         let typo = shape(&testnet(), &partition(&[&["validatr-0"], &["full"]])).unwrap_err();
         assert_eq!(typo, "unknown node or group `validatr-0`, did you mean `validator-0`?");
         let twice = shape(&testnet(), &partition(&[&["validator"], &["validator-1", "full"]])).unwrap_err();
-        assert_eq!(twice, "validator-1 stands on two sides");
+        assert_eq!(twice, "validator-1 is on two sides: list it only once");
         let some = shape(&testnet(), &partition(&[&["validator-0"], &["validator-1"]])).unwrap();
         assert!(
             some.names_every_node(&testnet())

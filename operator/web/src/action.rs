@@ -139,7 +139,7 @@ mod tests {
         for (click, why) in [
             (link(json!({})), "nothing would change"),
             (link(json!({"latency": "soon"})), "soon"),
-            (json!({"action": "split", "sides": [["full-0"], ["full-1"]]}), "names every node"),
+            (json!({"action": "split", "sides": [["full-0"], ["full-1"]]}), "must name every node"),
             (json!({"action": "kill", "nodes": []}), "at least one node"),
             (json!({"action": "restart", "node": "full"}), "no node is called"),
         ] {

@@ -93,6 +93,6 @@ fn a_ceremony_makes_the_genesis_and_a_node_joins_with_it() {
 fn the_application_of_cometbft_is_killed_and_paused_beside_it() {
     let lab = Lab::with_cometbft();
     let outcome = passes(&lab, &read("examples/sidecar.yaml"));
-    let killed = "`app` of validator-0: no process; `node` of validator-0 has ended, too";
+    let killed = "`app` of validator-0: no process; `node` of validator-0 has exited, too";
     assert!(outcome.faults.iter().any(|fault| fault.evidence == killed), "{:?}", outcome.faults);
 }

@@ -64,9 +64,12 @@ async fn count(
     for height in lowest..=last {
         let block = timeout(BLOCK_LIMIT, blocks.next()).await.ok().flatten();
         let block =
-            block.ok_or_else(|| Found::Unread(format!("block {height} did not come")))?.map_err(unread)?;
+            block.ok_or_else(|| Found::Unread(format!("block {height} did not arrive")))?.map_err(unread)?;
         if block.height != height {
-            return Err(Found::Unread(format!("block {} came in place of block {height}", block.height)));
+            return Err(Found::Unread(format!(
+                "expected block {height}, but received block {}",
+                block.height
+            )));
         }
         for place in
             block.transaction_ids.iter().filter_map(|id| finals.binary_search_by_key(id, |one| one.id).ok())

@@ -25,7 +25,7 @@ const MAX_LINE: usize = 1 << 20;
 /// How long the baseline waits for the logs.
 const OPEN_LIMIT: Duration = Duration::from_secs(15);
 
-const MUTE: &str = "it has never written to its standard output or error, which are its log";
+const MUTE: &str = "it has never written to its standard output or error, where netsplit reads its log";
 
 /// Matches terminal colour codes. Many logs have them between words, where a user does not see them.
 static COLOURS: LazyLock<Regex> =
@@ -82,7 +82,8 @@ impl Logs {
         let mut nodes: BTreeMap<NodeIndex, Arc<Log>> = BTreeMap::new();
         for (check, wanted) in super::of(valid) {
             let ValidCheck::Log(wanted) = wanted else { continue };
-            let regex = Regex::new(&wanted.pattern).context("a pattern of `log` is wrong")?;
+            let regex =
+                Regex::new(&wanted.pattern).context("a `log` pattern is not a valid regular expression")?;
             for node in &wanted.of {
                 nodes.entry(*node).or_default().0.lock().patterns.push(Pattern::new(check, regex.clone()));
             }
@@ -118,7 +119,7 @@ impl Logs {
         };
         let mut opening = self.nodes.values().filter(is_opening);
         if self.began.elapsed() > OPEN_LIMIT {
-            opening.by_ref().for_each(|log| log.lost(format!("its log was not open within {OPEN_LIMIT:?}")));
+            opening.by_ref().for_each(|log| log.lost(format!("its log did not open within {OPEN_LIMIT:?}")));
         }
         opening.next().is_some()
     }

@@ -67,7 +67,9 @@ impl Checks {
         let keeps = of(valid).any(|(_, check)| *check == ValidCheck::Durability);
         Ok(Self {
             logs: Logs::follow(session, valid)?,
-            inspector: inspector.transpose().context("cannot ask the nodes")?,
+            inspector: inspector
+                .transpose()
+                .context("cannot create the client for metric and query checks")?,
             finals: keeps.then(|| Arc::new(session.load.finals.keep())),
             working: BTreeMap::new(),
             outputs: BTreeMap::new(),

@@ -72,7 +72,7 @@ impl Adopted {
         if self.effect.upgrade().is_some() && self.healed_at_ms.is_none() {
             fault.healed_at_ms = Some(now_ms);
             fault.violate(
-                "another operator took over during it, and does not know what its nodes ran before"
+                "another operator took over during the upgrade, and does not know what the nodes ran before"
                     .to_owned(),
             );
         } else if self.is_over {

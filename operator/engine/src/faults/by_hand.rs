@@ -47,7 +47,7 @@ impl FaultTable {
     pub async fn until_open(&self, which: impl Fn(&Fault) -> bool, deadline: Duration) -> Result<()> {
         let are_open = |all: &Vec<Fault>| all.iter().filter(|fault| which(fault)).all(Fault::is_open);
         if timeout(deadline, self.watch().wait_for(are_open)).await.is_err() {
-            bail!("the faults are removed, but not every link and node was seen to work again");
+            bail!("the faults were removed, but some links or nodes were not confirmed to work again");
         }
         Ok(())
     }

@@ -90,8 +90,8 @@ impl FaultTable {
         }
         for node in awaited.into_keys() {
             let what = format!(
-                "{node} did not report its setting within {} s before it was paused or ended, so nothing shows that it \
-                 still had it",
+                "{node} did not report its setting within {} s before it was paused or stopped, \
+                 so there is no evidence that it still had the setting",
                 LIMIT.as_secs()
             );
             losses.insert(node.clone(), what);

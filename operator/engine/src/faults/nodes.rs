@@ -185,7 +185,7 @@ impl Seen<'_> {
                 return Proof::Proven;
             }
             if !is_running {
-                return Proof::Violated(format!("{node} should be paused, but has ended: {}", status.state));
+                return Proof::Violated(format!("{node} should be paused, but is down: {}", status.state));
             }
             if !status.paused {
                 return Proof::Violated(format!("{node} should be paused, but its process runs"));
@@ -199,7 +199,10 @@ impl Seen<'_> {
         if view.asked_at_ms > view.answered_at_ms && silent_ms >= self.silent_ms {
             Proof::Proven
         } else {
-            Proof::Unproven(format!("{node} has been silent for {silent_ms} of {} ms", self.silent_ms))
+            Proof::Unproven(format!(
+                "{node} has been silent for {silent_ms} of the required {} ms",
+                self.silent_ms
+            ))
         }
     }
 

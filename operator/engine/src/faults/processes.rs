@@ -55,7 +55,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSus
         let others = status.runs.processes.iter().filter(|other| !other.runs && other.suspension.is_none());
         fault
             .measured
-            .extend(others.map(|other| format!("; `{}` of {} has ended, too", other.name, status.name)));
+            .extend(others.map(|other| format!("; `{}` of {} has exited, too", other.name, status.name)));
     }
     fault.take(evidence(fault, CutState::Active, proof));
 }
@@ -73,7 +73,7 @@ fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault)
         Some(ProcessFault::Paused) if process_fault == ProcessFault::Paused && process.paused => {
             Proof::Proven
         }
-        _ => Proof::Unproven(format!("`{name}` of {node} is not held yet")),
+        _ => Proof::Unproven(format!("`{name}` of {node} has not been killed or paused yet")),
     }
 }
 
@@ -91,5 +91,5 @@ fn judge_resumed(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
     if !processes.is_empty() && processes.iter().all(is_back) {
         return Proof::Proven;
     }
-    Proof::Unproven(format!("the processes of {} do not all run again yet", status.name))
+    Proof::Unproven(format!("not all processes of {} are running again yet", status.name))
 }

@@ -114,7 +114,7 @@ impl Fault {
         let unmeasured = self.nodes().iter().find(|node| !self.measured_by_node.contains_key(*node));
         let doubt = unmeasured
             .filter(|_| proof.is_proven() && !self.was_proven)
-            .map(|node| format!("{node} has not been measured, because another fault holds it"));
+            .map(|node| format!("{node} has not been measured, because another fault has suspended it"));
         self.awaits_suspended_node = doubt.is_some();
         doubt.map_or(proof, Proof::Unproven)
     }
@@ -271,11 +271,11 @@ impl Seen<'_> {
             Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => return None,
         };
         let judged = effect.kind().nodes().iter().map(|node| {
-            let given = all.get(node).ok_or_else(|| format!("nothing was set in {node}"))?;
+            let given = all.get(node).ok_or_else(|| format!("no setting was sent to {node}"))?;
             if let Some(seen) = self.reported(node, given)? {
                 measured.insert(node.clone(), judge(self, node, given, seen)?);
             }
-            let unmeasured = || format!("{node}: not measured while another fault held it");
+            let unmeasured = || format!("{node}: not measured while another fault suspended it");
             Ok(measured.get(node).cloned().unwrap_or_else(unmeasured))
         });
         Some(match judged.collect::<Result<Vec<String>, String>>() {
@@ -292,7 +292,7 @@ impl Seen<'_> {
             return Ok(None);
         }
         if status.state != NodeState::Running {
-            return Err(format!("{node} does not run: {}", status.state));
+            return Err(format!("{node} is not running: {}", status.state));
         }
         let seen =
             self.read.get(node).ok_or_else(|| format!("the admin socket of {node} does not answer"))?;
@@ -306,7 +306,7 @@ impl Seen<'_> {
         let status = view.clock.filter(|time| time.at_ms >= given.at_ms);
         let Some(status) = status else {
             let cause = if given.setting.write_delay_ms > 0 { ", which its slow disk may delay" } else { "" };
-            return Err(format!("{node} has not reported a time since its clock was set{cause}"));
+            return Err(format!("{node} has not reported a time since its clock was shifted{cause}"));
         };
         let block = view.block_clock.filter(|time| time.at_ms >= given.at_ms.saturating_add(CLOCK_MS));
         let times = [("status", Some(status)), ("newest block", block)];

@@ -30,7 +30,7 @@ impl Shape {
         let mut all: Vec<&String> = sides.iter().flatten().collect();
         all.sort();
         if let Some([twice, _]) = all.array_windows().find(|[one, next]| one == next) {
-            return Err(format!("{twice} stands on two sides"));
+            return Err(format!("{twice} is on two sides: list it only once"));
         }
         sides.sort();
         Ok(Self::Partition(sides))
@@ -77,7 +77,7 @@ impl Shape {
             }
             FaultKind::Pause { pause } => Self::pause(testnet, pause),
             FaultKind::Kill { kill } => Self::kill(testnet, kill),
-            _ => Err("this fault cannot be made by hand: write it into an experiment".to_owned()),
+            _ => Err("this fault cannot be applied manually: add it to an experiment".to_owned()),
         }
     }
 
@@ -91,8 +91,8 @@ impl Shape {
             return Ok(());
         }
         Err(format!(
-            "a split names every node, else the others carry messages across: {} stand on no side (`cut` takes some links \
-             only)",
+            "a split must name every node, because the others would relay messages between the sides: \
+             add {} to a side, or use `cut` to cut only some links",
             missing.join(", ")
         ))
     }

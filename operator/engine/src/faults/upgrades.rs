@@ -78,7 +78,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], views: &[NodeView]) 
     let Some(Upgrade { id, .. }) = request(fault) else { return };
     if fault.applied_at_ms.is_none() {
         if fault.healed_at_ms.is_some() {
-            let proof = Proof::Unproven("it was healed before its nodes had ended".to_owned());
+            let proof = Proof::Unproven("it was healed before its nodes had shut down".to_owned());
             fault.take(evidence(fault, CutState::Open, proof));
         }
         return;
@@ -119,10 +119,10 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
         _ => None,
     };
     if let Some(why) = runs.refusal.as_ref().or(failure) {
-        return Progress::Violated(format!("{node} cannot start with it: {why}"));
+        return Progress::Violated(format!("{node} cannot start with the upgrade: {why}"));
     }
     if fault.healed_at_ms.is_none() || runs.upgrade != id || runs.digest.is_empty() {
-        return Progress::NotStarted(format!("{node} has not started with it yet ({state})"));
+        return Progress::NotStarted(format!("{node} has not started with the upgrade yet ({state})"));
     }
     let Some(before) = fault.ran.get(node).filter(|before| !before.digest.is_empty()) else {
         return Progress::Violated(format!("it is not known what {node} ran before"));

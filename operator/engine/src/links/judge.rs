@@ -191,14 +191,14 @@ impl LinkBook {
         if link.samples < LATENCY_SAMPLES && shares.reordered < 1.0 {
             let samples = link.samples;
             return Some(format!(
-                "{samples} probes arrived from {a} to {b}, of {LATENCY_SAMPLES} needed to measure the latency"
+                "{samples} probes arrived from {a} to {b}, but measuring the latency needs {LATENCY_SAMPLES}"
             ));
         }
         let wanted = if shares == Shares::default() { LATENCY_SAMPLES as u64 } else { SHARE_SAMPLES };
         if link.sent < wanted {
             let sent = link.sent;
             return Some(format!(
-                "{sent} probes were sent from {a} to {b}, of {wanted} needed to measure the loss"
+                "{sent} probes were sent from {a} to {b}, but measuring the loss needs {wanted}"
             ));
         }
         let is_unknown = link.rate.is_none() && self.measurable_rate(pair, active).is_some();

@@ -22,11 +22,11 @@ pub enum Refusal {
     FaultsOff(String),
     #[error("--kinds {kind} {why}: leave it out")]
     Kind { kind: Kind, why: &'static str },
-    #[error("--lengths must be from 1s to 1h, the shorter one first: write such as `1s..5s`")]
+    #[error("--lengths must be from 1s to 1h, with the shorter length first, such as `1s..5s`")]
     Lengths,
     #[error(
-        "--lengths begins at {shortest}, but a split of more than {window} can pass the depth of finality, and \
-         would fork any such chain: shorten it, or raise the depth"
+        "--lengths begins at {shortest}, but a split longer than {window} can exceed the finality depth, \
+         which would fork any such chain: use shorter lengths, or raise the depth"
     )]
     BeyondDepth { shortest: String, window: String },
     #[error("--recover must be longer than the testnet's blockTime ({0}), and at most 20m")]
@@ -131,14 +131,14 @@ impl Limits {
             (matches!(kind, Kind::Bridge | Kind::Minority) && self.nodes.len() < 3, "needs three nodes"),
             (
                 is_of_links && self.window.is_some_and(|window| window < Fault::SHORTEST),
-                "could pass the depth of finality within a second",
+                "could exceed the finality depth within a second",
             ),
             (
                 kind == Kind::Loss
                     && self.window.is_some_and(|window| window < time_to_measure(kind, self.nodes.len())),
-                "could pass the depth of finality before it is proven",
+                "could exceed the finality depth before it is proven",
             ),
-            (kind == Kind::Flap && self.window.is_some(), "could pass the depth of finality"),
+            (kind == Kind::Flap && self.window.is_some(), "could exceed the finality depth"),
             (kind == Kind::Join && self.followers.is_empty(), "needs a node with `role: full`"),
             (
                 matches!(kind, Kind::Clock | Kind::SlowDisk | Kind::FullDisk) && !has_admin,

@@ -50,7 +50,7 @@ impl FromStr for Range {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = || "write a field and two values, such as `spec.links.latency=10ms..2s`".to_owned();
+        let form = || "expected a field and a range, such as `spec.links.latency=10ms..2s`".to_owned();
         let (path, values) = text.rsplit_once('=').ok_or_else(form)?;
         let (low, high) = values.split_once("..").ok_or_else(form)?;
         let read = |unit: Unit| {
@@ -64,7 +64,7 @@ impl FromStr for Range {
         let range = Unit::ALL.into_iter().find_map(read).ok_or_else(|| {
             format!(
                 "`{low}` and `{high}` must both be whole numbers, durations in steps of 1ms, shares in steps of \
-                 0.01%, rates such as 100/s, or bits a second in steps of 1kbit"
+                 0.01%, rates such as 100/s, or bit rates in steps of 1kbit"
             )
         })?;
         if range.low >= range.high {

@@ -45,19 +45,19 @@ const MEANS: [Mean; 8] = [
     },
     Mean {
         name: "netsplit_link_configured_latency_seconds",
-        help: "One way, with the faults in force.",
+        help: "The configured one-way latency, including active faults.",
         of: |link| {
             (!link.configured.is_empty()).then(|| link.configured.latency.unwrap_or_default().as_secs_f64())
         },
     },
     Mean {
         name: "netsplit_link_measured_latency_seconds",
-        help: "One way, by probes, without jitter.",
+        help: "The one-way latency that probes have measured, without jitter.",
         of: |link| Some(link.measured.as_ref().filter(|_| !link.cut)?.latency_us? as f64 / 1e6),
     },
     Mean {
         name: "netsplit_link_configured_loss_ratio",
-        help: "Share of packets to be lost.",
+        help: "The configured share of packets that the link drops.",
         of: |link| {
             let millionths = link.configured.loss.map_or(0, netsplit_spec::Share::as_millionths);
             (!link.configured.is_empty()).then(|| f64::from(millionths) / 1e6)
@@ -73,12 +73,12 @@ const MEANS: [Mean; 8] = [
     },
     Mean {
         name: "netsplit_link_configured_rate_bytes_per_second",
-        help: "The rate, where one is configured.",
+        help: "The configured rate limit, if the link has one.",
         of: |link| Some(link.configured.rate? as f64 / 8.0),
     },
     Mean {
         name: "netsplit_link_measured_rate_bytes_per_second",
-        help: "The rate by trains of probes, where one is configured.",
+        help: "The rate that trains of probes have measured, if the link has a rate limit.",
         of: |link| Some(link.measured.as_ref().filter(|_| !link.cut)?.rate? as f64 / 8.0),
     },
 ];
@@ -92,16 +92,20 @@ pub(super) fn register(
     let packets = all.counters(
         "netsplit_link_packets_total",
         ENDS,
-        "Packets of nodes that entered the link; a burst may count as one.",
+        "Packets that nodes have sent into the link. A burst may count as one packet.",
     )?;
-    let bytes = all.counters("netsplit_link_bytes_total", ENDS, "Bytes of those packets.")?;
+    let bytes =
+        all.counters("netsplit_link_bytes_total", ENDS, "Bytes that nodes have sent into the link.")?;
     let dropped = all.counters(
         "netsplit_link_dropped_packets_total",
         &["from", "to", "cause"],
-        "Packets dropped by the link's loss, beyond its rate, or in flight when a cut began.",
+        "Packets dropped by the configured loss, by the rate limit, or by a cut while in flight.",
     )?;
-    let queued =
-        all.gauges("netsplit_link_held_packets", ENDS, "Packets that wait in the link, probes included.")?;
+    let queued = all.gauges(
+        "netsplit_link_held_packets",
+        ENDS,
+        "Packets that are queued in the link, including probes.",
+    )?;
     let count = |[from, to]: [&str; 2], seen: Counters| {
         packets.with_label_values(&[from, to]).inc_by(seen.packets);
         bytes.with_label_values(&[from, to]).inc_by(seen.bytes);

@@ -13,7 +13,7 @@ pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
     let passed = all.counters(
         "netsplit_load_transfers_total",
         &["stage"],
-        "Transfers that were offered by the rate, accepted by a node, and final.",
+        "Transfers by stage: offered at the load's rate, accepted by a node, or final.",
     )?;
     for (stage, count) in [("offered", load.offered), ("accepted", load.accepted), ("final", load.committed)]
     {
@@ -22,7 +22,7 @@ pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
     let failed = all.counters(
         "netsplit_load_failed_transfers_total",
         &["cause"],
-        "Transfers that were refused, unanswered, or dropped since the load could not keep its rate.",
+        "Transfers that were refused, unanswered, or dropped because the load could not keep its rate.",
     )?;
     for (cause, count) in [
         ("refused", load.refused_total()),
@@ -34,12 +34,12 @@ pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
     let finals = all.counters(
         "netsplit_load_kind_final_total",
         &["kind"],
-        "With a mix: final transfers, calls and trades.",
+        "Finalized transactions of a mixed load, by kind.",
     )?;
     let quantiles = all.float_gauges(
         "netsplit_load_kind_latency_seconds",
         &["kind", "percentile"],
-        "Their time to the final block, since the load began: 50, 90, 99.",
+        "Percentiles 50, 90 and 99 of the time to finality since a mixed load began, by kind.",
     )?;
     for (kind, latency) in &load.kinds {
         finals.with_label_values(&[kind]).inc_by(latency.samples);
@@ -59,6 +59,6 @@ pub(super) fn register(all: &mut Registry, load: &LoadReport) -> Result<()> {
     all.counted_histogram(
         "netsplit_load_latency_seconds",
         &latency,
-        "From submitting a transfer to its final block.",
+        "The time from the submission of a transfer to its finality.",
     )
 }

@@ -29,16 +29,19 @@ pub(super) fn nodes(
     let height = all.gauges(
         "netsplit_node_final_height",
         &["node"],
-        "The last final block that the node has reported.",
+        "The height of the last final block that the node has reported.",
     )?;
     let peers = all.gauges("netsplit_node_peers", &["node"], "Peers that the node is connected to.")?;
     let wanted = all.gauges(
         "netsplit_node_wanted_peers",
         &["node"],
-        "Peers that the topology gives the node, or that it dials with discovery.",
+        "The number of peers that the node should have, from the topology or from discovery.",
     )?;
-    let restarts =
-        all.counters("netsplit_node_restarts_total", &["node"], "Times that the node was started again.")?;
+    let restarts = all.counters(
+        "netsplit_node_restarts_total",
+        &["node"],
+        "The number of times that the node was restarted.",
+    )?;
     for ((planned, node), view) in planned.iter().zip(nodes).zip(views) {
         let (name, region) = (planned.name.as_str(), planned.region.as_deref().unwrap_or_default());
         info.with_label_values(&[name, &planned.group, planned.role.as_str(), region]).set(1);
@@ -57,7 +60,7 @@ pub(super) fn chain(all: &mut Registry, chain: &ChainView, block_time: Duration)
         .set(newest.map_or(0, |block| block.height as i64));
     all.float_gauge(
         "netsplit_testnet_last_block_timestamp_seconds",
-        "Unix time at which that block became final; 0 before the first.",
+        "The Unix time at which the highest final block became final, or 0 if there is none.",
     )?
     .set(newest.map_or(0.0, |block| block.final_at_ms as f64 / 1e3));
     all.float_gauge("netsplit_testnet_block_time_seconds", "The configured time between blocks.")?
@@ -96,17 +99,17 @@ pub(super) fn experiment(all: &mut Registry, run: Option<&RunView>) -> Result<()
     let phase = all.gauges(
         "netsplit_experiment_phase_info",
         &["experiment", "phase"],
-        "1 while an experiment runs: Pending, Baseline, Running or Recovering.",
+        "1 for the phase of the running experiment: Pending, Baseline, Running or Recovering.",
     )?;
     let verdict = all.gauges(
         "netsplit_experiment_verdict_info",
         &["experiment", "verdict"],
-        "1 from its end until the next one begins: Passed, Failed, Invalid or Aborted.",
+        "1 for the last experiment's verdict (Passed, Failed, Invalid or Aborted), until the next begins.",
     )?;
     let outcomes = all.gauges(
         "netsplit_experiment_expectation_info",
         &["experiment", "expectation", "outcome"],
-        "1 for each expectation of that verdict.",
+        "1 for the outcome of each expectation in the last experiment's verdict.",
     )?;
     let Some(run) = run else { return Ok(()) };
     let current = if run.phase.is_final() { verdict } else { phase };

@@ -52,7 +52,7 @@ fn an_upgrade_keeps_pod_and_data_and_outlasts_both_operator_and_pod() {
     let (code, outcome) =
         run("typo", "{at: 0, upgrade: [v], to: {image: 'localhost/absent:1'}}", "agreement");
     assert!(
-        code == exit::INVALID && outcome.words().contains("v-0 cannot start with it"),
+        code == exit::INVALID && outcome.words().contains("v-0 cannot start with the upgrade"),
         "{}",
         outcome.words()
     );

@@ -91,7 +91,7 @@ fn a_setting_is_not_judged_while_another_fault_suspends_its_node() {
     let suspended = NodeStatus { suspension: Some(ProcessFault::Killed), ..status() };
     assert!(judge(&SettingsSeen::new(), &suspended, &view).is_ok());
     let gone = NodeStatus { state: NodeState::Exited { code: Some(1), signal: None }, ..status() };
-    assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("does not run"));
+    assert!(judge(&SettingsSeen::new(), &gone, &view).unwrap_err().contains("is not running"));
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn the_evidence_of_a_suspended_node_is_its_last_measurement() {
     let mut measured = BTreeMap::new();
     let [before, running, after] = [&suspended, &status(), &suspended]
         .map(|status| judge_after(&mut measured, &reading(2_000), status, &view).unwrap());
-    assert_eq!(before, "a-0: not measured while another fault held it");
+    assert_eq!(before, "a-0: not measured while another fault suspended it");
     assert!(running.contains("+1990 ms off") && after == running, "{running}; {after}");
 }
 
