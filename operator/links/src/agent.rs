@@ -68,9 +68,9 @@ pub enum Response {
 
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    #[error("the link agent lost its supervisor's socket")]
+    #[error("the link agent lost the connection to its supervisor")]
     Socket(#[source] io::Error),
-    #[error("malformed request of the supervisor")]
+    #[error("the link agent received a malformed request from its supervisor")]
     Request(#[source] io::Error),
     #[error(transparent)]
     Cut(#[from] CutError),
@@ -185,10 +185,10 @@ impl Agent {
 
     fn add_nodes(&mut self, addresses: &[IpAddr], namespaces: Vec<OwnedFd>) -> Result<(), String> {
         if addresses.len() != namespaces.len() {
-            return Err(format!("{} addresses came with {} namespaces", addresses.len(), namespaces.len()));
+            return Err(format!("got {} addresses but {} namespaces", addresses.len(), namespaces.len()));
         }
         if let Some(address) = self.family.find_foreign(addresses) {
-            return Err(format!("no node can have {address}: this testnet's addresses are {}", self.family));
+            return Err(format!("cannot add a node at {address}: this testnet uses {}", self.family));
         }
         for (address, namespace) in addresses.iter().zip(namespaces) {
             let own = namespace.try_clone().map_err(|error| format!("cannot share a namespace: {error}"))?;

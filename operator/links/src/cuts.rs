@@ -30,7 +30,7 @@ pub const MAX_CUTS: usize = 64;
 pub enum CutError {
     #[error("cut {id:?}: {problem}")]
     Invalid { id: String, problem: String },
-    #[error("the guard cannot name {address}: this testnet's addresses are {family}")]
+    #[error("cannot use {address} in the guard against unknown peers: this testnet uses {family}")]
     Guard { address: IpAddr, family: Family },
     #[error("cannot {what}")]
     Kernel {
@@ -104,7 +104,7 @@ impl CutTable {
     pub fn open(ports: PeerPorts, family: Family, renewal: Option<Renewal>) -> Result<Self, CutError> {
         let kernel = |what| move |source| CutError::Kernel { what, source };
         let mut socket = Socket::open().map_err(kernel("reach nf_tables"))?;
-        let tried = try_renewal(&mut socket, family).map_err(kernel("try nf_tables sets with a timeout"))?;
+        let tried = try_renewal(&mut socket, family).map_err(kernel("test nf_tables sets with a timeout"))?;
         Ok(Self {
             socket,
             ports,
@@ -146,7 +146,7 @@ impl CutTable {
             }
         }
         self.socket.commit(batch).map_err(|source| CutError::Kernel {
-            what: "prepare cuts (nf_tables needs to know the time)",
+            what: "schedule cuts (nf_tables must support matching on the time)",
             source,
         })?;
         self.next_generation = generation;
@@ -406,13 +406,13 @@ fn normalize(cuts: &[Cut], family: Family) -> Result<Vec<Cut>, CutError> {
         if addresses > MAX_ADDRESSES {
             return Err(invalid(
                 &cut.id,
-                format!("with it, all cuts name more than {MAX_ADDRESSES} addresses"),
+                format!("it brings the total of all cuts above {MAX_ADDRESSES} addresses"),
             ));
         }
         seen.insert(cut.id.clone(), Cut { link_sets, ..cut.clone() });
     }
     if seen.len() > MAX_CUTS {
-        return Err(invalid(&cuts[0].id, format!("{} cuts at once, at most {MAX_CUTS} work", seen.len())));
+        return Err(invalid(&cuts[0].id, format!("{} cuts exceed the limit of {MAX_CUTS}", seen.len())));
     }
     Ok(seen.into_values().collect())
 }

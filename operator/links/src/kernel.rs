@@ -137,7 +137,7 @@ fn loopback_attributes() -> Result<Vec<u16>, NetlinkError> {
 fn link_attributes(answer: &[u8]) -> Result<Vec<u16>, NetlinkError> {
     let kind = answer.get(4..6).and_then(|kind| kind.try_into().ok()).map(u16::from_ne_bytes);
     let bytes = answer.get(HEADER + LINK_HEADER..).filter(|_| kind == Some(NEW_LINK));
-    let bytes = bytes.ok_or(NetlinkError::Malformed("no attributes of the loopback device"))?;
+    let bytes = bytes.ok_or(NetlinkError::Malformed("it does not describe the loopback device"))?;
     Ok(attributes(bytes).map(|(kind, _)| kind).collect())
 }
 

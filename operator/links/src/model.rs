@@ -81,7 +81,7 @@ impl PeerPorts {
     /// because only the peer port differs between chains.
     pub fn firewall_advice() -> String {
         let Self { probe, control, timed, .. } = Self::default();
-        format!("any firewall between the nodes has to let UDP pass to ports {probe}, {control} and {timed}")
+        format!("any firewall between the nodes must let UDP pass to ports {probe}, {control} and {timed}")
     }
 }
 

@@ -328,7 +328,7 @@ impl Socket {
             let size = u32::from_ne_bytes(field(0)) as usize;
             let kind = u16::from_ne_bytes([rest[4], rest[5]]);
             let sequence = u32::from_ne_bytes(field(8));
-            let payload = rest.get(HEADER..size).ok_or(NetlinkError::Malformed("a message ends early"))?;
+            let payload = rest.get(HEADER..size).ok_or(NetlinkError::Malformed("a message is truncated"))?;
             each(kind, sequence, payload)?;
             rest = rest.get(size.next_multiple_of(4)..).unwrap_or_default();
         }
@@ -350,7 +350,7 @@ impl Socket {
 
 fn error_code(payload: &[u8]) -> Result<i32, NetlinkError> {
     let code = payload.get(..4).and_then(|bytes| bytes.try_into().ok());
-    code.map(i32::from_ne_bytes).ok_or(NetlinkError::Malformed("an error without a number"))
+    code.map(i32::from_ne_bytes).ok_or(NetlinkError::Malformed("an error message has no error code"))
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub fn judge(facts: &Facts<'_>) -> Proof {
         return Proof::Unproven(sentence.to_owned());
     }
     if facts.pairs.is_empty() {
-        return Proof::Unproven("no link of the cut joins two known nodes".to_owned());
+        return Proof::Unproven("the cut has no link between two known nodes".to_owned());
     }
     let weak = facts.pairs.iter().find(|pair| {
         pair.controls_received < MIN_CONTROLS
@@ -47,7 +47,8 @@ pub fn judge(facts: &Facts<'_>) -> Proof {
     });
     if let Some(pair) = weak {
         let counts = format!(
-            "{} of {} control probes arrived from {} at {}, with {} probes sent: too few for silence to mean a cut",
+            "too few probes to prove the cut: {} of {} control probes arrived from {} at {}, \
+             and {} test probes were sent",
             pair.controls_received, pair.controls_sent, pair.from, pair.to, pair.probes_sent
         );
         let is_blocked = pair.controls_received == 0 && pair.controls_sent >= MIN_CONTROLS;
@@ -58,7 +59,7 @@ pub fn judge(facts: &Facts<'_>) -> Proof {
     // Half is enough, because a loaded machine may lose probes before they reach the rule.
     if facts.drops * 2 < sent {
         return Proof::Unproven(format!(
-            "the cut dropped {} packets, fewer than half of the {sent} probes",
+            "the cut dropped {} packets, fewer than half of the {sent} probes that were sent",
             facts.drops
         ));
     }

@@ -179,7 +179,7 @@ impl Launch {
             eprintln!("netsplit: this node starts without its data");
         }
         for below in [RECORDS, "data"] {
-            fs::create_dir_all(folder.join(below)).map_err(cannot("make a folder"))?;
+            fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
         for file in &self.files {
             file.write(folder).map_err(|error| format!("cannot write {}: {error}", file.path))?;
@@ -187,15 +187,15 @@ impl Launch {
         if self.init.is_empty() || folder.join(READY).exists() {
             return Ok(());
         }
-        forget(folder).map_err(cannot("begin `init`"))?;
+        forget(folder).map_err(cannot("record the start of `init`"))?;
         for words in &self.init {
             let status = self.command_of(words, folder)?.status();
             let status = status.map_err(|error| not_started(&words[0], &error))?;
             if !status.success() {
-                return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")));
+                return Err(format!("the `init` command `{}` failed ({status})", words.join(" ")));
             }
         }
-        fs::rename(folder.join(WIPE_MARKER), folder.join(READY)).map_err(cannot("end `init`"))
+        fs::rename(folder.join(WIPE_MARKER), folder.join(READY)).map_err(cannot("record the end of `init`"))
     }
 
     fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
@@ -295,7 +295,7 @@ pub fn run(file: &Path) -> Result<u8, String> {
     let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
     launch.upgrade(upgrade.ok_or("the node's upgrade is malformed")?);
     let folder =
-        std::env::current_dir().map_err(|error| format!("cannot tell the node's folder: {error}"))?;
+        std::env::current_dir().map_err(|error| format!("cannot determine the node's folder: {error}"))?;
     if !launch.is_laid_out {
         launch.prepare(&folder)?;
     }
@@ -392,7 +392,7 @@ mod tests {
         };
         let init = "printf x >>runs; printf + >>'config/a b'";
         let failed = launch("1", "printf half >>runs; false").prepare(folder).unwrap_err();
-        assert!(failed.contains("of `init` has failed"), "{failed}");
+        assert!(failed.contains("the `init` command"), "{failed}");
         for _ in 0..2 {
             launch("1", init).prepare(folder).unwrap();
             assert_eq!(read(), ["1+", "1", "x"]);

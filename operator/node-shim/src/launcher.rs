@@ -156,7 +156,7 @@ impl Launcher<'_> {
     fn suspend_and_start(&mut self) -> Result<(), String> {
         let suspensions = self.folder.map(processes::read_suspensions).transpose();
         let suspensions =
-            suspensions.map_err(|error| format!("cannot read the holds of processes: {error}"))?;
+            suspensions.map_err(|error| format!("cannot read which processes are suspended: {error}"))?;
         for member in &mut self.members {
             member.apply_suspensions(suspensions.as_deref().unwrap_or_default());
         }

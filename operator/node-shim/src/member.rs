@@ -185,7 +185,7 @@ impl Member {
         } else if self.suspension.is_some() {
             self.starting_since = Some(Instant::now());
         } else if since.elapsed() > READY_WITHIN {
-            return Err(format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name));
+            return Err(format!("`{}` is not listening on port {port} after {READY_WITHIN:?}", self.name));
         }
         Ok(self.starting_since.is_none() && !self.is_killed)
     }

@@ -146,7 +146,7 @@ impl Node {
         }
         if std::mem::take(&mut self.must_wipe_data) {
             let cannot = |error| {
-                Failure::new(Failure::SYSTEM, format!("cannot make the node forget its data: {error}"))
+                Failure::new(Failure::SYSTEM, format!("cannot mark the node's data for deletion: {error}"))
             };
             netsplit_node_shim::launch::forget(".".as_ref()).map_err(cannot)?;
         }
@@ -154,7 +154,7 @@ impl Node {
         if let Some(Err(errno)) =
             self.pid.map(|last| killpg(last, Signal::SIGKILL)).filter(|sent| *sent != Err(Errno::ESRCH))
         {
-            say(format_args!("cannot end what is left of the node: {errno}"));
+            say(format_args!("cannot kill the node's remaining processes: {errno}"));
         }
         let Started { pid, upgrade, shutdown_limit } = self.program.start()?;
         self.upgrade = upgrade;

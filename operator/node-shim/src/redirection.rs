@@ -74,7 +74,7 @@ impl RedirectionCheck {
             }
             Flaw::EndsIn(file) => format!("{INCOMPLETE_LOG}{output} goes to {}", file.display()),
             Flaw::Filtered(relay) => {
-                format!("{INCOMPLETE_LOG}{output} passes through {relay}, which may hold lines back")
+                format!("{INCOMPLETE_LOG}{output} passes through {relay}, which may buffer lines")
             }
         };
         self.due_at = None;

@@ -213,16 +213,16 @@ fn check(entry: &LinkEntry, family: Family) -> Result<(), ShapeError> {
     const LONGEST: Duration = Duration::from_mins(1);
     let wrong = |problem| Err(ShapeError::Link { from: entry.from, to: entry.to, problem });
     if entry.from == entry.to {
-        return wrong("joins an address with itself");
+        return wrong("has the same address at both ends");
     }
     if family.find_foreign([&entry.from, &entry.to]).is_some() {
-        return wrong("has an address of another family than the testnet's");
+        return wrong("has an address that is not in the testnet's address family");
     }
     if entry.state.latency > LONGEST || entry.state.jitter > LONGEST {
         return wrong("has a latency or jitter above a minute");
     }
     if entry.state.rate == Some(0) {
-        return wrong("has a rate of 0: use a cut");
+        return wrong("has a rate of 0: use a cut instead");
     }
     Ok(())
 }

@@ -135,9 +135,9 @@ impl ShapeReport {
         };
         count(self.queue_losses, "packets were lost by a full packet queue of the link agent");
         count(self.buffer_losses, "packets were lost by a full receive buffer of the link agent");
-        count(self.excess, "packets were lost: the link agent can hold no more");
-        count(self.failures, "verdicts or copies of the link agent failed");
-        count(self.missed, "probes came faster than the link agent counts them");
+        count(self.excess, "packets were lost: the link agent cannot queue any more");
+        count(self.failures, "packet decisions of the link agent were refused by the kernel");
+        count(self.missed, "probes arrived faster than the link agent could count them");
         if self.lapses > 0 {
             faults.push(format!(
                 "the link agent stalled {} times: packets passed unshaped for up to {} ms",
@@ -145,7 +145,7 @@ impl ShapeReport {
             ));
         }
         if !self.rules_intact {
-            faults.push("rules of the link agent are missing in the kernel".to_owned());
+            faults.push("some of the link agent's rules are missing from the kernel".to_owned());
         }
         faults
     }

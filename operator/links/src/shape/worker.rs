@@ -319,7 +319,8 @@ impl Worker {
 
     fn problems(&self) -> Vec<String> {
         let cannot = self.copies.is_none() && self.links.any_duplicates();
-        let sentence = "no packet can be duplicated: the kernel needs NFT_DUP_IPV4, or NFT_DUP_IPV6 for addresses of IPv6";
+        let sentence =
+            "no packet can be duplicated: the kernel needs NFT_DUP_IPV4, or NFT_DUP_IPV6 for IPv6 addresses";
         cannot.then(|| sentence.to_owned()).into_iter().collect()
     }
 }

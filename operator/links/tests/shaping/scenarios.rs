@@ -263,7 +263,7 @@ fn excess() {
     });
     let report = shaper.report().unwrap();
     let lost = PACKETS as usize - report.queued;
-    assert_eq!(report.faults(), [format!("{lost} packets were lost: the link agent can hold no more")]);
+    assert_eq!(report.faults(), [format!("{lost} packets were lost: the link agent cannot queue any more")]);
     assert_eq!(report.links[0].counters.overflowed, 0, "they were not lost to a rate");
 }
 

@@ -60,7 +60,7 @@ impl TestnetState {
         let mut ids = BTreeSet::new();
         if requests.len() > MAX_CUTS {
             return Err(BackendError::Invalid(format!(
-                "{} cuts at once, at most {MAX_CUTS} work",
+                "{} cuts exceed the limit of {MAX_CUTS}",
                 requests.len()
             )));
         }
