@@ -23,4 +23,4 @@ with chromium() as browser:
     expect(rows.last).to_contain_text("counted(")
     page.get_by_label("Look up").fill("<b>x")
     page.keyboard.press("Enter")
-    expect(rows.first).to_contain_text("`<b>x` is no height")
+    expect(rows.first).to_contain_text("`<b>x` is not a height")

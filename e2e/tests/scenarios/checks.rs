@@ -114,7 +114,7 @@ fn a_wrong_expression_or_program_is_found_before_the_start() {
         let ended = lab.run(&[command, &file]);
         assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");
         for words in [
-            "[0].query.holds: asks no node",
+            "[0].query.holds: does not query a node",
             "[1].query.holds: `gte` is not known here",
             &format!("[2].script.run: {}/node.py may not be run", lab.work().display()),
             "[3].script.run: there is no program",

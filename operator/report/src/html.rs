@@ -173,7 +173,7 @@ fn charts(outcome: &RunOutcome) -> Markup {
     let chart = |title, unit, lines| Chart { title, unit, lasts, lines, bands: &bands }.render();
     let rate = (1..points.len()).map(|place| (seconds(points[place].at_ms), rate(&points[..=place])));
     let transfers =
-        if outcome.is_load_unchecked() { "Transfers final, none signed" } else { "Transfers final" };
+        if outcome.is_load_unchecked() { "Finalized transfers (unsigned)" } else { "Finalized transfers" };
     if points.is_empty() {
         return html! {};
     }
@@ -181,7 +181,7 @@ fn charts(outcome: &RunOutcome) -> Markup {
         section {
             h2 { "What happened" }
             (chart("Final height of each node", "", outcome.nodes.iter().enumerate().map(node).collect()))
-            (chart(transfers, "a second", vec![Line { name: "final".to_owned(), points: rate.collect() }]))
+            (chart(transfers, "per second", vec![Line { name: "final".to_owned(), points: rate.collect() }]))
             (chart("From submit to final, mean", "ms", vec![Line { name: "latency".to_owned(), points: latency(points) }]))
         }
     }
@@ -246,11 +246,11 @@ fn repeat(about: &About) -> Markup {
     html! {
         section {
             h2 { "To repeat it" }
-            p { "The command was " code { (about.command) } ". In the folder of this report, the same is:" }
+            p { "The command was " code { (about.command) } ". To repeat the run from this folder:" }
             pre.wide { (about.repeat) }
-            p { "That file, " a href=(path(about::SPEC)) { (path(about::SPEC)) } ", holds what ran:" }
+            p { "That file, " a href=(path(about::SPEC)) { (path(about::SPEC)) } ", is the spec that ran:" }
             pre.wide { (about.spec) }
-            p.note { "Faults from outside the run, such as by hand, are not in it. The timeline names them." }
+            p.note { "Manual faults and other external faults appear only in the timeline." }
             @if let Some(table) = &about.table {
                 details { summary { (path(about::TABLE)) } pre.wide { (table) } }
             }
@@ -380,7 +380,7 @@ mod tests {
         let mut outcome = sample::passed();
         for (load, unsigned) in [(None, false), (Some(true), false), (Some(false), true)] {
             outcome.load = load.map(|checked| serde_json::json!({ "signaturesChecked": checked }));
-            assert_eq!(render(&outcome).contains("Transfers final, none signed"), unsigned);
+            assert_eq!(render(&outcome).contains("Finalized transfers (unsigned)"), unsigned);
         }
     }
 

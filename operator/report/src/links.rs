@@ -76,7 +76,8 @@ fn cell(link: &LinkOutcome) -> Markup {
         td class=(class) title=[link.problem.as_ref().or(link.awaited.as_ref())] {
             (link.measured_ms.map_or_else(|| "?".to_owned(), |ms| format!("{ms:.2} ms")))
             @if let Some(late) = shown_lateness(link) { br; (format!("{late:.1} ms late")) }
-            @let shares = [(link.lost_percent, "lost"), (link.duplicated_percent, "twice"), (link.reordered_percent, "overtook")];
+            @let shares = [(link.lost_percent, "lost"), (link.duplicated_percent, "duplicated"),
+                (link.reordered_percent, "reordered")];
             @for (share, what) in shares {
                 @if let Some(share) = share.filter(|share| *share > 0.0) { br; (format!("{share:.1} % {what}")) }
             }

@@ -204,10 +204,10 @@ pub enum ClientError {
     #[error("node `{node}` refused {call}: {message}")]
     Refused { node: String, call: &'static str, message: String },
     /// The requested blocks are no longer kept.
-    #[error("node `{node}` no longer holds block {height}: {message}")]
+    #[error("node `{node}` no longer stores block {height}: {message}")]
     Pruned { node: String, height: u64, message: String },
     /// An expression of a declared chain cannot use the answer.
-    #[error("the answer of node `{node}` is of no use for {call}: {what}")]
+    #[error("the answer of node `{node}` cannot be used for {call}: {what}")]
     Unusable { node: String, call: &'static str, what: String },
     /// The answer breaks the API's own rules.
     #[error("node `{node}` gave a malformed answer to {call}: {what}")]

@@ -282,7 +282,7 @@ impl Program {
         let word = |one: char| if one.is_ascii_alphanumeric() { one.to_ascii_uppercase() } else { '_' };
         let variable = format!("NETSPLIT_{}", name.chars().map(word).collect::<String>());
         let remedy = if is_path {
-            format!("a relative path begins at the folder of the {kind}'s file")
+            format!("a relative path starts at the folder of the {kind}'s file")
         } else {
             format!("install it, or set {variable} to its path")
         };
@@ -339,7 +339,7 @@ pub fn at_port(host: &str, port: u16) -> String {
 pub enum ArtifactsError {
     #[error("testnet `{testnet}` has {nodes} nodes, but {hosts} hosts were given for them")]
     Hosts { testnet: String, nodes: usize, hosts: usize },
-    #[error("the chain `{0}` is not known here")]
+    #[error("unknown chain `{0}`")]
     UnknownChain(String),
     /// An error in a template, an expression or a command.
     #[error("{place}: {problem}")]

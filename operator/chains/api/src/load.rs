@@ -131,7 +131,7 @@ impl LoadConfig {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LoadError {
-    #[error("a load of {rate} transfers a second is out of range: give 1 to {MAX_RATE}")]
+    #[error("a load of {rate} transfers per second is out of range: use a rate from 1 to {MAX_RATE}")]
     Rate { rate: u32 },
     #[error("load needs at least one node")]
     NoNodes,

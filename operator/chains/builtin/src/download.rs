@@ -139,7 +139,7 @@ impl Trial<'_> {
                 Ok(file) if file.is_whole && is_overdue => return Err(Downloaded::Late(seen)),
                 Ok(file) if file.is_whole => return Ok(size as f64 / began.elapsed().as_secs_f64()),
                 Ok(file) => {
-                    let why = file.problem.unwrap_or_else(|| format!("{} of its peers had any", file.peers));
+                    let why = file.problem.unwrap_or_else(|| format!("{} peers had pieces", file.peers));
                     format!("{} had {}% of it: {why}", node.node, 100 * file.bytes / size)
                 }
                 Err(error) => error.to_string(),
@@ -154,7 +154,7 @@ impl Trial<'_> {
     async fn clear(&self) {
         let cleared = join_all(self.nodes.iter().map(|(_, node)| self.clear_at(node))).await;
         for error in cleared.into_iter().filter_map(Result::err) {
-            tracing::warn!(%error, "the experiment's file may stay until the next one");
+            tracing::warn!(%error, "cannot remove the experiment's file; the next download will try again");
         }
     }
 

@@ -51,7 +51,7 @@ impl Files {
         let parts = first.chain(chunks.map(|bytes| AddRequest { bytes, ..AddRequest::default() }));
         let answer = timed_call(&self.node, "the file", self.api.clone().add(parts)).await?.next().await;
         answer
-            .unwrap_or_else(|| Err(Status::unavailable("the node stops")))
+            .unwrap_or_else(|| Err(Status::unavailable("the node is shutting down")))
             .map_err(|status| failed(&self.node, "the file", status))
     }
 

@@ -82,7 +82,7 @@ impl Call {
     fn of(name: &str, params: &Value) -> Result<Self, String> {
         let method = METHODS.iter().find(|method| method.name() == name).ok_or_else(|| {
             let known: Vec<&str> = METHODS.iter().map(MethodDescriptor::name).collect();
-            format!("the built-in node has no call `{name}` that reads: there are {}", known.join(", "))
+            format!("the built-in node has no read-only call `{name}`; use one of {}", known.join(", "))
         })?;
         let input = method.input();
         let request = match params {
@@ -93,7 +93,7 @@ impl Call {
         let request = request.map_err(|why| {
             let fields: Vec<String> = input.fields().map(|field| field.json_name().to_owned()).collect();
             let fields = if fields.is_empty() { "none".to_owned() } else { fields.join(", ") };
-            format!("`{name}` cannot be called so: {why}; its parameters: {fields}")
+            format!("invalid call of `{name}`: {why}; its parameters: {fields}")
         })?;
         Ok(Self { method, request })
     }
@@ -110,7 +110,7 @@ impl Rpc for Nodes {
         let refused = |message| ClientError::Refused { node: node.name.clone(), call: CALL, message };
         let Call { method, request } = Call::of(method, params).map_err(refused)?;
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
-        let path = path.parse().map_err(|error| refused(format!("{path} is no path: {error}")))?;
+        let path = path.parse().map_err(|error| refused(format!("{path} is not a valid path: {error}")))?;
         let mut grpc = Grpc::new(node.channel.get_or_init(|| channel(Arc::clone(&node.connector))).clone());
         let answer = timed_call(&node.name, CALL, async {
             grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;

@@ -54,7 +54,7 @@ const STAKING_REWARD: u64 = 100;
 
 /// Returns the program that the built-in chain's nodes run.
 pub fn program() -> Program {
-    let remedy = "put it beside netsplit: `make install` does".to_owned();
+    let remedy = "put it in the same folder as netsplit, as `make install` does".to_owned();
     Program { name: PROGRAM.to_owned(), path: None, variable: None, remedy, knows_version: true }
 }
 

@@ -40,7 +40,8 @@ impl Launch for Declared {
         let name = &chain.name;
         if chain.setup.is_some() {
             return Err(format!(
-                "spec.chain: the Chain `{name}` has a `setup`, which runs on one machine only: give its result as `files`"
+                "spec.chain: the Chain `{name}` has a `setup`, which runs on one machine only: \
+                 provide its result as `files`"
             ));
         }
         let missing_image = || {
@@ -161,7 +162,7 @@ impl Declared {
             if !is_below || path.as_os_str().is_empty() || folders.contains(&path) {
                 return Err(templates.error_at(
                     "setup.folder",
-                    format!("`{folder}` is no folder of this node alone, below that of the ceremony"),
+                    format!("`{folder}` must be inside the ceremony's folder and differ for each node"),
                 ));
             }
             folders.push(path);

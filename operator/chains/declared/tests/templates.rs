@@ -128,7 +128,7 @@ fn validation_refuses_what_a_stored_testnet_still_starts_with() {
         ),
         ("init: ['a {{ rnage(1) if false }}']", "unknown function `rnage`, did you mean `range`?"),
         ("env: {A: \"{{ nodes | sum(attribute='idx') }}\"}", "spec.env.A: undefined value: the field `idx`"),
-        ("files: {a: \"a\\nb\\n{{ node.regoin is none }}\"}", "`is defined`, in its line 3"),
+        ("files: {a: \"a\\nb\\n{{ node.regoin is none }}\"}", "`is defined`, in line 3 of the template"),
         ("setup: {commands: ['a {{ ports.apu is none }}']}", "spec.setup.commands[0]: undefined value"),
     ] {
         let chain = format!(

@@ -196,7 +196,7 @@ impl Decision {
             unmeasured.map(|kind| format!("the gate names {kind}, which no run of OLD has measured")),
         );
         if share_a_run && regressions.is_empty() && open.is_empty() {
-            open.push("OLD and NEW hold the same run".to_owned());
+            open.push("OLD and NEW contain the same run".to_owned());
         }
         let result = if !regressions.is_empty() {
             Answer::Regression

@@ -42,7 +42,7 @@ impl Runs {
         }
         ensure!(
             !runs.all.is_empty(),
-            "{} holds no report: `netsplit run FILE --repeat 5 --report {0}` writes one",
+            "{} contains no report: `netsplit run FILE --repeat 5 --report {0}` writes one",
             path.display()
         );
         Ok(runs)
@@ -91,7 +91,7 @@ fn reports(dir: &Path, depth: usize) -> Result<Vec<PathBuf>> {
     // Earlier releases do not remove a suite's report when they write a single run's report into its folder.
     ensure!(
         own.len() < 2,
-        "{} holds the reports of a suite and of one run: name one's JSON file",
+        "{} contains reports of both a suite and a single run: name the JSON file of the one to compare",
         dir.display()
     );
     if !own.is_empty() || depth == 0 {

@@ -9,7 +9,7 @@ use super::{
 use crate::{figures::Spread, markdown, tally::Tally};
 
 const COLUMNS: [&str; 6] = ["EXPERIMENT", "FIGURE", "OLD", "NEW", "CHANGE", "FINDING"];
-const LEGEND: &str = "A figure is the median of the runs, with their range. A change has its 90% interval.";
+const LEGEND: &str = "Figures show the median and range of the runs. Changes show a 90% confidence interval.";
 
 impl Comparison {
     /// Formats the comparison for the terminal.
@@ -103,7 +103,7 @@ impl Experiment {
                 self.uncertain_failures.join("; ")
             )
         } else if self.has_enough_runs() && super::gate::is_judged_less_often(&old, &new) {
-            format!("more of its runs prove nothing in NEW ({new}) than in OLD ({old})")
+            format!("more runs neither passed nor failed in NEW ({new}) than in OLD ({old})")
         } else if self.has_enough_runs() {
             format!("it fails more often in NEW ({new}) than in OLD ({old}), which may be chance")
         } else {
@@ -119,7 +119,7 @@ impl Compared {
         let threshold = (self.threshold.unwrap_or_default() * 1e6).round() / 1e4;
         match (self.finding, self.change) {
             (Finding::Regression, Some(found)) => {
-                format!("{name} has changed by {}, and may get worse by {threshold}%", change(found))
+                format!("{name} has changed by {}, and the threshold is {threshold}%", change(found))
             }
             (Finding::TooFewRuns, Some(found)) if found.interval.is_some() => format!(
                 "{name} has changed by {}: too few runs to tell whether it is worse by more than {threshold}%",

@@ -67,7 +67,7 @@ impl Folder {
         let lock = File::open(dir).map_err(|error| refusal(error.into()))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => Usage(format!(
-                "another search writes to {}: name another folder with --report",
+                "another search is writing to {}: name another folder with --report",
                 dir.display()
             )),
             TryLockError::Error(error) => refusal(error.into()),
@@ -91,7 +91,7 @@ impl Folder {
     pub fn earlier(&self) -> Result<Earlier, Usage> {
         let file = self.dir.join(STATE);
         let refusal = |why: String| {
-            Usage(format!("cannot go on from {}: {why}; name another folder with --report", file.display()))
+            Usage(format!("cannot resume from {}: {why}; name another folder with --report", file.display()))
         };
         let bytes = match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Earlier::None),

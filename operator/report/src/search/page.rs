@@ -13,7 +13,7 @@ pub(super) fn render(view: &View<'_>) -> String {
         p.note {
             "netsplit " (netsplit_version::TEXT)
             @if let Some(seed) = view.seed { ", seed " (seed) }
-            @if let Some(load) = search.borne_load() { "; the chain bears a load of " (load) "/s" }
+            @if let Some(load) = search.borne_load() { "; the chain sustained a load of " (load) "/s" }
         }
     };
     let sections = html! {
@@ -66,7 +66,7 @@ fn pairs(view: &View<'_>) -> Markup {
     html! {
         section {
             h2 { "Pairs of faults that were tried" }
-            p.note { "Runs with a verdict that had both. Shaded pairs have not come yet." }
+            p.note { "Cells count the runs with a verdict that had both faults. Shaded pairs are untried." }
             div.wide {
                 table.matrix.pairs {
                     @for (place, row) in view.kinds.iter().enumerate() {

@@ -24,7 +24,7 @@ pub(super) fn render(suite: &Suite) -> String {
         @if !figures.is_empty() {
             section {
                 h2 { "Figures" }
-                p.note { "Of the runs that passed or failed." }
+                p.note { "These figures cover only the runs that passed or failed." }
                 div.wide { (table(&FIGURE_COLUMNS, &figures)) }
             }
         }

@@ -115,7 +115,7 @@ impl Suite {
         let folders = names::folders(&names);
         let entry = |((member, name), folder): ((Member, String), String)| {
             let run =
-                |repeat| Run::missing(&names::of_run(&name, repeat, repeats), "the suite did not get to it");
+                |repeat| Run::missing(&names::of_run(&name, repeat, repeats), "the suite did not reach it");
             Entry { runs: (0..repeats).map(run).collect(), member, name, folder }
         };
         Self {

@@ -75,7 +75,7 @@ pub(super) async fn run(
     };
     tokio::select! {
         result = timeout(READY_LIMIT, ready) => if result.is_err() {
-            tracing::warn!("load starts although not every node answers");
+            tracing::warn!("starting the load although some nodes do not answer");
         },
         _ = stopped.wait_for(|stop| *stop) => return tracker.report(0, Duration::ZERO),
     }

@@ -40,7 +40,7 @@ impl Written {
             &format!("{symbol} has {decimals} decimals, and {whole}.{fraction} has more"),
         )?;
         let too_large =
-            |_| Error::Refused(format!("{whole} {symbol} with {decimals} decimals do not fit 64 bits"));
+            |_| Error::Refused(format!("{whole} {symbol} with {decimals} decimals does not fit 64 bits"));
         Ok(Amount::new(format!("{whole}{fraction:0<decimals$}").parse().map_err(too_large)?, symbol))
     }
 

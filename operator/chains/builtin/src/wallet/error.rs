@@ -14,17 +14,19 @@ pub enum Error {
     NotFound(String),
     #[error("{node} does not answer: {why}")]
     Unreachable { node: String, why: String },
-    #[error("{node} is behind: it has block {height}, and another node {newest}; leave out --node")]
+    #[error("{node} is behind: it is at block {height}, and another node is at {newest}; leave out --node")]
     Behind { node: String, height: u64, newest: u64 },
     #[error(
-        "transaction {0} is not final yet, and may still be: look with `netsplit wallet show {0}` before you send it again"
+        "transaction {0} is not final yet, and may still become final: check it with \
+         `netsplit wallet show {0}` before you send it again"
     )]
     NotFinal(Hash),
     /// Another transaction has used the nonce, so this one has cost nothing.
-    #[error("transaction {id} can never become final: another one of this account has used nonce {nonce}")]
+    #[error("transaction {id} can never become final: this account has used nonce {nonce} for another one")]
     Replaced { id: Hash, nonce: u64 },
     #[error(
-        "nonce {nonce} is used, but {node} lacks the blocks that say whether by transaction {id}: look with `netsplit wallet show {id} --node NODE` before you send it again"
+        "nonce {nonce} has been used, but {node} does not have the blocks that show whether transaction \
+         {id} used it: check with `netsplit wallet show {id} --node NODE` before you send it again"
     )]
     Untraceable { node: String, id: Hash, nonce: u64 },
 }

@@ -25,7 +25,7 @@ pub enum KeyError {
     File(PathBuf, io::Error),
     #[error("the passphrase is wrong, or the wallet is damaged")]
     Passphrase,
-    #[error("the wallet has an account `{0}` already")]
+    #[error("the wallet already has an account `{0}`")]
     Taken(String),
 }
 
@@ -57,7 +57,7 @@ impl Keys {
         if keys.format == FORMAT {
             Ok(keys)
         } else {
-            Err(failed(io::Error::other("a newer netsplit has written it")))
+            Err(failed(io::Error::other("it was written by a newer version of netsplit")))
         }
     }
 

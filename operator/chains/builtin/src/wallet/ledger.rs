@@ -65,7 +65,7 @@ impl Ledger {
         });
         let none = || Error::Unreachable {
             node: "the testnet".to_owned(),
-            why: "no honest full node is reached; see `netsplit status`".to_owned(),
+            why: "no honest full node can be reached; see `netsplit status`".to_owned(),
         };
         let (newest, newest_ms, Reverse(best)) = heads.max().ok_or_else(none)?;
         let place = if self.is_pinned { 0 } else { best };
@@ -108,7 +108,7 @@ impl Ledger {
         let (name, channel) = &self.nodes[place];
         let answer = timeout(CALL_LIMIT, call(channel.clone()))
             .await
-            .unwrap_or_else(|_| Err(Status::deadline_exceeded("5 s have passed")));
+            .unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out after 5 s")));
         answer.map(Response::into_inner).map_err(|status| Error::of(name, &status))
     }
 

@@ -158,7 +158,7 @@ impl Ledger {
         } else {
             optional(self.token(&key.to_uppercase()).await)?
                 .map(Found::Token)
-                .ok_or_else(|| Error::NotFound(format!("`{key}` is no height, id, account or token")))
+                .ok_or_else(|| Error::NotFound(format!("`{key}` is not a height, id, account or token")))
         }
     }
 }

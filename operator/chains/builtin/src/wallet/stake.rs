@@ -80,7 +80,7 @@ impl<'a> Staker<'a> {
             && is_rounded_down(candidate.bonded, *amount)
         {
             tell(&format!(
-                "unbonding {} and not {amount}: that is all, since stake is held in whole shares",
+                "unbonding {} instead of {amount}: this is the whole stake, which is rounded to whole shares",
                 candidate.bonded
             ));
             *amount = candidate.bonded;
@@ -112,7 +112,7 @@ fn refusal_reason(candidate: &Candidate, action: StakeAction) -> Option<String> 
             format!("{node} has signed twice, and takes no stake")
         }
         StakeAction::Unbond { amount } if amount > *bonded => {
-            format!("this account has {bonded} with {node}, which is less than {amount}")
+            format!("this account has {bonded} bonded with {node}, which is less than {amount}")
         }
         StakeAction::Withdraw if candidate.unbonding == 0 => {
             format!("this account has unbonded nothing from {node}")

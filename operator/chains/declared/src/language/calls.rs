@@ -81,8 +81,7 @@ fn refused(why: impl Into<String>) -> Error {
 
 fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>) -> Result<Value, Error> {
     let answers = state.lookup(ANSWERS).and_then(|answers| answers.downcast_object::<Answers>());
-    let answers =
-        answers.ok_or_else(|| refused("no node runs yet when this is needed, so it cannot call one"))?;
+    let answers = answers.ok_or_else(|| refused("cannot call a node here, because no node runs yet"))?;
     let mut replay = answers.0.lock();
     if let Some(known) = replay.known.get(replay.taken).cloned() {
         replay.taken += 1;
@@ -111,7 +110,7 @@ fn path(path: &str) -> Result<String, Error> {
     if path.starts_with('/') {
         return Ok(path.to_owned());
     }
-    Err(refused(format!("`{path}` is no path: a call reaches only the node itself, so begin it with `/`")))
+    Err(refused(format!("`{path}` is not a path: a call can reach only the node itself, so begin with `/`")))
 }
 
 /// Converts the arguments of `rpc` to JSON-RPC parameters, which are either all positional or all named.

@@ -159,7 +159,7 @@ fn can_order(left: &Value, right: &Value) -> Result<(), Error> {
 /// 0.
 fn can_convert(value: &Value, default: Option<&Value>, named: &Kwargs) -> Result<(), Error> {
     if value.is_none() && default.is_none() && !named.has("default") {
-        return Err(Error::new(ErrorKind::InvalidOperation, "null is no number"));
+        return Err(Error::new(ErrorKind::InvalidOperation, "null is not a number"));
     }
     Ok(())
 }
@@ -212,7 +212,7 @@ fn to_bool(state: &State, value: &Value) -> Result<bool, Error> {
         Some("true") => Ok(true),
         Some("false" | "") => Ok(false),
         Some(_) => {
-            let text = "`bool` reads only the texts `true` and `false`; compare any other text with `==`";
+            let text = "`bool` accepts only the strings `true` and `false`; compare others with `==`";
             Err(Error::new(ErrorKind::InvalidOperation, text))
         }
     }
@@ -220,7 +220,7 @@ fn to_bool(state: &State, value: &Value) -> Result<bool, Error> {
 
 fn mismatch(left: &Value, right: &Value) -> Error {
     let [left, right] = [left, right].map(|value| format!("{value:?}").chars().take(60).collect::<String>());
-    let hint = "`| number` and `| float` read a text, and `| length` counts a list";
+    let hint = "`| number` and `| float` convert a string, and `| length` counts the items of a list";
     Error::new(ErrorKind::InvalidOperation, format!("{left} cannot be compared with {right}; {hint}"))
 }
 

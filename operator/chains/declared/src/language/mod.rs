@@ -108,7 +108,7 @@ impl Expression {
         let expression = Self::compile(QUERY, text, &[])?;
         let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
         if !calls::CALLS.iter().any(|call| names.contains(*call)) {
-            return Err(format!("asks no node: use one of the calls {}", calls::CALLS.join(", ")));
+            return Err(format!("does not query a node: use one of the calls {}", calls::CALLS.join(", ")));
         }
         Ok(expression)
     }
@@ -129,7 +129,11 @@ impl Expression {
         {
             let hint = did_you_mean(&unknown, known.iter().copied().chain(calls::CALLS));
             let hint = hint.unwrap_or_else(|| {
-                format!(": there are {}, and the calls {}", known.join(", "), calls::CALLS.join(", "))
+                format!(
+                    ": the variables are {}, and the calls are {}",
+                    known.join(", "),
+                    calls::CALLS.join(", ")
+                )
             });
             return Err(format!("`{unknown}` is not known here{hint}"));
         }
@@ -160,7 +164,7 @@ impl Expression {
     pub fn without_calls(&self, variables: &Variables, node: usize) -> Result<Value, ArtifactsError> {
         let compiled = TEMPLATES.compile_expression(&self.text);
         match compiled.and_then(|compiled| compiled.eval(variables.scope(Some(node), &[]))) {
-            Ok(value) if value.is_undefined() => Err(self.error("gives nothing".to_owned())),
+            Ok(value) if value.is_undefined() => Err(self.error("has no value".to_owned())),
             Ok(value) => Ok(value),
             Err(error) => Err(self.error(explain(&error))),
         }

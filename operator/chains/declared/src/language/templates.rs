@@ -167,7 +167,7 @@ impl<'a> Templates<'a> {
             Ok(()) => Ok(String::from_utf8_lossy(&out.bytes).into_owned()),
             Err(_) if out.left == 0 => Err(self.error_at(
                 field,
-                format!("the templates of all nodes give more than {} MiB", MAX_BYTES >> 20),
+                format!("the templates of all nodes produce more than {} MiB", MAX_BYTES >> 20),
             )),
             Err(error) => Err(self.failure(field, template, &error)),
         }
@@ -186,9 +186,9 @@ impl<'a> Templates<'a> {
     ) -> ArtifactsError {
         match line.filter(|_| template.trim_end().contains('\n')) {
             Some(line) if problem.ends_with('?') => {
-                self.error_at(field, format!("in its line {line}: {problem}"))
+                self.error_at(field, format!("in line {line} of the template: {problem}"))
             }
-            Some(line) => self.error_at(field, format!("{problem}, in its line {line}")),
+            Some(line) => self.error_at(field, format!("{problem}, in line {line} of the template")),
             None => self.error_at(field, problem),
         }
     }

@@ -128,7 +128,7 @@ impl Branches {
             if read.last().and_then(|child| child.parent).is_some_and(|parent| parent != block.seen.id) {
                 return Err(node.inconsistent(
                     "block.parent",
-                    format!("block {} does not name block {height}", height + 1),
+                    format!("the parent of block {} is not block {height}", height + 1),
                 ));
             }
             let is_known = self.id_at(height) == Some(block.seen.id) && self.best.contains_key(&lowest);
@@ -141,9 +141,10 @@ impl Branches {
             && tip.parent.is_none()
             && node.block(tip.seen.height, BARE).await?.seen.id != tip.seen.id
         {
-            return Err(
-                node.inconsistent("block.id", format!("block {} has another id each time", tip.seen.height))
-            );
+            return Err(node.inconsistent(
+                "block.id",
+                format!("block {} has a different id on each read", tip.seen.height),
+            ));
         }
         self.best.retain(|height, _| (lowest..=heights.newest).contains(height));
         self.all.retain(|(height, _), _| *height > heights.last_final);

@@ -148,7 +148,7 @@ impl Follower {
         if matches!(error, ClientError::Unusable { .. }) {
             return Err(error);
         }
-        let what = format!("it tells a final height, but does not show the block: {}", error.with_causes());
+        let what = format!("it reports a final height, but does not show the block: {}", error.with_causes());
         Err(self.client.node.inconsistent(error.call(), what))
     }
 
@@ -234,13 +234,13 @@ impl Follower {
         let parent = block.parent;
         let below = height - 1;
         if self.id_at(below) == Some(block.seen.id) {
-            let what = format!("blocks {below} and {height} have the same id, so it names no block");
+            let what = format!("blocks {below} and {height} have the same id, but ids must be unique");
             return Err(self.client.node.inconsistent("block.id", what));
         }
         if parent.zip(self.id_at(below)).is_some_and(|(parent, known)| parent != known) {
             self.read_again(below).await?;
             if parent != self.id_at(below) {
-                let what = format!("block {height} does not name the id of block {below}");
+                let what = format!("the parent of block {height} is not the id of block {below}");
                 return Err(self.client.node.inconsistent("block.parent", what));
             }
         }

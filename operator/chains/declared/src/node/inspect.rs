@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::{Failure, Node, READ_LIMIT, With, values};
 use crate::language::{Answers, Expression, Request};
 
-const WANTED: &str = "a value: what is empty or missing is no agreement";
+const WANTED: &str = "a value: an empty or missing result does not count as agreement";
 
 /// Answers `rpc(...)` for nodes that do not speak JSON-RPC.
 #[async_trait]

@@ -260,7 +260,9 @@ impl Node {
         };
         sent.map_err(|error| match error {
             HttpError::Unreachable(cause) => Failure::Unreachable(cause),
-            HttpError::Malformed(why) => Failure::Unusable(format!("`{request}` is no request: {why}")),
+            HttpError::Malformed(why) => {
+                Failure::Unusable(format!("`{request}` is not a valid request: {why}"))
+            }
             HttpError::TooLarge => Failure::Unusable(format!(
                 "the answer to `{}` is larger than {} MiB",
                 shorten(&request.to_string()),
@@ -327,8 +329,8 @@ impl Sender for Node {
             .read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, values::id)
             .await?;
         if self.last_sent.lock().replace(id) == Some(id) {
-            let error =
-                self.inconsistent("send", "two transactions have the same id, so it names none".to_owned());
+            let error = self
+                .inconsistent("send", "two transactions have the same id, but ids must be unique".to_owned());
             *self.chain.unusable.lock() = Some(Complaint::of(&error));
             return Err(error);
         }

@@ -34,7 +34,7 @@ pub(super) fn text(value: &Value) -> Result<String, &'static str> {
     };
     // `| string` and `~` turn an absent value into one of these strings.
     let is_empty = ["", "0x", "none", "null"].iter().any(|empty| text.trim().eq_ignore_ascii_case(empty));
-    if is_empty { Err("a text or a number") } else { Ok(text) }
+    if is_empty { Err("a string or a number") } else { Ok(text) }
 }
 
 /// Converts a value to an id. A string of 64 hex digits is used as it is, and anything else is hashed.

@@ -128,7 +128,7 @@ impl Sender {
                 }
                 _ => return Err(Error::Refused(refused.message)),
             }
-            tell(&format!("it was not taken: {}", refused.message));
+            tell(&format!("the node refused it: {}", refused.message));
         }
     }
 }

@@ -101,7 +101,7 @@ impl Swap<'_> {
         Error::unless(
             first.terms.amount == amounts.first
                 && first.terms.wants == Some((amounts.second.clone(), self.second.chain_id)),
-            "this swap has other amounts, or another second testnet",
+            "this swap was offered with different amounts, or for a different second testnet",
         )?;
         let terms = rules::taker_terms(&first, amounts.second, now).ok_or_else(|| {
             Error::Refused("this swap leaves too little time: ask for a new one".to_owned())
@@ -122,7 +122,7 @@ impl Swap<'_> {
             let locked = if locks_coins { terms.amount.units } else { 0 };
             Error::unless(
                 coins.saturating_sub(locked) >= FEES,
-                "beside what it locks, the account needs 10 coins for fees on each of the two testnets",
+                "the account needs 10 coins for fees on each of the two testnets, besides what it locks",
             )?;
         }
         Ok(Operation::Lock(LockAction::Lock(Box::new(terms))))
@@ -133,10 +133,10 @@ impl Swap<'_> {
     pub async fn finish(&self, id: &Hash, tell: Tell<'_>) -> Result<Ending> {
         let first = self.first.lock_record(id).await?;
         let party = Party::of(&self.sender.key.public(), &first)
-            .ok_or_else(|| Error::Refused("this account is no party of the swap".to_owned()))?;
+            .ok_or_else(|| Error::Refused("this account is not a party to the swap".to_owned()))?;
         Error::unless(
             first.terms.wants.is_some_and(|(_, chain)| chain == self.second.chain_id),
-            "this swap has another second testnet",
+            "this swap was offered for a different second testnet",
         )?;
         let mut last = LastStep { second_height: Height::MAX, is_overdue: false };
         loop {
