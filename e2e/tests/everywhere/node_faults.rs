@@ -44,7 +44,7 @@ pub fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted(place
     run("kill: [validator-0]", "validator-0: no process, no stream of blocks, and no answer", &|| {
         assert!(place.find_process("nodes", "validator-0").is_none(), "its process still runs");
         let ended = lab.run(&["restart", "validator-0"]);
-        assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("a fault holds"), "{ended:#?}");
+        assert!(ended.code == Some(exit::INVALID) && ended.stderr.contains("heal it first"), "{ended:#?}");
     });
     run("pause: [validator-1]", "validator-1: stopped, as the kernel reports, and no answer", &|| {
         assert_eq!(is_stopped(place.process("nodes", "validator-1")), Some(true));

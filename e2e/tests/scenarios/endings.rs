@@ -161,7 +161,7 @@ fn nodes_that_exit_at_once_make_the_run_invalid_and_their_logs_are_reported() {
     let file = lab.write("brief.yaml", &experiment.with(&Testnet::new("brief")));
     let (code, outcome) = lab.experiment(&file);
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    assert!(outcome.words().contains("exited (5) before it held a final block"), "{}", outcome.words());
+    assert!(outcome.words().contains("exited (5) before it had a final block"), "{}", outcome.words());
     let report = report(&lab);
     let ended = report["logs"].as_array().unwrap().iter().filter(|log| log["lines"][0] == "no licence found");
     assert!(ended.count() > 0, "{:#}", report["logs"]);

@@ -50,12 +50,12 @@ fn a_restricted_container_gets_a_message_with_what_it_lacks() {
         (
             "max_user_namespaces",
             "setpriv --bounding-set=-sys_admin,-net_admin",
-            ["lacks CAP_SYS_ADMIN and CAP_NET_ADMIN", "--cap-add SYS_ADMIN --cap-add NET_ADMIN"],
+            ["is missing CAP_SYS_ADMIN and CAP_NET_ADMIN", "--cap-add SYS_ADMIN --cap-add NET_ADMIN"],
         ),
         (
             "max_user_namespaces",
             "setpriv --bounding-set=-net_admin",
-            ["lacks CAP_NET_ADMIN", "add: [NET_ADMIN]"],
+            ["is missing CAP_NET_ADMIN", "add: [NET_ADMIN]"],
         ),
         ("max_net_namespaces", "", ["user.max_net_namespaces is 0", "on the host"]),
     ] {

@@ -93,7 +93,8 @@ impl FieldError {
 
 fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Place) -> Option<FieldError> {
     if matches!(place, Place::Kubernetes) {
-        let message = "on Kubernetes it runs in a pod, and needs an `image` that has its program".to_owned();
+        let message =
+            "on Kubernetes the script runs in a pod, and needs an `image` that has its program".to_owned();
         return script.image.is_none().then(|| FieldError { field: field.to_owned(), message });
     }
     let program = script.words().into_iter().next()?;
@@ -103,7 +104,10 @@ fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Plac
             true if is_program(&file) => return None,
             true => format!("{0} may not be run: `chmod +x {0}`", file.display()),
             false => {
-                format!("there is no program {}: a path begins at the folder of this file", file.display())
+                format!(
+                    "there is no program {}: paths are relative to the directory of this file",
+                    file.display()
+                )
             }
         }
     } else {
@@ -111,7 +115,10 @@ fn script_error(field: &str, script: &Script, folder: Option<&Path>, place: Plac
         if std::env::split_paths(&path).any(|folder| is_program(&folder.join(&program))) {
             return None;
         }
-        format!("there is no program `{program}` on the PATH: for one beside this file write `./{program}`")
+        format!(
+            "there is no program `{program}` on the PATH: for a program next to this file, \
+             write `./{program}`"
+        )
     };
     Some(FieldError { field: format!("{field}.run"), message })
 }

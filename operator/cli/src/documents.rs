@@ -153,7 +153,10 @@ fn named_files(text: &str, path: &Path, set: &Overrides) -> Files {
 }
 
 fn too_many_bytes() -> String {
-    format!("the tables of one file may have {} MiB together: split the file", MAX_NAMED_BYTES >> 20)
+    format!(
+        "the tables that one file refers to may have at most {} MiB together: split the file",
+        MAX_NAMED_BYTES >> 20
+    )
 }
 
 /// Reads one byte more than is accepted, so that a file that is too large is reported as such.
@@ -191,14 +194,16 @@ fn pick<T>(mut all: Vec<(String, T)>, kind: &str, file: &str, name: Option<&str>
     let names: Vec<String> = all.iter().map(|(name, _)| name.clone()).collect();
     let place = match name {
         Some(name) => names.iter().position(|other| other == name).ok_or_else(|| {
-            Usage(format!("{file} holds no {kind} `{name}`{}", netsplit_spec::typo_hint(name, &names)))
+            Usage(format!("{file} contains no {kind} `{name}`{}", netsplit_spec::typo_hint(name, &names)))
         })?,
         None if names.len() == 1 => 0,
-        None if names.is_empty() => return Err(Usage(format!("{file} holds no {kind}")).into()),
+        None if names.is_empty() => return Err(Usage(format!("{file} contains no {kind}")).into()),
         None => {
-            return Err(
-                Usage(format!("{file} holds several: say which {kind} of {}", names.join(", "))).into()
-            );
+            return Err(Usage(format!(
+                "{file} contains several {kind}s: choose one of {}",
+                names.join(", ")
+            ))
+            .into());
         }
     };
     Ok(all.swap_remove(place).1)
@@ -250,7 +255,7 @@ pub fn beside(file: &Path, name: &str, set: &Overrides) -> Result<Option<(PathBu
             Err(error) if text.contains("Testnet") && text.contains(name) => {
                 let options = Vec::from_iter(set.options()).join(" and ");
                 let changed = if set.is_empty() { String::new() } else { format!(" with {options}") };
-                let error = error.context(format!("{}{changed} has mistakes", path.display()));
+                let error = error.context(format!("{}{changed} has errors", path.display()));
                 if path.file_stem().is_some_and(|stem| stem == name) {
                     return Err(error);
                 }

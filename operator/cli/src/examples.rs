@@ -131,5 +131,5 @@ fn write_file(path: &Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
 
 /// Returns the error for a file that already exists and would be overwritten.
 pub fn is_there(path: &Path) -> Usage {
-    Usage(format!("{} is there already: use --force to overwrite it", path.display()))
+    Usage(format!("{} already exists: use --force to overwrite it", path.display()))
 }

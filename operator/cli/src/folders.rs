@@ -54,7 +54,7 @@ fn of_folder(folder: &Path) -> Result<Vec<PathBuf>> {
                 .any(|file| documents::has_known_extension(file) && file.is_file() && is_spec(file))
             {
                 eprintln!(
-                    "note: {} is left out, as are all folders within a folder: name it, too",
+                    "note: {} is skipped, because subdirectories are not searched: pass it too",
                     path.display()
                 );
             }
@@ -62,13 +62,14 @@ fn of_folder(folder: &Path) -> Result<Vec<PathBuf>> {
             if is_spec(&path) {
                 files.push(path);
             } else if !documents::is_json(&path) {
-                eprintln!("note: {} is left out: it holds no Testnet, Experiment or Chain", path.display());
+                eprintln!("note: {} is skipped: it contains no Testnet, Experiment or Chain", path.display());
             }
         }
     }
     anyhow::ensure!(
         !files.is_empty(),
-        "{} holds no YAML or JSON file for netsplit: `netsplit init {0}` writes a testnet and an experiment",
+        "{} contains no YAML or JSON \
+         file for netsplit: `netsplit init {0}` writes a testnet and an experiment",
         folder.display()
     );
     Ok(files)

@@ -92,7 +92,9 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Sandbox => netsplit_backend_local::run_sandbox().context("the sandbox failed")?,
         Command::Agent => netsplit_backend_local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend_local::run_watchdog().context("the watchdog failed")?,
-        Command::OrphanKiller => netsplit_backend_local::run_orphan_killer().context("the sweeper failed")?,
+        Command::OrphanKiller => {
+            netsplit_backend_local::run_orphan_killer().context("the orphan killer failed")?;
+        }
         Command::Script { words } => netsplit_backend_local::run_subreaper(&words)?,
         Command::Launch { words } => return Ok(netsplit_backend_local::run_launcher(&words)?.into()),
         Command::Isolated { words } => return Err(netsplit_backend_local::run_isolated(&words).into()),

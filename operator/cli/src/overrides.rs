@@ -12,7 +12,7 @@ pub fn origins(testnet: &Testnet) -> Vec<&Origin> {
 /// Rejects each override that applies to none of the documents that a command uses.
 pub fn ensure_used(overrides: &Overrides, origins: &[&Origin]) -> Result<(), Usage> {
     let refusal = |one: &Override| {
-        format!("{} {one} changes nothing: the files that are used hold no {}", one.option(), one.needs())
+        format!("{} {one} changes nothing: the files in use contain no {}", one.option(), one.needs())
     };
     refuse(overrides.missed(origins).into_iter().map(refusal).collect())
 }

@@ -102,7 +102,7 @@ pub fn install_shim(folder: &std::path::Path) -> Result<()> {
     let program = std::env::current_exe().context("cannot find this program")?.with_file_name(SHIM_PROGRAM);
     agent::install_shim(&program, folder).with_context(|| {
         format!(
-            "cannot copy {} to {}: an image of netsplit holds both programs (see the Dockerfile)",
+            "cannot copy {} to {}: the netsplit image must contain both programs (see the Dockerfile)",
             program.display(),
             folder.display()
         )

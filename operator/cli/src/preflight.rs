@@ -40,7 +40,7 @@ fn refused(testnet: &Testnet, problems: &[String]) -> Usage {
 }
 
 fn program(testnet: &Testnet, state: &Path) -> Result<()> {
-    let config = LocalConfig::new(state.to_owned()).context("cannot tell where netsplit itself is")?;
+    let config = LocalConfig::new(state.to_owned()).context("cannot find netsplit's own executable")?;
     netsplit_spec::fits(Place::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;
     wanted.iter().try_for_each(|program| {

@@ -82,8 +82,10 @@ impl Election {
                     return (term, self.tenure.clone());
                 }
                 Ok(Ok(None)) => {}
-                Ok(Err(error)) => tracing::warn!("cannot stand for election: {error:#}"),
-                Err(_) => tracing::warn!("cannot stand for election: the API server does not answer"),
+                Ok(Err(error)) => tracing::warn!("cannot take part in the leader election: {error:#}"),
+                Err(_) => {
+                    tracing::warn!("cannot take part in the leader election: the API server does not answer");
+                }
             }
             sleep(TRY_EVERY).await;
         }

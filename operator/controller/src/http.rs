@@ -26,7 +26,7 @@ pub async fn serve(address: SocketAddr, leadership: Leadership) -> Result<()> {
         .route("/ready", get(|| async { "ok\n" }))
         .route("/metrics", get(scrape))
         .with_state(leadership);
-    axum::serve(listener, routes).await.context("the HTTP server broke")
+    axum::serve(listener, routes).await.context("the HTTP server failed")
 }
 
 async fn scrape(State(leadership): State<Leadership>) -> Response {

@@ -147,11 +147,11 @@ pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
     let shutdown = Shutdown::on_signals()?;
     let mut config =
         Config::infer().await.context("cannot reach a cluster: run it in a pod, or set KUBECONFIG")?;
-    let client = Client::try_from(config.clone()).context("cannot speak to the cluster")?;
+    let client = Client::try_from(config.clone()).context("cannot create a client for the cluster")?;
     // Only the tenure's client may retry a leader's writes, because it checks before each attempt that this
     // operator is still the leader.
     config.default_retry = false;
-    let once = Client::try_from(config).context("cannot speak to the cluster")?;
+    let once = Client::try_from(config).context("cannot create a client for the cluster")?;
     let leadership = Leadership::new(Metrics::new()?);
     let hub = TableHub::new(Arc::new(ApiReviewer::new(client.clone())));
     let owner = owner::find(&client, &args.pod_namespace, args.deployment.as_deref()).await;

@@ -22,11 +22,15 @@ impl Metrics {
     pub fn new() -> Result<Self> {
         let mut all = Registry::default();
         let metrics = Self {
-            leader: all.gauge("netsplit_operator_leader", "1 while this operator leads.")?,
-            terms: all
-                .counter("netsplit_operator_terms_total", "Times that this operator became the leader.")?,
-            testnets: all.gauge("netsplit_operator_testnets", "Testnets that are followed.")?,
-            experiments: all.gauge("netsplit_operator_experiments", "Experiments that run or wait.")?,
+            leader: all.gauge("netsplit_operator_leader", "1 while this operator is the leader.")?,
+            terms: all.counter(
+                "netsplit_operator_terms_total",
+                "Number of times that this operator became the leader.",
+            )?,
+            testnets: all
+                .gauge("netsplit_operator_testnets", "Testnets whose nodes this operator observes.")?,
+            experiments: all
+                .gauge("netsplit_operator_experiments", "Experiments that are running or queued.")?,
             queue: all.gauges(
                 "netsplit_operator_queue_depth",
                 &["kind"],
@@ -35,7 +39,7 @@ impl Metrics {
             reconciles: all.counters(
                 "netsplit_operator_reconciles_total",
                 &["kind", "result"],
-                "Reconciliations, ok or error.",
+                "Reconciliations, by result: ok or error.",
             )?,
             reconcile_seconds: all.histograms(
                 "netsplit_operator_reconcile_duration_seconds",
@@ -46,7 +50,7 @@ impl Metrics {
             verdicts: all.counters(
                 "netsplit_operator_verdicts_total",
                 &["phase"],
-                "Experiments that ended.",
+                "Experiments that have ended, by verdict.",
             )?,
             process: Process::started_now(),
             registry: all,

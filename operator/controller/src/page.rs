@@ -46,7 +46,7 @@ impl Site {
     fn context(&self) -> Result<Arc<Context>> {
         self.0
             .context()
-            .context("this operator does not lead: `netsplit --on kubernetes page` names the pod that does")
+            .context("this operator is not the leader: `netsplit --on kubernetes page` names the leader")
     }
 }
 
@@ -95,7 +95,7 @@ impl Faults {
                 && fault.effect.process().is_some()
                 && fault.nodes().iter().any(|target| target == node)
         });
-        anyhow::ensure!(!is_suspended, "a fault holds {node}: heal it first");
+        anyhow::ensure!(!is_suspended, "{node} is suspended by a fault: heal it first");
         // The node is kept down only until the kill is proven.
         let kill = plain::of_shape(&self.session.spec, &Shape::Kill(vec![node.to_owned()]), PROOF_DEADLINE);
         let name = self.begin(kill, "restart", Duration::ZERO).await?;

@@ -70,7 +70,7 @@ impl Addresses {
         for port in ports.filter(|port| !self.reserved.contains(port)) {
             match TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
                 Ok(listener) => {
-                    let port = listener.local_addr().context("cannot tell the loopback port")?.port();
+                    let port = listener.local_addr().context("cannot determine the loopback port")?.port();
                     self.ports.insert(key, port);
                     return Ok(listener);
                 }

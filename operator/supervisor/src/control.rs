@@ -37,7 +37,7 @@ pub async fn serve(testnet: Arc<Testnet>, shutdown: Shutdown) -> Result<()> {
     let listener =
         UnixListener::bind(&path).with_context(|| format!("cannot listen on {}", path.display()))?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))
-        .with_context(|| format!("cannot protect {}", path.display()))?;
+        .with_context(|| format!("cannot set the permissions of {}", path.display()))?;
     tonic::transport::Server::builder()
         .add_service(ControlServer::new(Service { testnet, shutdown, runs: Runs::default() }))
         .serve_with_incoming(UnixListenerStream::new(listener))
@@ -152,7 +152,7 @@ impl Control for Service {
             _ => None,
         });
         let (Some(mut experiment), None) = (meant.next(), meant.next()) else {
-            let text = format!("{} has no single experiment `{}`", request.file, request.name);
+            let text = format!("{} does not contain exactly one experiment `{}`", request.file, request.name);
             return Err(Status::invalid_argument(text));
         };
         if experiment.testnet != self.testnet.session().plan.name {

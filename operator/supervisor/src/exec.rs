@@ -41,7 +41,7 @@ pub fn serve(testnet: &Arc<Testnet>) -> Result<()> {
     bind(listener.as_raw_fd(), &UnixAddr::new(&path)?)
         .with_context(|| format!("cannot bind {}", path.display()))?;
     std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))
-        .with_context(|| format!("cannot protect {}", path.display()))?;
+        .with_context(|| format!("cannot set the permissions of {}", path.display()))?;
     listen(&listener, Backlog::new(16)?).with_context(|| format!("cannot listen on {}", path.display()))?;
     let (testnet, runtime) = (Arc::clone(testnet), tokio::runtime::Handle::current());
     std::thread::Builder::new()
@@ -53,7 +53,7 @@ pub fn serve(testnet: &Arc<Testnet>) -> Result<()> {
                         let (testnet, connection) = (Arc::clone(&testnet), Arc::new(own(raw)));
                         runtime.spawn(async move {
                             if let Err(error) = answer(&testnet, connection).await {
-                                tracing::warn!("an exec broke off: {error:#}");
+                                tracing::warn!("an exec request failed: {error:#}");
                             }
                         });
                     }

@@ -122,7 +122,7 @@ pub fn to_event(progress: Progress) -> Result<ExperimentEvent> {
     Ok(match progress {
         Progress::Waits => ExperimentEvent {
             kind: "note".to_owned(),
-            text: "waits for the experiment that runs now".to_owned(),
+            text: "waiting for the current experiment to finish".to_owned(),
             ..ExperimentEvent::default()
         },
         Progress::Event(event) => progress::to_event(&event)?,

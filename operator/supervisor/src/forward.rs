@@ -26,7 +26,7 @@ pub fn forward(
     node: String,
     port: u16,
 ) -> Result<SocketAddr> {
-    let address = listener.local_addr().context("cannot tell the loopback port")?;
+    let address = listener.local_addr().context("cannot determine the loopback port")?;
     tasks.spawn(async move {
         let slots = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {

@@ -59,9 +59,10 @@ fn find_given(program: &Program, given: Option<(&str, OsString)>, config: &Local
         });
     };
     // A node runs in a directory of its own.
-    let file = std::path::absolute(Path::new(&file)).with_context(|| format!("{variable} is no path"))?;
+    let file =
+        std::path::absolute(Path::new(&file)).with_context(|| format!("{variable} is not a valid path"))?;
     if !file.is_file() {
-        bail!("{variable} is {}, which is no program: {remedy}", file.display());
+        bail!("{variable} is {}, which is not a file: {remedy}", file.display());
     }
     if !may_run(&file) {
         bail!("{variable} is {0}, which may not be run by this user: `chmod +x {0}`", file.display());
@@ -166,7 +167,7 @@ mod tests {
         }
         let elsewhere = Some(("A_CHAIN", dir.path().join("nothing").into_os_string()));
         let refused = find_given(&program(), elsewhere, &config).unwrap_err().to_string();
-        assert!(refused.contains("which is no program: build it"), "{refused}");
+        assert!(refused.contains("which is not a file: build it"), "{refused}");
 
         for file in [&found, &named] {
             std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755)).unwrap();

@@ -7,7 +7,8 @@ use netsplit_spec::Testnet;
 use crate::quality;
 
 /// The error for a `heal` whose arguments match no fault.
-pub const NO_SUCH_FAULT: &str = "no fault with these arguments is active: give all arguments of the command that made it (see `netsplit status`), or none to heal every fault made by hand";
+pub const NO_SUCH_FAULT: &str = "no fault with these arguments is active: give all arguments of the command that injected it (see \
+     `netsplit status`), or none to heal all manual faults";
 
 /// Resolves a selector against a testnet. The error is a message for the user.
 pub fn shape(testnet: &Testnet, selector: &Selector) -> Result<Shape, String> {

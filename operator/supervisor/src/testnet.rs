@@ -73,7 +73,7 @@ impl Testnet {
     pub async fn create(dir: TestnetDir, spec: Spec, catalog: Catalog) -> Result<Arc<Self>> {
         let plan = plan_testnet(&spec);
 
-        let config = LocalConfig::new(dir.root.clone()).context("cannot tell where netsplit itself is")?;
+        let config = LocalConfig::new(dir.root.clone()).context("cannot find netsplit's own executable")?;
         let mut addresses = Addresses::read(&dir.addresses_file())?;
         let observe = Observe::read(&dir)?;
         addresses.reserved = observe
@@ -153,7 +153,7 @@ impl Testnet {
         if let Some(other) =
             changes::between(&spec, &wanted).iter().find(|other| other.takes == Takes::Genesis)
         {
-            bail!("a running testnet cannot be changed in {other}");
+            bail!("this change cannot be applied to a running testnet: {other}");
         }
         let old = self.session();
         let _turn = old.try_turn().context("an experiment runs: scale the testnet afterwards")?;
@@ -170,7 +170,7 @@ impl Testnet {
         if let Err(error) = replace.await {
             let name = &self.dir.name;
             let error = error.context(format!(
-                "scaling broke off; `netsplit stop {name}` and `netsplit start {name}` resume the chain"
+                "scaling failed; `netsplit stop {name}` and `netsplit start {name}` resume the chain"
             ));
             old.fail(format!("{error:#}")).await;
             return Err(error);
@@ -178,7 +178,7 @@ impl Testnet {
         self.members.send_replace(members);
         *spec = wanted;
         // Fail the old session, in case an experiment is already waiting for its turn on it.
-        old.fail("it was scaled".to_owned()).await;
+        old.fail("the testnet was scaled".to_owned()).await;
         self.page.get().map_or(Ok(()), |page| targets::write(&self.dir, &self.targets(page.port as u16)))
     }
 
@@ -244,7 +244,7 @@ impl Testnet {
         let wanted = wanted.or_rules(spec.rules);
         let differences = changes::between(&spec, &wanted);
         if let Some(difference) = differences.iter().find(|difference| difference.takes != Takes::Nothing) {
-            bail!("a running testnet cannot be changed in {difference}");
+            bail!("this change cannot be applied to a running testnet: {difference}");
         }
         let session = self.session();
         let Some(_turn) = session.try_turn() else {

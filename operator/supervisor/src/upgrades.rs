@@ -17,7 +17,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         return Ok(valid);
     }
     let plan = plan_testnet(testnet);
-    let config = LocalConfig::new(".".into()).context("cannot tell where netsplit itself is")?;
+    let config = LocalConfig::new(".".into()).context("cannot find netsplit's own executable")?;
     for fault in &mut valid.faults {
         let FaultKind::Upgrade { upgrade, to, .. } = &mut fault.kind else { continue };
         to.image = None;

@@ -4,7 +4,7 @@ import { $, setAttribute, setText } from "./dom.js";
 import { linksOf } from "./links.js";
 
 const READ_ONLY = "This page is read-only. To make changes, open the address that `netsplit page` prints.";
-const DONE = { heal: "All faults made by hand are healed.", restart: "The node was started again." };
+const DONE = { heal: "All manual faults are healed.", restart: "The node was started again." };
 
 const buttons = [...document.querySelectorAll("[data-action]")];
 const token = () => sessionStorage.getItem("token");

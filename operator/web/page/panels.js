@@ -90,7 +90,7 @@ function setLines(list, lines) {
 export function drawFaults({ faults, evidence, links }) {
   setLines($("faults"), faults.map(({ state, title }, place) => [state, title, `${state}: ${evidence[place]}`]));
   const measured = links.measured ? `${links.asConfigured} of ${links.measured} measured links are as configured.` : "";
-  setText($("links"), faults.length ? measured : `None in force. ${measured}`);
+  setText($("links"), faults.length ? measured : `No active faults. ${measured}`);
   setLines($("off"), links.off.slice(0, 3).map(({ problem }) => ["bad", problem, ""]));
 }
 

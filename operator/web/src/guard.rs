@@ -84,7 +84,7 @@ fn refusal(headers: &HeaderMap) -> Option<&'static str> {
     headers
         .get(header::ORIGIN)
         .is_some_and(is_foreign)
-        .then_some("netsplit refuses requests of other origins\n")
+        .then_some("netsplit refuses requests from other origins\n")
 }
 
 fn is_loopback(host: &str) -> bool {

@@ -24,7 +24,7 @@ fn links_between_pods_are_as_configured() {
     let file = lab.write("far-apart.yaml", &with_generous_limits(EXAMPLE));
     lab.ok(&["up", "-f", &file, "--detach"]);
     let supported = here.message("testnet/far-apart", "LinksSupported");
-    assert_eq!(supported, "links can be cut, slow and lossy");
+    assert_eq!(supported, "links can be cut, slowed down and made lossy");
     // The status contains the counts and the ten worst links.
     let counts = |field: &str| here.get("testnet/far-apart", &format!(".status.links.{field}"));
     until("all links are measured as configured", PATIENCE, || counts("asAsked") == "12");

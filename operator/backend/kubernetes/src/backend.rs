@@ -202,8 +202,8 @@ impl KubernetesBackend {
     fn links(&self) -> Result<&TestnetLinks, BackendError> {
         self.links.as_deref().ok_or_else(|| {
             let sentence =
-                "this testnet has `faults: off`: its pods have no link agent and no shim, which cut and shape links, kill, pause \
-                 and restart nodes, and set clocks off";
+                "this testnet has `faults: off`: its pods have no link agent and no shim, so a fault cannot \
+                 cut or shape links, kill, pause or restart nodes, or shift clocks";
             BackendError::Refused(sentence.to_owned())
         })
     }
@@ -227,7 +227,7 @@ impl KubernetesBackend {
         self.config().known(node)?;
         let is_suspended = |node: &NodeStatus| node.suspension.is_some();
         if self.nodes().await?.iter().any(|status| status.name == node && is_suspended(status)) {
-            return Err(BackendError::Invalid(format!("a fault holds {node}: heal it first")));
+            return Err(BackendError::Invalid(format!("{node} is suspended by a fault: heal it first")));
         }
         Ok(())
     }
@@ -372,7 +372,7 @@ impl Backend for KubernetesBackend {
             }
             NodeSignal::Terminate => self.replace(node).await,
             NodeSignal::Pause | NodeSignal::Resume => Err(BackendError::Refused(
-                "only a fault can pause a node in a pod, since its lease ends: use `pause` in an experiment"
+                "on Kubernetes, only a fault with a lease can pause a node: use `pause` in an experiment"
                     .to_owned(),
             )),
         }

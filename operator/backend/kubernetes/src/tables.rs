@@ -176,7 +176,7 @@ impl TestnetLinks {
         let (_, awaited) = self.with(|testnet| testnet.set_nodes((all, lasts), Instant::now()))??;
         let ended = self.confirmed(&awaited).await;
         self.with(|testnet| testnet.set_nodes((suspensions, lease), Instant::now()))??;
-        ended.map_err(|missing| unconfirmed("end its node", &missing))
+        ended.map_err(|missing| unconfirmed("kill its node", &missing))
     }
 
     /// Makes one change at a time, and undoes it if it is not confirmed. `what` describes the agent's task,
@@ -231,7 +231,7 @@ impl TestnetLinks {
         if ended.is_empty() {
             return Ok(());
         }
-        Err(BackendError::Failed(format!("not renewed, the lease had ended: {}", ended.join(", "))))
+        Err(BackendError::Failed(format!("cannot renew an expired lease: {}", ended.join(", "))))
     }
 
     /// See [`Backend::end_at`](netsplit_backend::Backend::end_at).
@@ -289,11 +289,11 @@ impl Parts for TestnetLinks {
     }
 
     async fn set_nodes(&self, suspensions: Vec<NodeSuspension>, lease: Duration) -> Result<(), BackendError> {
-        self.change((suspensions, lease), TestnetState::set_nodes, "hold its node").await
+        self.change((suspensions, lease), TestnetState::set_nodes, "suspend its node").await
     }
 
     async fn set_settings(&self, settings: Settings, lease: Duration) -> Result<(), BackendError> {
-        self.change((settings, lease), TestnetState::set_settings, "set the fault in its node").await
+        self.change((settings, lease), TestnetState::set_settings, "apply the fault to its node").await
     }
 }
 

@@ -335,10 +335,7 @@ impl AgentTask {
                 if ended.is_empty() {
                     Ok(Answer::Done)
                 } else {
-                    Err(CommandError::Refused(format!(
-                        "not renewed, the lease had ended: {}",
-                        ended.join(", ")
-                    )))
+                    Err(CommandError::Refused(format!("cannot renew an expired lease: {}", ended.join(", "))))
                 }
             }
             AgentCommand::Evidence => {
@@ -385,9 +382,7 @@ impl AgentTask {
             return Ok(());
         };
         if links.deadline <= now {
-            return Err(CommandError::Refused(
-                "not renewed, the lease of the faulted links had ended".to_owned(),
-            ));
+            return Err(CommandError::Refused("cannot renew an expired lease: the faulted links".to_owned()));
         }
         let lease = links.table.lease();
         let response = agent.call(&Request::RenewLinks { lease }, &[]).await.map_err(CommandError::Agent)?;

@@ -322,7 +322,7 @@ impl Backend for LocalBackend {
         }
         if let Some(bad) = nodes.iter().find(|name| !is_file_name(name)) {
             return Err(BackendError::Invalid(format!(
-                "{bad:?} cannot be a node's name, since it is no file name"
+                "{bad:?} cannot be a node's name, because it is not a valid file name"
             )));
         }
         let mut placed = self.placed.lock();

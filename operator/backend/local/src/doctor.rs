@@ -181,7 +181,7 @@ pub(super) async fn checks_in_hub() -> Vec<Check> {
 fn bursts(hub: &Hub) -> String {
     let bytes = hub.burst();
     let limit = bytes.map_or_else(
-        || "64 KiB: from Linux 6.3 on they are longer, and fast links cost half as much".to_owned(),
+        || "64 KiB (Linux 6.3 allows longer ones, which halves the cost of fast links)".to_owned(),
         |bytes| format!("{} KiB", bytes >> 10),
     );
     format!("a node can be joined to the hub, with bursts of up to {limit}")
@@ -202,7 +202,7 @@ fn shaping() -> Check {
     match trials::shaping(Family::V4) {
         Ok(true) => check(NAME, CheckStatus::Ok, "links can have latency, loss and a rate", ""),
         Ok(false) => {
-            let detail = "links can have latency, loss and a rate, but no packet comes twice (`duplicate`)";
+            let detail = "links can have latency, loss and a rate, but cannot `duplicate` packets";
             check(NAME, CheckStatus::Warn, detail, "load the module on the host: `modprobe nft_dup_ipv4`")
         }
         refused => tried(NAME, refused.map(|_| ""), CheckStatus::Warn),

@@ -43,7 +43,7 @@ pub async fn preflight(demand: Demand) -> Result<(), Refusal> {
     let tried = tokio::task::spawn_blocking(move || ask(demand)).await;
     tried.unwrap_or_else(|error| Err(io::Error::other(error))).unwrap_or_else(|error| {
         let missing = format!("netsplit cannot check what this machine allows ({error})");
-        Err(Refusal::new(missing, "check that it may start itself again, and that /proc is mounted"))
+        Err(Refusal::new(missing, "check that netsplit may run its own program and that /proc is mounted"))
     })
 }
 

@@ -421,7 +421,7 @@ pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Fai
 /// Fails if the node is suspended, since only the heal may release it.
 fn ensure_not_suspended(node: &Node) -> Result<(), Failure> {
     if node.is_suspended() {
-        return Err(Failure::Invalid(format!("a fault holds {}: heal it first", node.spec.name)));
+        return Err(Failure::Invalid(format!("{} is suspended by a fault: heal it first", node.spec.name)));
     }
     Ok(())
 }
@@ -470,7 +470,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         node.end(grace).await.map_err(Failure::Failed)?;
         if std::mem::take(&mut node.current.lock().needs_wipe) {
             let cannot =
-                |error| Failure::Failed(format!("cannot make {} forget its data: {error}", node.spec.name));
+                |error| Failure::Failed(format!("cannot delete the data of {}: {error}", node.spec.name));
             launch::forget(&node.spec.directory).map_err(cannot)?;
         }
         node.spawn().map_err(Failure::Failed)?;

@@ -28,7 +28,7 @@ pub(super) fn of_namespaces(rights: &Rights, errno: Errno) -> Refusal {
         (true, _) => {
             let names: Vec<_> = missing_capabilities.iter().map(|name| format!("CAP_{name}")).collect();
             format!(
-                "root lacks {} here, and user namespaces, the alternative, are refused ({reason})",
+                "root is missing {} here, and the alternative, a user namespace, is refused ({reason})",
                 names.join(" and ")
             )
         }
@@ -127,7 +127,7 @@ mod tests {
         // Docker's default profile refuses user namespaces to processes that do not have the capability.
         let docker = Rights { is_filtered: true, ..root(NET_ADMIN) };
         let text = of_namespaces(&docker, Errno::EPERM).to_string();
-        assert!(text.contains("lacks CAP_NET_ADMIN here") && text.contains("seccomp"), "{text}");
+        assert!(text.contains("is missing CAP_NET_ADMIN here") && text.contains("seccomp"), "{text}");
         assert!(!text.contains("SYS_ADMIN") && !text.contains("seccomp=unconfined"), "{text}");
     }
 

@@ -214,7 +214,7 @@ impl Sandbox {
                 if let Some(orphan_killer) = self.orphan_killer.lock().await.take()
                     && let Err(error) = orphan_killer.finish().await
                 {
-                    warn!(%error, "the sweeper has not ended");
+                    warn!(%error, "the orphan killer has not exited");
                 }
                 ended.map(|()| Response::Done)?
             }
@@ -259,7 +259,7 @@ impl Sandbox {
                 .map_err(|error| Failure::Failed(format!("cannot share a namespace: {error}")))?;
             self.register_with_orphan_killer(&namespace)
                 .await
-                .map_err(|error| Failure::Failed(format!("cannot tell the sweeper: {error}")))?;
+                .map_err(|error| Failure::Failed(format!("cannot notify the orphan killer: {error}")))?;
             shared.push((spec.address, copy));
             new_logs.push(spec.log.clone());
             nodes.add(spec.clone(), namespace);

@@ -56,7 +56,7 @@ pub(super) async fn run(
     }
     tokio::select! {
         ended = run_script(script, &reached, sink) => ended,
-        _ = join_all(forwards) => Err(BackendError::Failed("the script has no way to the nodes".to_owned())),
+        _ = join_all(forwards) => Err(BackendError::Failed("cannot forward the script's connections".to_owned())),
     }
 }
 
@@ -108,12 +108,12 @@ async fn run_script(
     let stdin_guard = subreaper.stdin.take();
     let mut events = BufReader::new(subreaper.stdout.take().expect("it is a pipe")).lines();
     let mut next = async || {
-        let line = events.next_line().await.map_err(io_error("read from the script's warden"))?;
+        let line = events.next_line().await.map_err(io_error("read from the script's parent process"))?;
         match line.and_then(|line| serde_json::from_str(&line).ok()) {
             Some(ReaperEvent::Started) => Ok(None),
             Some(ReaperEvent::Ended(code)) => Ok(Some(code)),
             Some(ReaperEvent::NotStarted(why)) => Err(BackendError::Failed(why)),
-            None => Err(BackendError::Failed("the script's warden was ended".to_owned())),
+            None => Err(BackendError::Failed("the script's parent process was killed".to_owned())),
         }
     };
     let output = tokio::net::unix::pipe::Receiver::from_owned_fd(OwnedFd::from(output))
@@ -131,8 +131,8 @@ async fn run_script(
     drop(stdin_guard);
     let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(subreaper.wait(), copying) })
         .await
-        .map_err(|_| BackendError::Failed("a process of the script could not be ended".to_owned()))?;
-    gone.map_err(io_error("wait for the script's warden"))?;
+        .map_err(|_| BackendError::Failed("a process of the script could not be killed".to_owned()))?;
+    gone.map_err(io_error("wait for the script's parent process"))?;
     match ended {
         Some(code) => code?
             .map(ScriptExit::Code)

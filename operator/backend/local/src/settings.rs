@@ -85,7 +85,7 @@ impl AllSettings {
         };
         self.state.lock().apply(before.0, before.1);
         Err(BackendError::Failed(format!(
-            "cannot set the fault in {node}: the node did not confirm it within {} s",
+            "cannot apply the fault to {node}: the node did not confirm it within {} s",
             CONFIRM_TIMEOUT.as_secs()
         )))
     }
@@ -110,7 +110,7 @@ impl AllSettings {
             let names: Vec<String> = desired.into_keys().collect();
             let names = names.join(", ");
             return Err(BackendError::Failed(format!(
-                "not renewed, the lease had ended: the settings of {names}"
+                "cannot renew an expired lease: the settings of {names}"
             )));
         }
         state.apply(desired, lasts);

@@ -207,7 +207,7 @@ fn write_suspensions(node: &str, placed: &Placed, suspensions: &Suspensions) -> 
     let own = ProcessSuspension::of_node(&suspensions.all, node).into_iter();
     let own: Vec<_> = own.map(|(process, fault)| processes::Suspension { process, fault, until }).collect();
     processes::write_suspensions(&placed.directory.join(RECORDS), &own)
-        .map_err(io_error(format!("hold a process of {node}")))
+        .map_err(io_error(format!("suspend a process of {node}")))
 }
 
 impl Digests {

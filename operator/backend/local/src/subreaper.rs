@@ -55,7 +55,7 @@ pub fn run_subreaper(words: &[String]) -> Result<(), LocalError> {
 
 fn report(event: &ReaperEvent) -> Result<(), LocalError> {
     let line = serde_json::to_string(event).expect("text and numbers are JSON");
-    writeln!(io::stdout(), "{line}").map_err(LocalError::system("tell how a script does"))
+    writeln!(io::stdout(), "{line}").map_err(LocalError::system("report a script's status"))
 }
 
 /// Waits for the script and returns its exit code. Orphans that exit in the meantime are reaped.

@@ -123,7 +123,7 @@ impl Suspensions {
             let ended = self.active.lock().take_if(|active| active.lease.is_expired(Instant::now()));
             let Some(ended) = ended else { continue };
             let names: Vec<&str> = ended.nodes.iter().map(|node| node.name()).collect();
-            warn!(nodes = names.join(", "), "lease expired: nodes that a fault held run again");
+            warn!(nodes = names.join(", "), "lease expired: the suspended nodes run again");
             for node in &ended.nodes {
                 node.set_suspension(None);
             }
@@ -141,7 +141,7 @@ async fn settle_all(nodes: Vec<Arc<Node>>, grace: Duration) -> Result<(), Failur
     let Ok(all) = timeout(SETTLE_TIMEOUT, futures::future::join_all(settled)).await else { return Ok(()) };
     all.into_iter().try_for_each(|one| {
         one.unwrap_or_else(|error| {
-            Err(Failure::Failed(format!("the task that holds a node failed: {error}")))
+            Err(Failure::Failed(format!("the task that suspends a node failed: {error}")))
         })
     })
 }

@@ -32,7 +32,7 @@ pub(super) enum UplinkError {
         #[source]
         source: rtnetlink::Error,
     },
-    #[error("every block of {0} addresses for testnets is taken by one or by a route of this machine")]
+    #[error("every {0} address block for testnets is used by another testnet or by a route of this machine")]
     NoBlock(Family),
 }
 

@@ -47,7 +47,8 @@ pub async fn for_suite_run(
     given: Option<&Described>,
     interrupt: &Interrupt,
 ) -> Result<Found> {
-    let gone = || format!("testnet `{}` ran when the suite began, and runs no more", request.testnet());
+    let gone =
+        || format!("testnet `{}` was running when the suite began, but has stopped", request.testnet());
     let found =
         interrupt.unless_signalled(started_by_user(target, request.testnet())).await??.with_context(gone)?;
     with_given_file(target, found, request, given).await?.with_context(gone)
@@ -77,7 +78,7 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
         return Ok(None);
     }
     request.ensure_overrides_used(None)?;
-    eprintln!("testnet {} as it runs", found.name());
+    eprintln!("testnet {} is running, so its current spec is used", found.name());
     note_file_beside(request, &found).await?;
     found.handle.current_spec().await.map(Some)
 }

@@ -52,6 +52,7 @@ fn list(as_json: bool) {
         ALL.iter().map(|example| vec![example.file.to_owned(), example.about.to_owned()]).collect();
     print!("{}", table::render(&["EXAMPLE", "WHAT IT IS"], &rows));
     println!(
-        "\n`netsplit examples crashes` writes one into this folder, `netsplit examples --all` every one"
+        "\n`netsplit examples crashes` writes one example to this directory; `netsplit examples --all` \
+         writes all of them"
     );
 }

@@ -108,7 +108,8 @@ fn selector_to_heal(args: &HealArgs) -> Result<Option<Selector>, Usage> {
     let has_options = args.one_way || args.duration.is_some() || !links(args.quality).is_empty();
     match args.groups.as_slice() {
         [] if has_options => wrong(
-            "say which fault, as it was made: `netsplit heal FROM TO --one-way`; without any argument all are healed",
+            "say which fault to heal by repeating its nodes, as in `netsplit heal FROM TO --one-way`, or \
+             pass no arguments to heal all manual faults",
         ),
         [] => Ok(None),
         [nodes] if !args.one_way => Ok(Some(Selector { pause: Some(side(nodes)), ..Selector::default() })),

@@ -66,7 +66,8 @@ fn crate_name(dir: &Path) -> Result<String> {
         && name.chars().all(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_'));
     if !is_plain || name.replace('_', "-") == "netsplit-contract" {
         return Err(Usage(format!(
-            "the crate is named like its folder, and cannot be named `{name}`: name a folder such as `tip-jar`, \
+            "the crate is named after its directory, and `{name}` is not allowed: use a name such \
+             as `tip-jar`, \
              with a letter first and then letters, digits, `-` or `_`"
         ))
         .into());

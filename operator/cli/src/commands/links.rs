@@ -39,7 +39,8 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
         );
     } else if measured > 0 && (links.len() as u64) < total {
         println!(
-            "{as_asked} of {measured} measured links are as configured; these differ most, the report of a run has more"
+            "{as_asked} of {measured} measured links are as configured; the table shows those that differ \
+             most, and a run's report lists more"
         );
     }
     Ok(())

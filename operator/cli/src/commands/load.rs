@@ -38,7 +38,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
     if live {
         eprintln!();
     }
-    anyhow::ensure!(last.done, "the load broke off after {:.1} s", last.seconds);
+    anyhow::ensure!(last.done, "the load stopped unexpectedly after {:.1} s", last.seconds);
     if args.json {
         println!("{:#}", json(&last));
     } else {
@@ -63,7 +63,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
     if !was_sent && last.offered > 0 {
         let mut reasons: Vec<&str> = last.refused_by_reason.keys().map(String::as_str).collect();
         reasons.sort_unstable();
-        anyhow::bail!("no node took a transfer ({}): see `netsplit status`", reasons.join("; "));
+        anyhow::bail!("no node accepted a transfer ({}): see `netsplit status`", reasons.join("; "));
     }
     if last.committed == 0 && last.failed > 0 {
         return Err(ChainFailed(format!("all {} transactions failed in their blocks", last.failed)).into());
@@ -78,7 +78,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
 fn signing_line(load: &LoadProgress) -> Option<String> {
     let (ahead, during) = (load.signing_ahead_seconds, load.signing_seconds);
     (ahead + during > 0.0)
-        .then(|| format!("signing took {ahead:.2} s of CPU ahead, and {during:.2} s beside the nodes"))
+        .then(|| format!("signing took {ahead:.2} s of CPU before the load, and {during:.2} s during it"))
 }
 
 /// Returns one line of figures. It includes latencies only once a transfer is final.

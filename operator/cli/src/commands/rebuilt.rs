@@ -33,7 +33,7 @@ pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -
             Ok(on_disk) if on_disk == *running => {}
             Ok(_) => bail!(Usage(format!(
                 "{file} has changed since the nodes started, so the verdict would be about the old one: \
-                 `netsplit stop` and `netsplit start` take the new one, and so does the fault `upgrade`"
+                 to use the new one, run `netsplit stop` and `netsplit start`, or add an `upgrade` fault"
             ))),
             Err(error) => eprintln!("warning: cannot tell whether the nodes still run {file}: {error}"),
         }

@@ -214,7 +214,7 @@ impl Request {
                 .flatten();
             let note = unused.map(|other| {
                 format!(
-                    "note: {file} has its own testnet `{name}`; `-f {}` takes the other one",
+                    "note: {file} has its own testnet `{name}`; `-f {}` selects the other one",
                     other.display()
                 )
             });

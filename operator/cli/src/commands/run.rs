@@ -206,7 +206,9 @@ impl<'a> Run<'a> {
         if self.options.report.is_some() {
             match found.handle.current_spec().await {
                 Ok(testnet) => self.testnet = Some(testnet),
-                Err(error) => say(&format!("error: the report will lack the testnet's spec: {error:#}")),
+                Err(error) => {
+                    say(&format!("error: the report will not include the testnet's spec: {error:#}"));
+                }
             }
         }
         let ended = self.follow(&*found.handle, false).await;
@@ -274,7 +276,9 @@ impl<'a> Run<'a> {
         events: &mut Updates<ExperimentEvent>,
         signal: &str,
     ) -> Ended {
-        say(&format!("{signal}: healing faults, then writing the report; press Ctrl-C again to end at once"));
+        say(&format!(
+            "{signal}: healing faults, then writing the report; press Ctrl-C again to exit immediately"
+        ));
         let reason = format!("ended by {signal}");
         let judged = async {
             anyhow::ensure!(handle.end_run(&reason).await?, "an interrupted run has no verdict here");

@@ -30,7 +30,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     let (plan, spinner) = (plan_testnet(&wanted), start::spinner());
     let height = found.state.nodes.iter().map(|node| node.final_height).max().unwrap_or(0);
     let scale = async {
-        spinner.set_message("the nodes start");
+        spinner.set_message("starting the nodes");
         if wanted != current {
             found.handle.scale(&wanted).await?;
         }
@@ -52,7 +52,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     spinner.finish_and_clear();
     let Ok(scaled) = scaled else {
         bail!(
-            "after {} s {}; scaling goes on: `netsplit status -t {name}`\n{}",
+            "after {} s {}; scaling continues, see `netsplit status -t {name}`\n{}",
             timeout.as_secs(),
             spinner.message(),
             found.handle.diagnosis().await
@@ -78,7 +78,8 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
         })?;
         if group.role == Role::Validator && group.count != *count {
             return Err(Usage(format!(
-                "the genesis names the validators of `{name}`: change the file, and `netsplit up --fresh` deletes its data and starts a new chain"
+                "the genesis names the validators of `{name}`, so the group cannot be scaled: edit the \
+                 file and run `netsplit up --fresh`, which deletes its data and starts a new chain"
             )));
         }
         group.count = *count;
@@ -96,7 +97,7 @@ fn ensure_idle(found: &Found) -> Result<(), Usage> {
     }
     if let Some(fault) = found.state.faults.first() {
         return Err(Usage(format!(
-            "a fault is in force ({}): `netsplit heal -t {name}` first",
+            "a fault is active ({}): run `netsplit heal -t {name}` first",
             fault.description
         )));
     }

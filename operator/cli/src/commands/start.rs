@@ -25,8 +25,8 @@ pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
         Some(name) => name.to_owned(),
         None => match target.stopped().await?.as_slice() {
             [name] => name.clone(),
-            [] => bail!("no testnet is stopped {}: `netsplit up` makes one", target.place()),
-            several => bail!("several testnets are stopped: say which; {}", several.join(", ")),
+            [] => bail!("no testnet is stopped {}: `netsplit up` creates one", target.place()),
+            several => bail!("several testnets are stopped: name one of {}", several.join(", ")),
         },
     };
     let launch = async |interrupt: &Interrupt| target.resume(&name, interrupt).await;
@@ -128,14 +128,14 @@ fn early_exit(node: &Node) -> Option<String> {
     }
     let subject = if node.final_height == 0 { "it" } else { "every node" };
     let cause = if node.exit.is_empty() { String::new() } else { format!(": {}", node.exit) };
-    Some(format!("{} {} before {subject} held a final block{cause}", node.name, node.state))
+    Some(format!("{} {} before {subject} had a final block{cause}", node.name, node.state))
 }
 
 fn progress(state: &State) -> String {
     let running = state.nodes.iter().filter(|node| node.state == "running").count();
     let with_block = state.nodes.iter().filter(|node| node.final_height > state.resumed_height).count();
     let total = state.nodes.len();
-    format!("{}: {running} of {total} nodes run, {with_block} hold a new final block", state.name)
+    format!("{}: {running} of {total} nodes run, {with_block} have a new final block", state.name)
 }
 
 pub fn spinner() -> ProgressBar {
@@ -170,7 +170,7 @@ mod tests {
             exit: "process `signer` exited (7)".to_owned(),
             ..Node::default()
         };
-        let said = "v-0 exited (7) before every node held a final block: process `signer` exited (7)";
+        let said = "v-0 exited (7) before every node had a final block: process `signer` exited (7)";
         assert_eq!(early_exit(&node).as_deref(), Some(said));
         assert_eq!(early_exit(&Node { pid: 0, ..node.clone() }), None, "the kubelet starts it again");
         assert_eq!(early_exit(&Node { state: "running".to_owned(), ..node }), None);

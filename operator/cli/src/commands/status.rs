@@ -13,8 +13,8 @@ use crate::{
 
 const UNKNOWN: &str = "?";
 /// The footnote for unknown values, which only occur on Kubernetes.
-const WHY_UNKNOWN: &str =
-    "?: not known. The API server asks each node on TCP port 26602, if you may use `pods/proxy`\n";
+const WHY_UNKNOWN: &str = "?: not known. Nodes are queried through the API server on TCP port 26602, which needs the permission \
+     `pods/proxy`\n";
 
 pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
     if args.name.name().is_none() && !args.json {

@@ -30,7 +30,8 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
         let name = &testnet.name;
         if found.belongs_to_run {
             bail!(
-                "testnet `{name}` is in use by `netsplit run`: wait for its end, or give yours another name"
+                "testnet `{name}` is in use by `netsplit run`: wait for that run to finish, or give your \
+                 testnet another name"
             );
         }
         if !args.fresh {

@@ -149,7 +149,7 @@ pub fn kubernetes_error(testnet: &Testnet) -> Option<String> {
         );
     }
     if let Err(error) = netsplit_spec::crd::Testnet::of(testnet) {
-        return Some(format!("it cannot be an object of Kubernetes: {error}"));
+        return Some(format!("it cannot be converted to a Kubernetes object: {error}"));
     }
     crate::chains::of(&netsplit_plan::plan_testnet(testnet)).ok()?.pods().err()
 }
@@ -174,7 +174,7 @@ fn against_its_testnet<'a>(
         Ok(Some((_, testnet))) => return problems(&testnet),
         Ok(None) => match known.find(is_it) {
             Some(Document::Testnet(testnet)) => return problems(testnet),
-            _ => "it is in no file beside this one: name its file, too".to_owned(),
+            _ => "no file in the same directory defines it: pass its file too".to_owned(),
         },
         Err(error) => format!("{error:#}"),
     };

@@ -165,7 +165,7 @@ fn an_edit_to_the_testnet_of_init_counts() {
     fs::write(&quickstart, testnet.replace("latency: 20ms", "latency: 83ms")).unwrap();
     assert!(session.run("netsplit run split-brain.yaml --dry-run").contains("83ms"));
     session.run("netsplit run a-copy.yaml --dry-run");
-    assert!(session.printed.contains("`-f ./quickstart.yaml` takes the other one"), "{}", session.printed);
+    assert!(session.printed.contains("`-f ./quickstart.yaml` selects the other one"), "{}", session.printed);
 
     fs::write(&quickstart, testnet.replace("latency: 20ms", "latenzy: 83ms")).unwrap();
     assert_eq!(session.run("netsplit run split-brain.yaml --dry-run"), "");

@@ -52,7 +52,7 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
     };
     if let Some(state) = &left {
         tracing::info!(experiment = name, since = state.started_ms(), "taking over an experiment");
-        let note = "another operator began it; this one continues".to_owned();
+        let note = "this operator has resumed the run, because another operator began it".to_owned();
         context.publish_event(&reference, EventType::Normal, "Resumed", note).await;
     }
     // An experiment without expectations draws no conclusion about the chain, and its faults also apply to
@@ -97,7 +97,7 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
         }
         // The object or its testnet is gone; the faults are healed.
         (_, None) => {
-            let why = Problem::new(Reason::Interrupted, "the run was ended before its verdict");
+            let why = Problem::new(Reason::Interrupted, "the run was stopped before it reached a verdict");
             End::early(Phase::Aborted, why)
         }
     };
@@ -141,8 +141,8 @@ async fn conclude(
 ) {
     let phase = end.verdict.phase;
     if journal.finish(&end, cancel).await == Finished::Before {
-        let note = "its status now says that it had finished: the run that had just begun was ended, and its faults \
-                    were healed";
+        let note = "the experiment's status shows that it had finished earlier, so the new run was stopped \
+                    and its faults were healed";
         context.publish_event(reference, EventType::Normal, "FinishedBefore", note.to_owned()).await;
         return;
     }

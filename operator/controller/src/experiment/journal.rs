@@ -91,7 +91,7 @@ impl Journal {
             Ok(Ok(Written::Changed)) => Err(WriteError::Over),
             Ok(Err(kube::Error::Api(status))) if is_too_large(&status) => Err(WriteError::TooLarge),
             Ok(Err(error)) => Err(WriteError::Failed(error.to_string())),
-            Err(_) => Err(WriteError::Failed("no answer in time".to_owned())),
+            Err(_) => Err(WriteError::Failed("the API server did not answer in time".to_owned())),
         }
     }
 
@@ -100,7 +100,7 @@ impl Journal {
         let mut status = self.kept.lock().status.clone();
         status.phase = Some("Waiting".to_owned());
         status.reason = None;
-        status.reasons = vec!["waits for the experiment that runs on this testnet".to_owned()];
+        status.reasons = vec!["waits for another experiment on this testnet to finish".to_owned()];
         let waits = condition("Complete", false, "Waiting", status.reasons.join("\n"), self.generation);
         set_condition(&mut status.conditions, waits);
         if let Err(error) = self.write(status, WRITE_TIMEOUT).await {
@@ -228,7 +228,7 @@ impl netsplit_engine::experiment::Journal for Writer {
         );
         set_condition(
             &mut status.conditions,
-            condition("Complete", false, "Running", "it runs", journal.generation),
+            condition("Complete", false, "Running", "the experiment is running", journal.generation),
         );
         // `finish` writes the verdict.
         if state.phase().is_final() {
@@ -268,7 +268,7 @@ fn is_too_large(status: &Status) -> bool {
 pub enum WriteError {
     #[error("the Experiment object is gone")]
     Gone,
-    #[error("the Experiment has finished before")]
+    #[error("the Experiment has already finished")]
     Over,
     #[error("the status is too large for an object")]
     TooLarge,

@@ -92,7 +92,7 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
     }
     let not_running = match validate::validate(&object, &shared.experiments, &context.fleet) {
         Ok(ready) if pods_will_be_replaced(context, &ready).await? => NotRunning::waits(format!(
-            "waits for the change of testnet {}, whose pods are replaced one at a time",
+            "waits until testnet {} is updated; its pods are replaced one at a time",
             ready.testnet.1
         )),
         Ok(ready) => {
@@ -105,7 +105,7 @@ async fn reconcile(object: Arc<Guarded<Experiment>>, shared: Arc<Shared>) -> Res
             if is_newest(context, &object.namespace().unwrap_or_default(), &followed).await? {
                 NotRunning::invalid(why)
             } else {
-                NotRunning::waits(format!("waits for the change of testnet {}", followed.session.plan.name))
+                NotRunning::waits(format!("waits until testnet {} is updated", followed.session.plan.name))
             }
         }
     };

@@ -110,7 +110,8 @@ fn errors_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<
     });
     let error_in = |(index, expectation): (usize, &Expectation)| match expectation {
         Expectation::Script(check) if check.script.image.is_none() => Some(format!(
-            "spec.expect[{index}].script: it runs in a pod, and needs an `image` that has its program"
+            "spec.expect[{index}].script: the script runs in a pod, so it needs an `image` that contains \
+             its program"
         )),
         Expectation::Query(query) => {
             let expression = query.holds.as_ref().or(query.equal.as_ref())?;
@@ -129,7 +130,7 @@ fn waiting_message((namespace, name): &Key, fleet: &Fleet, experiment: &Experime
     match fleet.stores().and_then(|stores| stores.testnets.get(&reference)) {
         None => format!("waits for testnet {name}, which does not exist"),
         Some(_) if has_begun => {
-            format!("goes on when the new operator has reached the nodes of testnet {name}")
+            format!("waits until the new operator has connected to the nodes of testnet {name}")
         }
         Some(_) => format!(
             "waits for testnet {name}, which has not started: `kubectl -n {namespace} get testnets.netsplit.dev/{name} \

@@ -88,7 +88,8 @@ fn replaced(began: &ByNode, now: &ByNode) -> Option<String> {
     let others =
         if others.is_empty() { String::new() } else { format!(" and of {} other nodes", others.len()) };
     Some(format!(
-        "the pod of {first}{others} was replaced during the run without a fault: the observations are not of one chain"
+        "the pod of {first}{others} was replaced during the run, and not by a fault: the new pod may have \
+         lost its data or belong to another chain"
     ))
 }
 

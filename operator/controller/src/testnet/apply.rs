@@ -121,7 +121,8 @@ async fn revert_drift(
     for PutBack { object, what } in put_back(&facts.versions, &found, &after, facts.rolling || rolls) {
         tracing::info!(testnet = valid.key.1, object, what, "put back");
         let note = format!(
-            "{object} {what}, and was put back: change the testnet instead (`kubectl edit testnet {}`)",
+            "{object} {what}, and the operator restored it: change the testnet instead \
+             (`kubectl edit testnet {}`)",
             valid.key.1
         );
         context.publish_event(&valid.reference, EventType::Warning, "PutBack", note).await;

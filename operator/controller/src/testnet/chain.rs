@@ -26,7 +26,8 @@ pub async fn resolve(
 ) -> Result<Result<Valid, Refusal>, Error> {
     let name = valid.spec.chain.as_str().to_owned();
     if before.is_some_and(|before| before.spec.chain.as_str() != name) {
-        let why = "spec.chain: cannot be changed, since the nodes hold another chain: make another testnet";
+        let why = "spec.chain: cannot be changed, since the nodes store the data of another chain: \
+                   make another testnet";
         return Ok(Err(Refusal::invalid(vec![why.to_owned()])));
     }
     if valid.spec.chain == Chain::default() || valid.spec.declaration.is_some() {
@@ -49,7 +50,7 @@ pub async fn resolve(
                 None => {
                     return Ok(Err(Refusal::temporary(
                         "NoChain",
-                        format!("waits for the Chain `{name}`, which does not exist"),
+                        format!("waits for the Chain `{name}`, which does not exist in this namespace"),
                         LOOK_AGAIN,
                     )));
                 }

@@ -30,7 +30,7 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
             return condition("Ready", false, "NotApplied", why.clone(), facts.newest_generation);
         }
         None if generation.is_none() => {
-            return condition("Ready", false, "NotApplied", "nothing of it has been applied yet", generation);
+            return condition("Ready", false, "NotApplied", "the spec has not been applied yet", generation);
         }
         _ => {}
     }
@@ -42,7 +42,7 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
         None => {
             let awaited = first_few(&nodes.awaited, NAMED);
             let message =
-                format!("waits for {awaited}: every node has to run, answer and hold a final block");
+                format!("waits for {awaited}: every node must be running, answer and have a final block");
             condition("Ready", false, "NodesNotReady", message, generation)
         }
     }
@@ -53,13 +53,13 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
 fn ready_message(nodes: &Nodes<'_>) -> String {
     let mut exceptions = Vec::new();
     if !nodes.suspended.is_empty() {
-        exceptions.push(format!("those that a fault holds: {}", first_few(&nodes.suspended, NAMED)));
+        exceptions.push(format!("those suspended by a fault: {}", first_few(&nodes.suspended, NAMED)));
     }
     if !nodes.returning.is_empty() {
         exceptions
-            .push(format!("those that come back after a fault: {}", first_few(&nodes.returning, NAMED)));
+            .push(format!("those that are recovering from a fault: {}", first_few(&nodes.returning, NAMED)));
     }
-    let mut message = format!("all {} nodes run, answer and hold a final block", nodes.total);
+    let mut message = format!("all {} nodes are running, answer and have a final block", nodes.total);
     if !exceptions.is_empty() {
         message = format!("{message}, except {}", exceptions.join(", and "));
     }
@@ -80,15 +80,15 @@ pub fn progress(facts: &Facts, ready: Condition) -> (Progress, Condition) {
         return (refusal.progress(), because(refusal.reason, &refusal.text()));
     }
     if facts.paused && !is_newest {
-        let why = format!("its newest spec is not applied until the annotation {PAUSED} is removed");
+        let why = format!("the newest spec is not applied until the annotation {PAUSED} is removed");
         return (Progress::Stalled, because("Paused", &why));
     }
     let is_ready = ready.status == ConditionStatus::True;
     if is_ready && !is_newest {
-        return (Progress::Reconciling, because("NewSpec", "its newest spec is about to be applied"));
+        return (Progress::Reconciling, because("NewSpec", "the newest spec is about to be applied"));
     }
     if is_ready && facts.rolling {
-        return (Progress::Reconciling, because("Rolling", "its pods are being replaced, one at a time"));
+        return (Progress::Reconciling, because("Rolling", "the pods are being replaced, one at a time"));
     }
     let is_unapplied = facts.generation.is_none() && facts.unapplied.is_none();
     let progress = match ready.reason.as_str() {
@@ -127,7 +127,7 @@ pub fn links_supported(facts: &Facts, agents: &[AgentStatus], last: &[Condition]
         return says(no, "ShapingUnsupported", why);
     }
     if !agents.is_empty() && agents.iter().all(|agent| agent.connected) {
-        return says(yes, "LinkAgents", "links can be cut, slow and lossy".to_owned());
+        return says(yes, "LinkAgents", "links can be cut, slowed down and made lossy".to_owned());
     }
     let by_agents =
         |old: &&Condition| old.type_ == LINKS_SUPPORTED && BY_AGENTS.contains(&old.reason.as_str());
@@ -137,7 +137,7 @@ pub fn links_supported(facts: &Facts, agents: &[AgentStatus], last: &[Condition]
     says(
         ConditionStatus::Unknown,
         "AgentsAwaited",
-        "not every link agent has reported yet what it supports".to_owned(),
+        "some link agents have not yet reported what they support".to_owned(),
     )
 }
 
@@ -153,7 +153,7 @@ pub fn cannot_shape(agents: &[AgentStatus]) -> Option<String> {
     agents.iter().find_map(|agent| {
         let why = agent.cannot_shape.as_ref()?;
         Some(format!(
-            "links can be cut, but not be slow or lossy: the link agent of {} reports: {why}",
+            "links can be cut, but not slowed down or made lossy: the link agent of {} reports: {why}",
             agent.node
         ))
     })
@@ -161,25 +161,28 @@ pub fn cannot_shape(agents: &[AgentStatus]) -> Option<String> {
 
 pub fn paused(facts: &Facts) -> Condition {
     if facts.paused {
-        let why = format!("nothing of it is applied or put back until the annotation {PAUSED} is removed");
+        let why = format!("no change is applied or reverted until the annotation {PAUSED} is removed");
         return condition("Paused", true, "Asked", why, facts.newest_generation);
     }
-    condition("Paused", false, "NotAsked", "changes by hand are reverted", facts.newest_generation)
+    condition(
+        "Paused",
+        false,
+        "NotAsked",
+        "manual changes to the testnet's objects are reverted",
+        facts.newest_generation,
+    )
 }
 
 pub fn load_made_way(facts: &Facts, by_hand: Option<&str>) -> Condition {
     match by_hand {
         Some(sender) => {
-            let why = format!("the testnet's own load waits while transfers are sent by hand, by {sender}");
+            // The message must end with the sender's name: `netsplit load` waits for that before it begins.
+            let why = format!("the testnet's own load is paused during a manual load from {sender}");
             condition(LOAD_MADE_WAY, true, "ByHand", why, facts.newest_generation)
         }
-        None => condition(
-            LOAD_MADE_WAY,
-            false,
-            "NotAsked",
-            "no transfers are sent by hand",
-            facts.newest_generation,
-        ),
+        None => {
+            condition(LOAD_MADE_WAY, false, "NotAsked", "no manual load is running", facts.newest_generation)
+        }
     }
 }
 
@@ -273,8 +276,9 @@ mod tests {
         assert_eq!(ready.status, ConditionStatus::True);
         assert_eq!(
             ready.message,
-            "all 4 nodes run, answer and hold a final block, except those that a fault holds: a-0, and those that \
-             come back after a fault: a-1; no block has become final for more than 5s"
+            "all 4 nodes are running, answer and have a final block, \
+             except those suspended by a fault: a-0, and those that \
+             are recovering from a fault: a-1; no block has become final for more than 5s"
         );
     }
 

@@ -34,7 +34,8 @@ pub async fn resolve(context: &Context, mut valid: Valid) -> Result<Result<Valid
     let rules = recorded.or(valid.spec.rules).unwrap_or(Testnet::NEWEST_RULES);
     if valid.spec.rules.is_some_and(|named| named != rules) {
         let why = format!(
-            "spec.rules: cannot be changed, since the nodes hold a chain with rules {rules}: make another testnet"
+            "spec.rules: cannot be changed, since the nodes store a chain with rules {rules}: \
+             make another testnet"
         );
         return Ok(Err(Refusal::invalid(vec![why])));
     }

@@ -220,7 +220,7 @@ async fn announce(
     status: &TestnetStatus,
 ) {
     if last.phase != status.phase && status.phase.as_deref() == Some("Running") {
-        let note = format!("all {} nodes run, answer and hold a final block", status.nodes);
+        let note = format!("all {} nodes are running, answer and have a final block", status.nodes);
         context.publish_event(reference, EventType::Normal, "Ready", note).await;
     }
     if last.problem != status.problem

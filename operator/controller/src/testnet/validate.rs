@@ -96,7 +96,8 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
     let spec = testnet.read().map_err(|problems| sentences(&problems))?;
     if spec.load_script.as_ref().is_some_and(|script| script.image.is_none()) {
         return Err(vec![
-            "spec.loadScript: it runs in a pod, and needs an `image` that has its program".to_owned(),
+            "spec.loadScript: the script runs in a pod, so it needs an `image` that contains its program"
+                .to_owned(),
         ]);
     }
     let unnamed = || vec!["the object has no namespace or UID".to_owned()];

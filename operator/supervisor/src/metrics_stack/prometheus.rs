@@ -65,7 +65,7 @@ impl Prometheus {
         let mut child = command.spawn().with_context(|| format!("cannot start {}", program.display()))?;
         let problem = tokio::select! {
             () = until_ready(port) => return Ok(Self(child)),
-            ended = child.wait() => format!("ended at once ({})", ended?),
+            ended = child.wait() => format!("exited immediately ({})", ended?),
             () = sleep(READY_DEADLINE) => format!("was not ready within {} s", READY_DEADLINE.as_secs()),
         };
         bail!("{} {problem}: see {}", program.display(), log_file.display())

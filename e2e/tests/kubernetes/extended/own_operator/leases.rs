@@ -108,7 +108,7 @@ fn node_faults_survive_a_new_pod_and_expire_with_their_lease() {
     assert_eq!(node_faults::is_stopped(paused), Some(true));
     assert_eq!(process("validator-2"), None);
     let ready = here.message("testnet/quickstart", "Ready");
-    assert!(ready.contains("except those that a fault holds: validator-1, validator-2"), "{ready}");
+    assert!(ready.contains("except those suspended by a fault: validator-1, validator-2"), "{ready}");
 
     let pod = "quickstart-validator-2";
     let before = here.uid(pod);

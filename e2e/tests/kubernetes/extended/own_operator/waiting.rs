@@ -13,7 +13,7 @@ fn a_testnet_that_cannot_start_says_what_it_needs() {
     let here = Installed::own("waiting", &[]);
     let elsewhere = here.cluster.namespace("nobody");
     let lab = Lab::on(here.cluster, &elsewhere.name);
-    let wrong = format!("no operator looks after namespace {}, but one does after", elsewhere.name);
+    let wrong = format!("no operator manages namespace {}, but one manages", elsewhere.name);
     let names_both = |text: &str| text.contains(&wrong) && text.contains(&here.namespace.name);
     let doctor = lab.run(&["doctor"]);
     assert!(doctor.code == Some(exit::USAGE) && names_both(&doctor.stdout), "{doctor:#?}");

@@ -175,8 +175,9 @@ impl Survey {
             // The command deletes only the objects that the message names. The next message names the others.
             let delete = self.taken.arguments[..self.taken.arguments.len().min(MAX_LISTED)].join(" ");
             return Names::Taken(format!(
-                "testnet `{testnet}` needs names that other objects have in namespace {namespace}: {objects}. These are not changed: rename \
-                 the testnet or, if neither they nor their data and volumes are needed, delete all that: `kubectl -n {namespace} delete {delete}`"
+                "testnet `{testnet}` needs names that other objects have in namespace {namespace}: {objects}. \
+                 These are not changed: rename the testnet, or delete them if you need neither them nor their \
+                 data and volumes: `kubectl -n {namespace} delete {delete}`"
             ));
         }
         if !self.restored.named.is_empty() {
@@ -185,7 +186,8 @@ impl Survey {
             return Names::Taken(format!(
                 "objects in namespace {namespace} have the names and labels of testnet `{testnet}` but no owner, as after a restore from a \
                  backup: {objects}. These are not changed. If they are this testnet's, `kubectl -n {namespace} delete --cascade=orphan \
-                 {delete}` keeps the nodes' volumes; the operator then makes these objects anew, and the nodes go on with their data. \
+                 {delete}` keeps the nodes' volumes; the operator then recreates these objects, and the \
+                 nodes continue with their data. \
                  Without `--cascade=orphan` the volumes are deleted, too"
             ));
         }
@@ -265,7 +267,9 @@ pub async fn recorded_rules(
     let label = meta.labels.as_ref().and_then(|labels| labels.get(RULES_LABEL)).map_or("1", String::as_str);
     label.parse().map(Some).map_err(|_| {
         let name = meta.name.as_deref().unwrap_or_default();
-        BackendError::Refused(format!("the label {RULES_LABEL} of {name} is `{label}`, which is no number"))
+        BackendError::Refused(format!(
+            "the label {RULES_LABEL} of {name} is `{label}`, which is not a number"
+        ))
     })
 }
 

@@ -52,6 +52,6 @@ pub(super) async fn follow(
 async fn announce(agent: SocketAddr) {
     let send = async { TcpStream::connect(agent).await?.write_all(LEADER_REQUEST).await };
     if let Err(error) = timeout(TIMEOUT, send).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-        tracing::debug!(%agent, %error, "cannot tell an agent where the leader is");
+        tracing::debug!(%agent, %error, "cannot announce the leader to an agent");
     }
 }

@@ -53,8 +53,9 @@ impl fmt::Display for LostMachine {
         let Self { name, nodes, port, since: _ } = self;
         write!(
             f,
-            "machine {name} does not answer, and with it {}: it is down (`kubectl describe node {name}`), or the \
-             network keeps the operator from TCP port {port} of its pods",
+            "machine {name} does not answer, and with it {}: either the machine is down \
+             (`kubectl describe node {name}`), or the network blocks connections from the operator to TCP \
+             port {port} of its pods",
             first_few(nodes, NAMED)
         )
     }

@@ -58,7 +58,7 @@ pub(super) async fn run(
     let pod_task = manage_pod(api.clone(), pod, created_sender, finished);
     let made = made.await.map_err(|_| BackendError::Gone("the operator is ending".to_owned()))?;
     made.map_err(|error| {
-        BackendError::Refused(format!("cannot make the script's pod: {}", error_chain(&error)))
+        BackendError::Refused(format!("cannot create the script's pod: {}", error_chain(&error)))
     })?;
     let ended = wait_for_script(api, &name, script.deadline, sink).await;
     drop(guard);
@@ -159,7 +159,7 @@ async fn at_deadline(api: &Api<Pod>, name: &str, deadline: Duration) -> Result<S
     const REPORTED_WITHIN: Duration = Duration::from_secs(2);
     sleep(REPORTED_WITHIN).await;
     let only = ListParams::default().fields(&format!("metadata.name={name}"));
-    let unknown = |why: String| BackendError::Failed(format!("the script's end is not known: {why}"));
+    let unknown = |why: String| BackendError::Failed(format!("the script's exit status is unknown: {why}"));
     let listed = timeout(END_LIMIT, api.list(&only)).await.map_err(|error| unknown(error_chain(&error)))?;
     let pod = listed.map_err(|error| unknown(error_chain(&error)))?.items.pop().ok_or_else(deleted)?;
     let lasted = || {

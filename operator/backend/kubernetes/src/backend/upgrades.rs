@@ -209,7 +209,9 @@ impl Upgrades {
             match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Strategic(patch)).await {
                 // The pod has changed or is gone, which the watch is about to report.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => {}
-                Err(error) => return Err(api_error(format!("give pod {} its image", pod.name_any()), error)),
+                Err(error) => {
+                    return Err(api_error(format!("set the image of pod {}", pod.name_any()), error));
+                }
                 Ok(_) => {}
             }
         }
@@ -266,7 +268,7 @@ impl Upgrades {
                 Ok(()) => {}
                 // Another operator leads now.
                 Err(BackendError::Gone(_)) => return,
-                Err(error) => tracing::warn!(%error, "cannot keep the upgrades of nodes"),
+                Err(error) => tracing::warn!(%error, "cannot reconcile the upgrades of nodes"),
             }
         }
     }

@@ -275,7 +275,7 @@ impl Trial<'_> {
             let open = if open.is_empty() { "no TCP port".to_owned() } else { open.join(", ") };
             let api = self.declaration.ports.api;
             self.found.notes.push(format!(
-                "{} listens on {open}; netsplit asks {} at port {api}",
+                "{} listens on {open}; netsplit connects to {} on port {api}",
                 node.name, node.address
             ));
         }
@@ -327,7 +327,7 @@ impl Trial<'_> {
             let (field, block) = by_id.or_else(|| Some(("block.state", by_state()?.0)))?;
             Some(format!(
                 "{}: {first} and {node} give different values for block {}: either they are not connected, or the \
-                 value holds something of the node itself",
+                 value includes node-specific data",
                 self.declaration.place_of(field),
                 block.height
             ))
@@ -341,7 +341,7 @@ impl Trial<'_> {
         else {
             return Ok(());
         };
-        let sender = senders.first().context("`senders` is true of no node")?;
+        let sender = senders.first().context("`senders` is not true for any node")?;
         let query = BlocksQuery { from: StartAt::Next, transaction_ids: true, state_roots: false };
         let mut blocks = followed.last().context("there is no node")?.blocks(query).await?;
         let id = sender.send(0).await?;
@@ -358,7 +358,7 @@ impl Trial<'_> {
         match timeout(self.start_timeout.limit, arrives).await {
             Ok(ended) => ended,
             Err(_) => bail!(
-                "its value is in `block.transactions` of no final block after {} s",
+                "its value is not in `block.transactions` of any final block after {} s",
                 self.start_timeout.limit.as_secs()
             ),
         }

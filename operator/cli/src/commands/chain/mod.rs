@@ -21,14 +21,15 @@ pub fn list(as_json: bool) {
     let rows: Vec<_> = bundled::ALL.iter().map(|chain| vec![chain.name.to_owned(), about(chain)]).collect();
     print!("{}", table::render(&["CHAIN", "WHAT IT IS"], &rows));
     println!(
-        "\n`netsplit examples etcd` writes a testnet of one; `netsplit chain show etcd` prints it, to be edited"
+        "\n`netsplit examples etcd` writes a testnet for a chain; `netsplit chain show etcd` prints the \
+         Chain for editing"
     );
 }
 
 pub fn show(name: &str) -> Result<()> {
     let chain = bundled::find(name).ok_or_else(|| {
         let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
-        Usage(format!("no chain `{name}` comes with netsplit{}", netsplit_spec::typo_hint(name, &names)))
+        Usage(format!("there is no bundled chain `{name}`{}", netsplit_spec::typo_hint(name, &names)))
     })?;
     print!("{}", chain.text);
     Ok(())

@@ -87,7 +87,7 @@ fn span(links: &[Links]) -> String {
     let mut rests = links.iter().map(|link| Links { latency: None, ..*link });
     let first = rests.next().unwrap_or_default();
     let rest = if rests.any(|rest| rest != first) {
-        ", the other fields by the table".to_owned()
+        ", other fields as in the table".to_owned()
     } else if first.is_empty() {
         String::new()
     } else {
@@ -158,7 +158,7 @@ fn separate_effects(preview: &Preview<'_>, stretch: &Stretch) -> Vec<String> {
         preview.valid.faults.iter().filter(|fault| fault.at.as_millis() as u64 == stretch.from_ms);
     let mut lines: Vec<String> = beginning.map(|fault| effect_of(preview, stretch, fault)).collect();
     if lines.len() < stretch.faults.len() {
-        lines.push("the faults from above go on".to_owned());
+        lines.push("the earlier faults remain active".to_owned());
     }
     lines
 }

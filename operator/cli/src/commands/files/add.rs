@@ -34,7 +34,10 @@ impl Source {
         }
         let unreadable = |error| Usage(format!("cannot read {}: {error}", path.display()));
         let about = path.metadata().map_err(unreadable)?;
-        ensure!(about.is_file(), Usage(format!("{} is no plain file: pack it into one", path.display())));
+        ensure!(
+            about.is_file(),
+            Usage(format!("{} is not a regular file: pack it into an archive first", path.display()))
+        );
         Ok(Self {
             name: path.file_name().unwrap_or_default().to_string_lossy().into_owned(),
             size: about.len(),

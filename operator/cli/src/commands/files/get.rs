@@ -130,7 +130,8 @@ impl<'a> Download<'a> {
             let news = format!("{whole} of {} nodes have it; {}", reports.len(), last.text());
             ensure!(
                 moved.elapsed() < self.idle_timeout,
-                "nothing has arrived for {}: {news}\nthe nodes go on until `netsplit files rm {:.12}`",
+                "nothing has arrived for {}: {news}\nthe nodes keep downloading until you \
+                 run `netsplit files rm {:.12}`",
                 format_duration(self.idle_timeout),
                 self.id
             );
@@ -186,7 +187,11 @@ impl<'a> Download<'a> {
                 node.node
             ));
         }
-        ensure!(hasher.finalize().to_hex().as_str() == self.id, "{} has sent other bytes", node.node);
+        ensure!(
+            hasher.finalize().to_hex().as_str() == self.id,
+            "{} sent data that does not match the file's ID",
+            node.node
+        );
         Ok(())
     }
 }
@@ -197,7 +202,7 @@ fn check_output(path: &Path) -> Result<()> {
         ensure!(
             !io::stdout().is_terminal(),
             Usage(
-                "a file's bytes could steer the terminal: send them into a pipe, or name a file".to_owned()
+                "binary output could corrupt the terminal: redirect it to a pipe, or name a file".to_owned()
             )
         );
     } else {

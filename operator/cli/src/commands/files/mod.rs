@@ -41,7 +41,10 @@ pub async fn run(target: &dyn Target, args: &FilesArgs) -> Result<()> {
     let prints_file = matches!(&args.command, Command::Get { output: Some(path), .. } if is_standard(path));
     ensure!(
         !(prints_file && args.json),
-        Usage("standard output takes the file or JSON: leave out `--json`, or name a file".to_owned())
+        Usage(
+            "the file and the JSON cannot both go to standard output: leave out `--json`, or name a file"
+                .to_owned()
+        )
     );
     let found = targets::find(target, args.testnet.as_deref()).await?;
     let spec = found.handle.current_spec().await?;

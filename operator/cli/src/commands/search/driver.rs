@@ -53,7 +53,7 @@ impl Driver<'_> {
         if search.counts.runs() > 0 {
             let place = self.folder.path().display();
             let found = search.found().count();
-            eprintln!("going on after run {} in {place}; findings so far: {found}", search.counts.runs());
+            eprintln!("resuming after run {} in {place}; findings so far: {found}", search.counts.runs());
         }
         self.folder.write(&self.view(&search))?;
         let ended = self.run_all(&mut search, &interrupt).await;
@@ -134,7 +134,7 @@ impl Driver<'_> {
         let events = search.record(job, &trial, lasted, &self.testnet);
         anyhow::ensure!(
             has_report,
-            "the search ends, since {} takes no report",
+            "the search has stopped, because a report cannot be written to {}",
             self.folder.path().display()
         );
         if let Trial::Invalid(reason) = &trial {
@@ -172,7 +172,7 @@ impl Driver<'_> {
                 self.folder.keep_invalid(&Reason::HostOverloaded.to_string(), slot)?;
                 "the host was busy, so this experiment is repeated alone before it counts".to_owned()
             }
-            Event::Jobs(count) => format!("testnets at a time, by the host's load: {count}"),
+            Event::Jobs(count) => format!("parallel testnets, adjusted to the host's load: {count}"),
         })
     }
 

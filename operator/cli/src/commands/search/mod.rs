@@ -78,8 +78,9 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
         // nor overwritten.
         Some(search) if !search.findings.is_empty() => {
             let place = folder.path().display();
-            let text =
-                format!("{place} holds an earlier finding: remove it, or name another folder with --report");
+            let text = format!(
+                "{place} contains an earlier finding: remove it, or name another folder with --report"
+            );
             return Err(Usage(text).into());
         }
         _ => Search::shrinking(Case { experiment, load: None }),
@@ -117,7 +118,8 @@ fn resumed(folder: &Folder) -> Result<Option<Search>, Usage> {
         Earlier::None => Ok(None),
         Earlier::Same(search) => Ok(Some(*search)),
         Earlier::Other => Err(Usage(format!(
-            "{} holds a search with another file or other options: remove it, or name another folder with --report",
+            "{} contains a search with another file or other \
+             options: remove it, or name another folder with --report",
             folder.path().display()
         ))),
     }

@@ -121,7 +121,8 @@ impl Plan {
             let name = &job.testnet.name;
             if args.keep && (args.repeats() > 1 || seen.iter().any(|other| other.name == *name)) {
                 self.problems.note(Err::<(), _>(Usage(format!(
-                    "--keep would leave several testnets `{name}`: run one experiment of it, once, with --name"
+                    "--keep would leave several testnets `{name}`: select one experiment with --name, and \
+                     run it only once"
                 ))));
             }
             if !seen.contains(&&job.testnet) {
@@ -159,7 +160,8 @@ impl Job {
         let obstacles: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
         if !obstacles.is_empty() {
             return Err(Usage(format!(
-                "testnet `{name}` runs already, and these differences of {} need a new chain: {}. Take it down first",
+                "testnet `{name}` runs already, and these changes in {} need a new \
+                 chain: {}. Take it down first",
                 given.file,
                 changes::list(obstacles)
             ))

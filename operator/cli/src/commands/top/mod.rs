@@ -49,7 +49,7 @@ pub async fn run(target: &dyn Target, args: &TopArgs) -> Result<()> {
     let mut terminal = ratatui::try_init().context("cannot set up the terminal")?;
     let ended = show(&mut terminal, &*handle, page, view, &interrupt).await;
     interrupt.mark_shutting_down();
-    ratatui::try_restore().context("cannot restore the terminal: `reset` does")?;
+    ratatui::try_restore().context("cannot restore the terminal: run `reset`")?;
     ended
 }
 

@@ -33,7 +33,9 @@ impl Accounts {
         ensure!(
             is_plain && name != READY && !name.starts_with("ns1"),
             Usage(
-                "a name is a small letter, then letters, digits and `-`; not `ready` or `ns1...`".to_owned()
+                "an account name must be a lowercase letter followed by letters, digits or `-`, and \
+                 cannot be `ready` or begin with `ns1`"
+                    .to_owned()
             )
         );
         let first = passphrase("Passphrase: ")?;

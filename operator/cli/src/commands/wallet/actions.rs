@@ -30,7 +30,10 @@ impl User<'_> {
                 let is_contract = ledger.holdings(&to.to_string()).await?.is_contract;
                 ensure!(
                     !is_contract,
-                    Usage(format!("{to} is a contract, and would not notice: pay it by `call --send`"))
+                    Usage(format!(
+                        "{to} is a contract, and would not notice a plain transfer: pay it with \
+                         `call --send`"
+                    ))
                 );
                 if amount.symbol == COIN {
                     return Ok(Action::Transfer { to, amount: amount.units });

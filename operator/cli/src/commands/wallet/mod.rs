@@ -250,7 +250,10 @@ impl User<'_> {
             Ending::Refunded => "refunded",
             Ending::Lost => bail!(ChainFailed("the other party has taken both amounts".to_owned())),
             Ending::HasBoth => {
-                bail!(ChainFailed("this account has both amounts: send the other party its own".to_owned()))
+                bail!(ChainFailed(
+                    "this account has both amounts: send the other party the amount that it is owed"
+                        .to_owned()
+                ))
             }
             Ending::NeverAccepted => {
                 bail!(Usage("the swap has expired, and this account has locked nothing for it".to_owned()))

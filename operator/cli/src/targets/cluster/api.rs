@@ -73,10 +73,10 @@ impl Cluster {
     pub async fn connect(namespace: Option<String>) -> Result<Self> {
         let mut config = Config::infer()
             .await
-            .map_err(|error| Usage(format!("no cluster is known: {error} (set KUBECONFIG)")))?;
+            .map_err(|error| Usage(format!("no cluster is configured: {error} (set KUBECONFIG)")))?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
-        let client = Client::try_from(config).context("cannot speak to the cluster")?;
+        let client = Client::try_from(config).context("cannot create a client for the cluster")?;
         Ok(Self { client, namespace })
     }
 
@@ -135,7 +135,7 @@ impl Cluster {
         K: Resource + Clone + Serialize + DeserializeOwned + Debug,
     {
         let made = api.create(&PostParams::default(), object).await;
-        made.map_err(|error| self.explain(error, "cannot make the object"))
+        made.map_err(|error| self.explain(error, "cannot create the object"))
     }
 
     /// Replaces the spec of a testnet's object. The operator reconciles it, and experiments wait for that.
@@ -143,9 +143,9 @@ impl Cluster {
         let api = self.testnets();
         let explain = |error| self.explain(error, "cannot change the testnet");
         let mut there = api.get(&wanted.name).await.map_err(explain)?;
-        there
-            .set_spec(wanted)
-            .map_err(|error| Usage(format!("testnet `{}` cannot be an object: {error}", wanted.name)))?;
+        there.set_spec(wanted).map_err(|error| {
+            Usage(format!("testnet `{}` cannot be converted to a Kubernetes object: {error}", wanted.name))
+        })?;
         api.replace(&wanted.name, &PostParams::default(), &there).await.map_err(explain).map(drop)
     }
 
@@ -292,13 +292,13 @@ impl Cluster {
             return Err(Usage(format!("no node is called `{}`{hint}", request.node)).into());
         }
         if node_faults(&self.list(&self.experiments()).await?, spec).contains_key(&request.node) {
-            bail!("a fault holds {}: heal it first", request.node);
+            bail!("{} is suspended by a fault: heal it first", request.node);
         }
         if request.kill {
             return super::crash::crash(self, spec, &request.node).await;
         }
         if spec.storage.is_none() {
-            let why = "the node's data would go with its pod: give the testnet `storage: 1Gi`";
+            let why = "the node's data would be lost with its pod: give the testnet `storage: 1Gi`";
             return Err(Usage(why.to_owned()).into());
         }
         let name = pod_name(testnet, &request.node);
@@ -354,7 +354,7 @@ mod tests {
             ("Accepted", true, "the spec is valid"),
             ("Ready", false, "pod net-a-0 cannot get the image here/it:1"),
             ("LinksSupported", false, "the testnet has `faults: off`"),
-            ("Paused", false, "changes by hand are reverted"),
+            ("Paused", false, "manual changes to the testnet's objects are reverted"),
             ("LoadMadeWay", false, "transfers are sent as configured"),
         ];
         assert_eq!(obstacles(&conditions.map(condition)), "pod net-a-0 cannot get the image here/it:1");

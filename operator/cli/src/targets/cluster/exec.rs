@@ -86,7 +86,7 @@ pub async fn run(cluster: &Cluster, testnet: &str, node: &str, command: &[String
         }
     };
     let Some(status) = status else {
-        bail!("the connection to pod {pod} broke off: the command may go on there")
+        bail!("the connection to pod {pod} was lost: the command may still be running there")
     };
     if !is_printed {
         printed.await.context("cannot print what the command has written")?;
@@ -225,8 +225,9 @@ fn not_run(cluster: &Cluster, pod: &str, command: &[String], status: &Status) ->
     let why = status.message.as_deref().unwrap_or("the cluster does not say why");
     if ["executable file not found", "no such file or directory"].iter().any(|text| why.contains(text)) {
         return anyhow::anyhow!(
-            "the node's image holds no program `{program}`: netsplit's own holds /netsplit-node and no shell. `kubectl -n {} debug {pod} -it \
-             --image=busybox --target={NODE_CONTAINER} -- sh` brings programs into the same network",
+            "the node's image has no program `{program}`: the built-in chain's image has /netsplit-node \
+             and no shell. `kubectl -n {} debug {pod} -it \
+             --image=busybox --target={NODE_CONTAINER} -- sh` starts a shell in the same network",
             cluster.namespace
         );
     }

@@ -142,7 +142,7 @@ impl LoadMark {
             }
             match mark_of(object) {
                 Some(mark) if mark.by != self.by && !mark.is_over(Timestamp::now()) => {
-                    bail!("a load runs already, sent by {}: wait for its end", mark.by)
+                    bail!("a load runs already, sent by {}: wait for it to finish", mark.by)
                 }
                 _ => Ok(true),
             }
@@ -166,7 +166,11 @@ impl LoadMark {
                 Ok(()) => renewed = Instant::now(),
                 // The API server does not answer: the renewal is retried until the lease ends.
                 Err(error) if error.is::<kube::Error>() && renewed.elapsed() < LEASE => {}
-                Err(error) => return error.context("the load was ended, since others may send transfers"),
+                Err(error) => {
+                    return error.context(
+                        "the load was stopped, because it lost the exclusive right to send transfers",
+                    );
+                }
             }
         }
     }
@@ -193,7 +197,8 @@ impl LoadMark {
             if Instant::now() >= deadline {
                 let why = operator::state(&self.cluster).await;
                 bail!(
-                    "no operator has ended the testnet's own load (`spec.load`), whose transfers would be in the way; {why}"
+                    "no operator has ended the testnet's own load (`spec.load`), whose transfers would \
+                     conflict with yours; {why}"
                 );
             }
             sleep(POLL).await;
@@ -233,7 +238,7 @@ impl LoadMark {
     }
 
     fn unmarked(&self, error: kube::Error) -> anyhow::Error {
-        self.cluster.explain(error, "cannot mark the testnet")
+        self.cluster.explain(error, "cannot annotate the testnet")
     }
 }
 

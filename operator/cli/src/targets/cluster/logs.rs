@@ -104,11 +104,9 @@ impl Log {
                 }
                 error => cluster.explain(error, "cannot read the log"),
             })?;
-            anyhow::Ok(
-                answer
-                    .lines()
-                    .map(|line| line.context("the log broke off").and_then(|line| Stamped::read(&line))),
-            )
+            anyhow::Ok(answer.lines().map(|line| {
+                line.context("the log stream was interrupted").and_then(|line| Stamped::read(&line))
+            }))
         };
         answer.try_flatten_stream().boxed()
     }

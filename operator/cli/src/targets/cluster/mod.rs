@@ -65,7 +65,7 @@ impl Kubernetes {
     fn cannot_stop(&self, name: &str) -> anyhow::Error {
         let namespace = &self.0.namespace;
         Usage(format!(
-            "on Kubernetes a node's data is deleted with its testnet, so netsplit cannot stop one there. One with `storage` keeps its \
+            "on Kubernetes a node's data is deleted with its testnet, so netsplit cannot stop one there. A testnet with `storage` keeps its \
              data without pods: `kubectl -n {namespace} annotate testnet/{name} netsplit.dev/paused=true`, then `kubectl -n {namespace} scale \
              statefulset -l {TESTNET_LABEL}={name} --replicas=0`; removing the annotation (`netsplit.dev/paused-`) resumes it"
         ))
@@ -145,8 +145,9 @@ impl Target for Kubernetes {
         if there.is_some() {
             interrupt.unless_signalled(self.take_down(&name, false)).await??;
         }
-        let object = crd::Testnet::of(testnet)
-            .map_err(|error| Usage(format!("testnet `{name}` cannot be an object of Kubernetes: {error}")))?;
+        let object = crd::Testnet::of(testnet).map_err(|error| {
+            Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
+        })?;
         if let Some(declaration) = &testnet.declaration {
             self.0.provide(declaration).await?;
         }
@@ -178,7 +179,8 @@ impl Target for Kubernetes {
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
         let why = format!(
-            "{} are for one machine: on Kubernetes the chart's values `podMonitor`, `dashboards` and `metrics` do this",
+            "{} are for one machine: on Kubernetes, set the chart's values `podMonitor`, `dashboards` and \
+             `metrics`",
             Observe::OPTIONS
         );
         if observe.is_given() { Err(Usage(why).into()) } else { Ok(()) }
@@ -328,7 +330,8 @@ impl Applied {
     fn spec(&self) -> Result<&Testnet> {
         self.spec.as_ref().map_err(|problems| {
             anyhow!(
-                "the object of testnet `{}` is not valid, or of another version of netsplit:\n{problems}",
+                "the object of testnet `{}` is not valid, or was written by another version of \
+                 netsplit:\n{problems}",
                 self.name
             )
         })
@@ -376,7 +379,7 @@ impl Handle for Applied {
             let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
             if let Some(why) = object.refusal() {
                 return Err(Usage(format!(
-                    "the operator refuses the change, and the testnet goes on as it was: {why}"
+                    "the operator refuses the change, and the testnet keeps running unchanged: {why}"
                 ))
                 .into());
             }

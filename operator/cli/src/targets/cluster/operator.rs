@@ -74,10 +74,11 @@ impl fmt::Display for State {
         match self {
             Self::Leading { holder, namespace } => write!(
                 f,
-                "the operator {holder} leads but has not reconciled it yet: `kubectl -n {namespace} logs --selector={OURS}` may show why"
+                "the operator {holder} is the leader but has not reconciled it \
+                 yet: `kubectl -n {namespace} logs --selector={OURS}` may show why"
             ),
             Self::Starting { namespace } => {
-                write!(f, "the operator in namespace {namespace} does not lead yet")
+                write!(f, "the operator in namespace {namespace} is not the leader yet")
             }
             Self::Missing(problem) | Self::Unseen(problem) => write!(f, "{problem}"),
         }
@@ -118,8 +119,8 @@ impl Operator {
         let mut failures = conditions.filter(|condition| is_failure(condition.type_.as_deref()));
         if let Some(failure) = failures.find(|condition| condition.status.as_deref() == Some("True")) {
             let why = failure.message.as_deref().unwrap_or("the cluster does not say why");
-            let what = format!("the operator in namespace {namespace} gets no pod ({why})");
-            return Ok(problem(what, "change what refuses it".to_owned()));
+            let what = format!("the operator in namespace {namespace} cannot create its pod ({why})");
+            return Ok(problem(what, "change the policy or quota that rejects the pod".to_owned()));
         }
         let labels = self.deployment.spec.selector.match_labels.iter().flatten();
         let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
@@ -167,7 +168,7 @@ fn is_fresh(lease: &Lease) -> bool {
 /// Returns the state of the operator that manages the caller's namespace.
 pub async fn state(cluster: &Cluster) -> State {
     look(cluster).await.unwrap_or_else(|error| {
-        let what = format!("cannot find out whether an operator looks after namespace {}", cluster.namespace);
+        let what = format!("cannot find out whether an operator manages namespace {}", cluster.namespace);
         State::Unseen(Problem { what, fix: error.to_string() })
     })
 }
@@ -225,17 +226,20 @@ fn no_operator(namespace: &str, operators: &[Operator], is_all: bool) -> State {
         operators.iter().filter_map(|operator| operator.only.as_deref()).collect();
     let Some(first) = elsewhere.first() else {
         if is_all {
-            let what = format!("no operator looks after namespace {namespace}, and none is in this cluster");
+            let what = format!("no operator manages namespace {namespace}, and none is in this cluster");
             return State::Missing(Problem { what, fix: install });
         }
-        let what = format!("no operator is in namespace {namespace}, and you may not look for one elsewhere");
+        let what = format!(
+            "no operator is in namespace {namespace}, and you do not have permission to search other \
+             namespaces"
+        );
         let fix =
             "`--namespace NAME` chooses the namespace that has one; ask the cluster's administrator for it"
                 .to_owned();
         return State::Unseen(Problem { what, fix });
     };
     let places = elsewhere.iter().copied().collect::<Vec<_>>().join(", ");
-    let what = format!("no operator looks after namespace {namespace}, but one does after {places}");
+    let what = format!("no operator manages namespace {namespace}, but one manages {places}");
     State::Missing(Problem { what, fix: format!("use `--namespace {first}`, or {install}") })
 }
 

@@ -21,7 +21,7 @@ pub async fn find(cluster: &Cluster, name: &str) -> Result<Page> {
     let token = match page_token(&cluster.client, &namespace).await {
         Ok(Some(token)) => Some(token.reveal().to_owned()),
         Ok(None) => {
-            bail!("the operator in namespace {namespace} is of a release without the live page: upgrade it")
+            bail!("the operator in namespace {namespace} is from a release without the live page: upgrade it")
         }
         Err(kube::Error::Api(status)) if status.code == 403 => None,
         Err(error) => return Err(cluster.explain(error, "cannot read the token of the live page")),

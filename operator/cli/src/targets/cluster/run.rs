@@ -69,7 +69,7 @@ pub async fn begin(
 /// Builds the object for an experiment, with a label which shows that the command line created it.
 pub fn object(experiment: &netsplit_spec::Experiment, by: &str) -> Result<crd::Experiment> {
     let mut object = crd::Experiment::of(experiment).map_err(|error| {
-        Usage(format!("experiment `{}` cannot be an object of Kubernetes: {error}", experiment.name))
+        Usage(format!("experiment `{}` cannot be converted to a Kubernetes object: {error}", experiment.name))
     })?;
     object.metadata.labels = Some(BTreeMap::from([(MADE_BY.to_owned(), by.to_owned())]));
     Ok(object)
@@ -116,7 +116,7 @@ async fn follow(
             }
             () = sleep(SILENT_FOR), if !is_reported => {
                 if let Err(error) = operator::ensure(cluster).await {
-                    eprintln!("experiment {name} stands still: {error:#}");
+                    eprintln!("experiment {name} is not progressing: {error:#}");
                     is_reported = true;
                 }
                 continue;
@@ -128,7 +128,7 @@ async fn follow(
             Ok(_) => bail!("experiment `{name}` was deleted before its verdict"),
             Err(error) => {
                 if !std::mem::replace(&mut away, true) {
-                    eprintln!("the cluster does not answer, the experiment goes on there: {error}");
+                    eprintln!("the cluster does not answer, but the experiment continues there: {error}");
                 }
                 continue;
             }

@@ -56,7 +56,7 @@ fn first_free(name: &str, look: impl Fn(&str) -> Result<Contents>) -> Result<(St
             Contents::Taken => format!("testnet `{own}` is in use"),
             Contents::Kept => format!("testnet `{own}` is stopped, and its data is kept"),
             Contents::Foreign(_) => format!("the directory of testnet `{own}` is another user's"),
-            Contents::Unrelated => format!("the directory of testnet `{own}` holds other files"),
+            Contents::Unrelated => format!("the directory of testnet `{own}` contains unrelated files"),
         };
         why.get_or_insert(reason);
     }

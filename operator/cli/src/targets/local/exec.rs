@@ -27,9 +27,9 @@ pub async fn run(dir: &TestnetDir, node: &str, command: &[String]) -> Result<Exi
         &serde_json::to_vec(&request)?,
         &[stdin.as_fd(), stdout.as_fd(), stderr.as_fd()],
     )
-    .context("cannot hand over the standard streams")?;
+    .context("cannot send the standard streams to the supervisor")?;
     let answer = tokio::task::spawn_blocking(move || frame::receive(&connection)).await?;
-    let Some(answer) = answer.context("the testnet's supervisor broke off")? else {
+    let Some(answer) = answer.context("the connection to the testnet's supervisor was lost")? else {
         bail!("the testnet's supervisor went away");
     };
     match serde_json::from_slice(&answer.bytes).context("a malformed answer")? {

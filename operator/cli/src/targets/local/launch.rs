@@ -94,7 +94,7 @@ pub async fn resume(name: &str) -> Result<Start> {
     let (lock, contents) = unused_directory(&dir).await?;
     if contents != Contents::Kept {
         return Err(
-            Usage(format!("no data of a testnet `{name}` is kept: `netsplit up` makes a testnet")).into()
+            Usage(format!("there is no stopped testnet `{name}`: `netsplit up` creates a testnet")).into()
         );
     }
     let testnet = kept_spec(&dir)?;
@@ -121,7 +121,11 @@ async fn unused_directory(dir: &TestnetDir) -> Result<(DirectoryLock, Contents)>
             bail!(runs_already("netsplit", &dir.name));
         }
         if Instant::now() >= deadline {
-            bail!("testnet `{}` has ended, but the command that started it goes on: end that one", dir.name);
+            bail!(
+                "testnet `{}` has stopped, but the command that started it is still running: stop that \
+                 command",
+                dir.name
+            );
         }
         // A failed testnet lingers so that its error can be read. Stop it instead of waiting.
         down::end(dir).await?;
@@ -135,7 +139,7 @@ pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
     let read = std::fs::read(&file).map_err(|error| paths::not_ours(&file, error))?;
     Testnet::from_stored(&read).with_context(|| {
         format!(
-            "{} is malformed: `netsplit up --fresh` deletes the data beside it and begins anew",
+            "{} is malformed: `netsplit up --fresh` deletes the testnet's data and starts a new chain",
             file.display()
         )
     })
@@ -237,7 +241,7 @@ pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
 /// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of
 /// supervisors, which would otherwise remain as zombies.
 fn spawn(dir: &TestnetDir) -> Result<Child> {
-    let exe = std::env::current_exe().context("cannot tell where netsplit itself is")?;
+    let exe = std::env::current_exe().context("cannot find netsplit's own executable")?;
     let log = File::create(dir.log_file())
         .with_context(|| format!("cannot create {}", dir.log_file().display()))?;
     let errors = log.try_clone().context("cannot share the supervisor's log")?;

@@ -281,7 +281,8 @@ impl Handle for Supervised {
         let obstacles = differences.iter().filter(|difference| difference.takes != Takes::Nothing);
         let obstacles = changes::list(obstacles);
         let text = format!(
-            "testnet `{name}` is running, and these differences of {file} cannot be applied meanwhile: {obstacles}. {remedy}"
+            "testnet `{name}` is running, and these changes in {file} cannot be applied while it \
+             runs: {obstacles}. {remedy}"
         );
         Err(Usage(text).into())
     }

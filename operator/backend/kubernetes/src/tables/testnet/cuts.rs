@@ -90,7 +90,7 @@ impl TestnetState {
         // An agent has at most all nodes as sources of every cut.
         if requests.len() * self.nodes.len() > MAX_ADDRESSES {
             return Err(BackendError::Invalid(format!(
-                "{} cuts over {} nodes are more than an agent can hold",
+                "{} cuts over {} nodes exceed the number of addresses that an agent supports",
                 requests.len(),
                 self.nodes.len()
             )));

@@ -188,7 +188,7 @@ impl TestnetState {
             if before.of(node).is_some() {
                 continue;
             }
-            let cannot = |why: &str| Err(BackendError::Failed(format!("{node} cannot be held: {why}")));
+            let cannot = |why: &str| Err(BackendError::Failed(format!("{node} cannot be suspended: {why}")));
             let Some(agent) = known.agent.as_ref().filter(|agent| agent.stream.is_some()) else {
                 return cannot("its link agent is not connected");
             };
@@ -237,7 +237,7 @@ impl TestnetState {
             .as_mut()
             .filter(|suspensions| suspensions.lease.is_expired(now) && !suspensions.wanted.is_empty())?;
         let names: Vec<String> = std::mem::take(&mut suspensions.wanted).into_keys().collect();
-        Some(format!("the hold of {}", names.join(", ")))
+        Some(format!("the suspension of {}", names.join(", ")))
     }
 
     /// Returns what the shim of each node reports.

@@ -24,7 +24,7 @@ pub(crate) fn read_suspension(message: &wire::NodeHold) -> Result<(ProcessFault,
         What::Failed => ProcessFault::Failed,
         What::Ended => ProcessFault::Ended,
         What::Killed => ProcessFault::Killed,
-        What::Unknown => return Err(WireError(format!("an unknown hold {}", message.what))),
+        What::Unknown => return Err(WireError(format!("an unknown suspension {}", message.what))),
     };
     Ok((fault, Duration::from_millis(message.lease_ms)))
 }
@@ -101,6 +101,9 @@ mod tests {
         };
         assert_eq!(read_status(&status(&first)), Ok(first));
         let newer = wire::NodeHold { what: 9, lease_ms: 1 };
-        assert_eq!(read_suspension(&newer).unwrap_err().to_string(), "the message has an unknown hold 9");
+        assert_eq!(
+            read_suspension(&newer).unwrap_err().to_string(),
+            "the message has an unknown suspension 9"
+        );
     }
 }

@@ -131,7 +131,7 @@ impl Comparison {
     fn check(&self) -> Check {
         if !self.missing_fields.is_empty() {
             let detail = format!(
-                "they lack {}, which the cluster would drop",
+                "they are missing {}, which the cluster would drop",
                 netsplit_backend::first_few(&self.missing_fields, NAMED)
             );
             return check(NAME, CheckStatus::Fail, detail, APPLY.to_owned());
@@ -205,7 +205,8 @@ mod tests {
         remove(&mut document, "Testnet/properties/spec", "consensus");
         remove(&mut document, "Testnet/properties/status", "phase");
         remove(&mut document, "Experiment/properties/spec/properties/faults/items", "disk");
-        let named = "they lack Testnet.spec.consensus, Testnet.status.phase, Experiment.spec.faults[].disk";
+        let named =
+            "they are missing Testnet.spec.consensus, Testnet.status.phase, Experiment.spec.faults[].disk";
         assert_eq!(compared(&document).check().detail, format!("{named}, which the cluster would drop"));
         remove(&mut document, "Experiment", "status");
         let detail = format!("{named} and 1 more, which the cluster would drop");

@@ -52,7 +52,7 @@ pub async fn examine(cluster: &Cluster) -> Check {
     let all = echo::list(&echo::ports());
     match find(cluster).await {
         Ok(Found::OneMachine) => {
-            check(NAME, CheckStatus::Ok, "only one takes pods".to_owned(), String::new())
+            check(NAME, CheckStatus::Ok, "only one can run pods".to_owned(), String::new())
         }
         Ok(Found::Passes { way }) => {
             check(NAME, CheckStatus::Ok, format!("UDP passes {way} on ports {all}"), String::new())
@@ -63,7 +63,7 @@ pub async fn examine(cluster: &Cluster) -> Check {
         }
         Err(error) => {
             let fix = format!("check that it passes between pods on ports {all}");
-            check(NAME, CheckStatus::Warn, format!("UDP between them was not tried ({error:#})"), fix)
+            check(NAME, CheckStatus::Warn, format!("UDP between them was not tested ({error:#})"), fix)
         }
     }
 }
@@ -123,7 +123,7 @@ impl Trial<'_> {
                 bail!("{}", trouble.message);
             }
             if let Some(why) = unschedulable(&pod) {
-                bail!("no machine takes a pod: {why}");
+                bail!("a pod cannot be scheduled: {why}");
             }
             if let Some(end) = end(&pod) {
                 bail!("{}", unexpected(end));
@@ -212,7 +212,7 @@ fn read(echoing: &Pod, asking: &Pod) -> Result<Found> {
 
 fn unexpected(end: &ContainerStateTerminated) -> String {
     let said = end.message.as_deref().and_then(|log| log.lines().next()).unwrap_or_default();
-    format!("a pod with the operator's image, which may be older, ended with code {}: {said}", end.exit_code)
+    format!("a pod with the operator's image, which may be older, exited with code {}: {said}", end.exit_code)
 }
 
 fn phase(pod: &Pod) -> Option<&str> {

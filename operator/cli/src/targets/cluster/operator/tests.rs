@@ -85,7 +85,7 @@ async fn the_namespace_that_has_an_operator_is_named() {
     else {
         panic!("no operator looks after this namespace")
     };
-    assert_eq!(problem.what, "no operator looks after namespace default, but one does after netsplit");
+    assert_eq!(problem.what, "no operator manages namespace default, but one manages netsplit");
     assert!(problem.fix.starts_with("use `--namespace netsplit`"), "{problem}");
 }
 

@@ -158,14 +158,14 @@ fn nodes_without_a_process_or_a_shim_are_refused() {
         error.to_string()
     };
     assert_eq!(refused("z"), "no node is called \"z\"");
-    assert!(refused("a").starts_with("a cannot be held: it has no shim"), "{}", refused("a"));
+    assert!(refused("a").starts_with("a cannot be suspended: it has no shim"), "{}", refused("a"));
     report(&mut state, ("a", 1), Some(&Status { state: State::Starting, pid: None, ..runs() }), now);
     report(&mut state, ("b", 2), Some(&runs()), now);
     state.leave("b", 2);
     let mut refused =
         |node: &str| state.set_nodes(wanted(&[(node, ProcessFault::Killed)]), now).unwrap_err().to_string();
     assert_eq!(refused("a"), "a has no running process");
-    assert_eq!(refused("b"), "b cannot be held: its link agent is not connected");
+    assert_eq!(refused("b"), "b cannot be suspended: its link agent is not connected");
     let short = (vec![suspension("a", ProcessFault::Killed)], Duration::from_millis(1));
     assert!(
         state.set_nodes(short, now).unwrap_err().to_string().starts_with("a lease of 1ms is not between")
@@ -188,7 +188,7 @@ fn suspensions_are_renewed_and_expire_with_their_lease() {
     assert_eq!(observed_suspension(&mut state, "a", over), None);
     assert_eq!(sent_suspension(&tables[0]), None);
     state.set_nodes(wanted(&[("b", ProcessFault::Paused)]), over).unwrap();
-    assert_eq!(state.renew(over + LEASE), ["the hold of b"]);
+    assert_eq!(state.renew(over + LEASE), ["the suspension of b"]);
     assert!(state.renew(over + LEASE).is_empty(), "it is reported once");
 }
 
