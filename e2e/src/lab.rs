@@ -183,6 +183,11 @@ impl Lab {
         self.root.path().join("work")
     }
 
+    /// Returns the namespace that commands target, or `None` on one machine.
+    pub fn namespace(&self) -> Option<&str> {
+        self.on.as_ref().map(|(_, namespace)| namespace.as_str())
+    }
+
     /// Writes a file into the working directory; returns its name.
     pub fn write(&self, name: &str, text: &str) -> String {
         fs::write(self.work().join(name), text)

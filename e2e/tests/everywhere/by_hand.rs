@@ -15,10 +15,10 @@ const SIDES: [&str; 2] = ["validator-0,validator-1,full-0", "validator-2,validat
 pub fn is_brought_up_once(place: &impl Place) -> Status {
     let lab = place.lab();
     let ended = lab.run(&["status"]);
-    assert!(
-        ended.code == Some(exit::USAGE) && ended.stderr.contains("start one with `netsplit up"),
-        "{ended:#?}"
-    );
+    // On a cluster, the suggested command has to name the cluster too.
+    let options = lab.namespace().map(|namespace| format!(" --on kubernetes --namespace {namespace}"));
+    let hint = format!("start one with `netsplit{} up", options.unwrap_or_default());
+    assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains(&hint), "{ended:#?}");
     let testnet = Testnet { full: 1, ..Testnet::new("hand") }.yaml();
     let file = lab.write("hand.yaml", &testnet.edited("  topology:", "  storage: 64Mi\n  topology:"));
     let up = lab.ok(&["up", "-f", &file, "--detach"]);

@@ -63,7 +63,7 @@ async fn with_given_file(
     if let Some(given) = given {
         return changed(target, found, &given.file, &given.testnet).await;
     }
-    note_file_beside(request, &found).await?;
+    note_file_beside(target, request, &found).await?;
     Ok(Some(found))
 }
 
@@ -79,7 +79,7 @@ pub async fn for_dry_run(target: &dyn Target, request: &Request) -> Result<Optio
     }
     request.ensure_overrides_used(None)?;
     eprintln!("testnet {} is running, so its current spec is used", found.name());
-    note_file_beside(request, &found).await?;
+    note_file_beside(target, request, &found).await?;
     found.handle.current_spec().await.map(Some)
 }
 
@@ -90,16 +90,17 @@ pub async fn started_by_user(target: &dyn Target, name: &str) -> Result<Option<F
 
 /// Prints how a sibling file's definition of the testnet differs from the running testnet. The differences
 /// are not applied, because the user did not name that file and there may be several.
-async fn note_file_beside(request: &Request, found: &Found) -> Result<()> {
+async fn note_file_beside(target: &dyn Target, request: &Request, found: &Found) -> Result<()> {
     match documents::beside(&request.path, found.name(), &request.overrides) {
         Ok(None) => {}
         Ok(Some((path, other))) => {
             let differences = changes::between(&found.handle.current_spec().await?, &other);
             if !differences.is_empty() {
                 eprintln!(
-                    "note: {0} differs from the running testnet: {1}; `netsplit up -f {0}` applies it",
+                    "note: {0} differs from the running testnet: {1}; `{2} up -f {0}` applies it",
                     path.display(),
-                    changes::list(&differences)
+                    changes::list(&differences),
+                    target.command()
                 );
             }
         }

@@ -79,7 +79,7 @@ async fn add(
     }
     match lasts {
         Some(_) => println!("heals by itself in {} s", for_ms.div_ceil(1000)),
-        None => println!("lasts until `netsplit heal`"),
+        None => println!("lasts until `{} heal`", target.command()),
     }
     Ok(())
 }

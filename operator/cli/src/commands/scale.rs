@@ -24,8 +24,9 @@ pub fn parse(text: &str) -> Result<(String, u32), &'static str> {
 pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     let (found, began) = (targets::find(target, args.testnet.testnet.as_deref()).await?, Instant::now());
     let (name, current) = (found.name(), found.handle.current_spec().await?);
-    let wanted = with_counts(current.clone(), &args.counts)?;
-    ensure_idle(&found)?;
+    let netsplit = target.command();
+    let wanted = with_counts(current.clone(), &args.counts, &netsplit)?;
+    ensure_idle(&found, &netsplit)?;
 
     let (plan, spinner) = (plan_testnet(&wanted), start::spinner());
     let height = found.state.nodes.iter().map(|node| node.final_height).max().unwrap_or(0);
@@ -52,7 +53,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     spinner.finish_and_clear();
     let Ok(scaled) = scaled else {
         bail!(
-            "after {} s {}; scaling continues, see `netsplit status -t {name}`\n{}",
+            "after {} s {}; scaling continues, see `{netsplit} status -t {name}`\n{}",
             timeout.as_secs(),
             spinner.message(),
             found.handle.diagnosis().await
@@ -69,7 +70,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     status::run(target, &StatusArgs { name: args.testnet.clone().into(), json: args.json }).await
 }
 
-fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet, Usage> {
+fn with_counts(mut testnet: Testnet, counts: &[(String, u32)], netsplit: &str) -> Result<Testnet, Usage> {
     let names: Vec<String> = testnet.nodes.iter().map(|group| group.name.clone()).collect();
     for (name, count) in counts {
         let group = testnet.nodes.iter_mut().find(|group| group.name == *name);
@@ -79,7 +80,7 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
         if group.role == Role::Validator && group.count != *count {
             return Err(Usage(format!(
                 "the genesis names the validators of `{name}`, so the group cannot be scaled: edit the \
-                 file and run `netsplit up --fresh`, which deletes its data and starts a new chain"
+                 file and run `{netsplit} up --fresh`, which deletes its data and starts a new chain"
             )));
         }
         group.count = *count;
@@ -90,14 +91,14 @@ fn with_counts(mut testnet: Testnet, counts: &[(String, u32)]) -> Result<Testnet
 
 /// Fails while an experiment or a fault is active. A new node would be on no side of a partition, and would
 /// therefore bridge it.
-fn ensure_idle(found: &Found) -> Result<(), Usage> {
+fn ensure_idle(found: &Found, netsplit: &str) -> Result<(), Usage> {
     let name = found.name();
     if found.belongs_to_run || !found.state.experiment.is_empty() {
         return Err(Usage(format!("an experiment runs on testnet `{name}`: scale it afterwards")));
     }
     if let Some(fault) = found.state.faults.first() {
         return Err(Usage(format!(
-            "a fault is active ({}): run `netsplit heal -t {name}` first",
+            "a fault is active ({}): run `{netsplit} heal -t {name}` first",
             fault.description
         )));
     }

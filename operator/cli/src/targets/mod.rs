@@ -317,7 +317,10 @@ pub async fn find(target: &dyn Target, name: Option<&str>) -> Result<Found> {
         1 => return Ok(all.remove(0)),
         0 => match target.stopped().await?.as_slice() {
             [] => {
-                format!("no testnet runs {place}: start one with `netsplit up -f quickstart.yaml --detach`")
+                format!(
+                    "no testnet runs {place}: start one with `{} up -f quickstart.yaml --detach`",
+                    target.command()
+                )
             }
             stopped => format!(
                 "no testnet runs {place}: resume a stopped one with `netsplit start NAME`; {}",
