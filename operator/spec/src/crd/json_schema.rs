@@ -32,7 +32,7 @@ pub fn json_schema() -> Value {
     experiment["anyOf"] = json!([{ "required": ["faults"] }, { "required": ["expect"] }]);
     let expectation = &mut experiment["properties"]["expect"]["items"];
     expectation["type"] = json!(["object", "string"]);
-    expectation["pattern"] = json!("^(agreement|validity|progress)$");
+    expectation["pattern"] = json!("^(agreement|validity|progress|durability)$");
 
     let spec_of = |kind: &str, spec: Value| {
         json!({
