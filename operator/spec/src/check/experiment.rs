@@ -205,7 +205,8 @@ pub(super) fn bounded(
 ) {
     let Some(value) = value else { return };
     if value < least {
-        let why = if least == LASTS.0 { ", since a shorter fault cannot be proven" } else { "" };
+        let is_length_of_fault = path.rsplit('.').next() == Some("for");
+        let why = if is_length_of_fault { ", since a shorter fault cannot be proven" } else { "" };
         let message = format!(
             "{} is too short: the minimum is {}{why}",
             format_duration(value),
