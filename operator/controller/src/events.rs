@@ -32,8 +32,9 @@ impl Events {
     }
 
     /// Publishes an event. A failure is logged, and otherwise ignored.
-    pub async fn publish(&self, object: &ObjectReference, type_: EventType, reason: &str, note: String) {
-        let note = if note.len() > 1_000 { note.chars().take(900).collect() } else { note };
+    pub async fn publish(&self, object: &ObjectReference, type_: EventType, reason: &str, mut note: String) {
+        // The API server refuses a note of more than 1,024 bytes.
+        note.truncate(note.floor_char_boundary(1_000));
         let recorder = self.recorder(&note);
         let event = Event {
             type_,
