@@ -85,8 +85,11 @@ fn replaced(began: &ByNode, now: &ByNode) -> Option<String> {
         .map(|(node, _)| node.as_str())
         .collect();
     let (first, others) = gone.split_first()?;
-    let others =
-        if others.is_empty() { String::new() } else { format!(" and of {} other nodes", others.len()) };
+    let others = match others {
+        [] => String::new(),
+        [other] => format!(" and of {other}"),
+        _ => format!(" and of {} other nodes", others.len()),
+    };
     Some(format!(
         "the pod of {first}{others} was replaced during the run, and not by a fault: the new pod may have \
          lost its data or belong to another chain"
