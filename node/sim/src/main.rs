@@ -1,4 +1,7 @@
-//! `netsplit-sim SEEDS [--from N] [--mutation NAME]`: runs seeds, prints the results, fails if a seed did.
+//! The command line of the simulator: `netsplit-sim SEEDS [--from N] [--mutation NAME]`.
+//!
+//! It simulates one scenario for each seed and prints a summary. If a scenario fails, it shrinks the first
+//! failing one and exits with an error.
 
 use std::time::Instant;
 
@@ -9,20 +12,24 @@ use netsplit_sim::{Consensus, Mutation, Outcome, SECOND, Scenario, run_many, shr
 #[derive(Debug, Parser)]
 #[command(about = "Runs the consensus simulator over a range of seeds")]
 struct Arguments {
-    /// How many seeds.
+    /// The number of consecutive seeds to run. Each seed determines one random scenario.
     #[arg(default_value_t = 100)]
     seeds: u64,
-    /// The first seed.
+    /// The first seed to run.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    /// The consensus algorithm that the simulated nodes run.
     #[arg(long, default_value = "bft")]
     consensus: Consensus,
-    /// A defect to inject: no-fsync, no-certificate-check, no-replay or no-reexchange.
+    /// Inject a deliberate defect, to check that the simulator detects it: no-fsync, no-certificate-check,
+    /// no-replay or no-reexchange.
     #[arg(long, value_parser = mutation)]
     mutation: Option<Mutation>,
-    /// Run each seed once only, without the comparison of traces.
+    /// Run each seed only once. By default, each seed runs twice, and fails if the events of the two runs
+    /// differ.
     #[arg(long)]
     once: bool,
+    /// The number of threads that run seeds in parallel.
     #[arg(long, default_value_t = 2)]
     threads: usize,
 }

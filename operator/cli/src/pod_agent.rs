@@ -13,41 +13,48 @@ use netsplit_links::{Family, PeerPorts};
 
 use crate::shutdown::{Interrupt, Signal};
 
-/// Rendered into the pod by [`netsplit_backend_kubernetes::render`].
+/// The link agent's arguments, which [`netsplit_backend_kubernetes::render`] writes into the pod's spec.
 #[derive(Clone, Debug, Args)]
 pub struct PodAgentArgs {
-    /// The table server
+    /// The address of the operator's table server, which sends the agent its link tables
     #[arg(long, value_name = "HOST:PORT")]
     tables: String,
-    /// Its certificate authority (PEM)
+    /// The PEM file of the certificate authority with which the table server is verified
     #[arg(long, value_name = "FILE")]
     ca: PathBuf,
-    /// The pod's service account token for it
+    /// The file with the service account token that authenticates this pod to the table server
     #[arg(long, value_name = "FILE")]
     token: PathBuf,
-    /// The nodes' peer port, which during a cut no unknown address reaches
+    /// The port of the nodes' peer protocol. During a cut, addresses that are not in the link table cannot
+    /// reach it
     #[arg(long, value_name = "PORT", default_value_t = PeerPorts::default().peer)]
     peer_port: u16,
-    /// Faults also act on the ports of the built-in node's API
+    /// Apply faults also to the ports that the built-in node uses for its API, metrics and DNS, which are
+    /// otherwise exempt
     #[arg(long)]
     spare_no_port: bool,
-    /// The folder that the node's container mounts, too: its shim is put there
+    /// The directory that is shared with the node's container. The agent copies the shim into it, and
+    /// connects to the shim's socket there
     #[arg(long = "keeper", value_name = "FOLDER")]
     shim: PathBuf,
-    /// The node's admin socket, through which faults such as a clock offset are applied; none if it has none
+    /// The node's admin socket, through which faults such as a clock offset are applied. Omit this option if
+    /// the node has no admin socket
     #[arg(long, value_name = "SOCKET")]
     admin: Option<PathBuf>,
-    /// After this time without a table the node may start
+    /// The lease of faults. If the agent has received no link table this long after it started, it lets the
+    /// node start anyway, because all earlier cuts have expired
     #[arg(long, value_name = "MILLISECONDS")]
     fault_lease_ms: u64,
+    /// The name of this pod
     #[arg(long, env = "POD_NAME", value_name = "NAME")]
     pod: String,
+    /// The Kubernetes UID of this pod
     #[arg(long, env = "POD_UID", value_name = "UID")]
     uid: String,
-    /// All addresses of the pod
+    /// All IP addresses of this pod, separated by commas
     #[arg(long, env = "POD_IPS", value_name = "ADDRESSES", value_delimiter = ',')]
     addresses: Vec<IpAddr>,
-    /// The family of those that the testnet uses
+    /// The IP family that the testnet uses. The agent chooses the pod's address of this family
     #[arg(long, value_name = "IPv4|IPv6", value_parser = parse_family)]
     ip_family: Family,
 }
