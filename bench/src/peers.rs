@@ -30,6 +30,8 @@ fn up(harness: &Harness, nodes: usize) -> Result<Testnet<'_>> {
     harness.up_with(VALIDATORS, nodes - VALIDATORS, "500ms", "discovery: {outbound: 4}")
 }
 
+/// Measures the time from starting the testnet until every node has a final block. `limit` is the goal in
+/// seconds.
 fn start(harness: &Harness, nodes: usize, limit: f64) -> Row {
     let row =
         Row::new(&format!("{nodes} nodes from one seed to a final block on all"), "s", Goal::AtMost, limit);

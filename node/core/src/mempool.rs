@@ -19,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::ledger::Account;
 use crate::{Address, DecodeError, Hash, Height, SignedTransaction, TransactionBody};
 
-/// The number of transactions that may fail to fit into a block's remaining space before the block counts as
-/// full.
+/// [`Mempool::take`] considers a block full once it has skipped this many transactions that were too large
+/// for the remaining space.
 const MISFITS: usize = 32;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,7 +95,8 @@ struct Entry {
 
 #[derive(Debug, Default)]
 struct Sender {
-    /// The account's latest known nonce; lower ones were applied.
+    /// The account's next nonce, as far as the pool knows. Transactions with lower nonces have already been
+    /// applied.
     floor: u64,
     waiting: BTreeMap<u64, Entry>,
     /// The total cost of the transactions in `waiting`.
@@ -176,8 +177,8 @@ impl Mempool {
         self.ids.get(id).is_some_and(|held| held.signature == transaction.signature)
     }
 
-    /// Returns the next nonce that `sender` should use, which is the one after its ready transactions, given
-    /// its account's nonce.
+    /// Returns the next nonce that `sender` should use. This is the first nonce, starting at `account_nonce`,
+    /// that none of the sender's transactions in the pool has.
     pub fn next_nonce(&self, sender: &Address, account_nonce: u64) -> u64 {
         let mut next = account_nonce;
         if let Some(sender) = self.senders.get(sender) {
@@ -195,7 +196,7 @@ impl Mempool {
     /// cheap, so run it before verifying the signature. `account` is the signer's account as of the last
     /// decided block.
     pub fn precheck(&self, transaction: &SignedTransaction, account: &Account) -> Result<(), Refusal> {
-        self.admit(&transaction.id(), transaction, account).map(|_| ())
+        self.check_admission(&transaction.id(), transaction, account).map(|_| ())
     }
 
     /// Inserts a transaction whose signature was verified, and returns its id. `height` is the last decided
@@ -207,7 +208,7 @@ impl Mempool {
         height: Height,
     ) -> Result<Hash, Refusal> {
         let id = transaction.id();
-        let body = self.admit(&id, &transaction, account)?;
+        let body = self.check_admission(&id, &transaction, account)?;
         let signer = transaction.signer;
         let size = transaction.encoded_len();
         let cost = body.cost();
@@ -275,19 +276,19 @@ impl Mempool {
         }
     }
 
-    /// Drops one transaction, for example because it does not apply any more. Later ones of its sender
-    /// wait for a replacement.
+    /// Drops one transaction, for example because it can no longer be executed. The sender's later
+    /// transactions stay in the pool, and wait until another transaction fills the gap in the nonces.
     pub fn remove(&mut self, transaction: &SignedTransaction) {
         if !self.contains(&transaction.id()) {
             return;
         }
         if let Ok(body) = transaction.decode_body() {
             self.remove_entry(&transaction.signer, body.nonce);
-            self.settle(&transaction.signer, false);
+            self.update_line(&transaction.signer, false);
         }
     }
 
-    fn admit(
+    fn check_admission(
         &self,
         id: &Hash,
         transaction: &SignedTransaction,
@@ -343,7 +344,7 @@ impl Mempool {
             && arrived < oldest
         {
             self.remove_entry(&sender, nonce);
-            self.settle(&sender, false);
+            self.update_line(&sender, false);
         }
     }
 
@@ -356,15 +357,15 @@ impl Mempool {
         {
             self.remove_entry(address, nonce);
         }
-        self.settle(address, served);
+        self.update_line(address, served);
     }
 
     fn lowest_nonce(&self, address: &Address) -> Option<u64> {
         self.senders.get(address)?.waiting.first_key_value().map(|(nonce, _)| *nonce)
     }
 
-    /// Removes one transaction. This is the only place where that happens. The caller must call `settle` for
-    /// the sender afterwards.
+    /// Removes one transaction. This is the only place where that happens. The caller must call `update_line`
+    /// for the sender afterwards.
     fn remove_entry(&mut self, address: &Address, nonce: u64) {
         let Some(sender) = self.senders.get_mut(address) else { return };
         let Some(entry) = sender.waiting.remove(&nonce) else { return };
@@ -376,7 +377,7 @@ impl Mempool {
 
     /// Updates a sender's place in the line. A ready sender joins the line, or moves to its end if it was
     /// just `served`. Any other sender leaves the line, and a sender without transactions is dropped.
-    fn settle(&mut self, address: &Address, served: bool) {
+    fn update_line(&mut self, address: &Address, served: bool) {
         let Some(sender) = self.senders.get_mut(address) else { return };
         let ready = sender.waiting.contains_key(&sender.floor);
         if (served || !ready)

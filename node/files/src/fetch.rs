@@ -15,8 +15,8 @@ use crate::{Body, FileError, Host, Swarm};
 /// The time after which a piece is also requested from other peers, so that a slow peer does not delay the
 /// end of a download.
 const LATE: Duration = Duration::from_secs(2);
-const LOST: Duration = Duration::from_secs(30);
-const AFTER_DECLINE: Duration = Duration::from_millis(100);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const BACKOFF_PER_DECLINE: Duration = Duration::from_millis(100);
 
 /// The state of the requests to one peer.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(crate) struct Source {
     /// The open requests by file and piece, each with the time at which it was sent.
     open: BTreeMap<(Hash, u32), Duration>,
     window: Window,
-    rests_until: Duration,
+    backoff_until: Duration,
     /// The number of consecutive requests that the peer has declined.
     declines: u32,
 }
@@ -34,9 +34,9 @@ impl<H: Host> Swarm<H> {
         let now = self.host.now();
         loop {
             let source = self.sources.entry(peer).or_default();
-            source.open.retain(|_, asked| now < *asked + LOST);
+            source.open.retain(|_, asked| now < *asked + REQUEST_TIMEOUT);
             if source.open.len() >= source.window.size()
-                || now < source.rests_until
+                || now < source.backoff_until
                 || !self.download.allows(now)
             {
                 return;
@@ -64,12 +64,14 @@ impl<H: Host> Swarm<H> {
         let source = self.sources.entry(from).or_default();
         if source.open.remove(&request).is_some() {
             source.declines = (source.declines + 1).min(5);
-            (source.window, source.rests_until) =
-                (Window::default(), self.host.now() + AFTER_DECLINE * source.declines);
+            (source.window, source.backoff_until) =
+                (Window::default(), self.host.now() + BACKOFF_PER_DECLINE * source.declines);
             self.download.refund();
         }
     }
 
+    /// Handles a piece that a peer has sent. `proven` contains the hashes that prove the piece, followed by
+    /// its bytes. A peer that sends an invalid piece is dropped and blamed.
     pub(crate) fn take(
         &mut self,
         from: PublicKey,

@@ -99,8 +99,8 @@ impl<H: Host> Swarm<H> {
 
     fn requested(&mut self, from: PublicKey, id: Hash, piece: u32) -> Result<(), FileError> {
         let now = self.host.now();
-        // Decline a piece that is already queued. Scarce bandwidth is better spent on another piece, because
-        // this one will soon be available from the peer that receives it.
+        // Decline a piece that is already queued for upload to any peer. That peer will soon be able to pass
+        // the piece on, so this node's limited bandwidth is better spent on another piece.
         let is_queued = self.granted.iter().any(|&(_, of, queued)| (of, queued) == (id, piece));
         if !is_queued
             && self.granted.iter().filter(|(to, ..)| *to == from).count() < MAX_WINDOW

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use netsplit_core::{Hash, SignedTransaction};
 
 const VERSION: u8 = 1;
-/// The maximum number of ids in one message, which take 128 KiB.
+/// The maximum number of ids in one message. That many ids take 128 KiB.
 pub(crate) const MAX_IDS: usize = 4096;
 /// The size at which a frame of transactions is full. The largest transaction still fits into a frame of its
 /// own.
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn every_message_survives_and_is_read_strictly() {
+    fn messages_round_trip_and_malformed_frames_are_refused() {
         let ids = [Hash::of(Domain::Seed, b"a"), Hash::of(Domain::Seed, b"b")];
         for bytes in [announce(&ids), want(&ids), transactions(&[transaction(10), transaction(0)]).remove(0)]
         {

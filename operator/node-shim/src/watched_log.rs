@@ -42,7 +42,8 @@ impl End {
         Ok(Self { size, last_bytes: bytes_before(file, size)?, modified: metadata.modified()? })
     }
 
-    /// Returns whether the file still has these bytes at the same offset, so that it can only have grown.
+    /// Returns whether `last_bytes` are still at the same offset in the file. If they are, the file is
+    /// assumed not to have been emptied.
     fn is_kept_in(&self, file: &File) -> bool {
         bytes_before(file, self.size).is_ok_and(|bytes| bytes == self.last_bytes)
     }
@@ -67,8 +68,8 @@ impl WatchedLog {
         let now = self.file.metadata().and_then(|metadata| End::of(&self.file, &metadata));
         self.was_emptied |= !self.last_seen.is_kept_in(&self.file);
         match now {
-            // Keep the earlier modification time, so that `read` notices output that was written and then
-            // removed.
+            // The file is empty, so keep the earlier `last_seen`. If the modification time has changed since
+            // then, `is_intact` concludes that output was written and then removed.
             Ok(End { size: 0, .. }) => {}
             Ok(now) => self.last_seen = now,
             Err(_) => self.was_emptied = true,

@@ -1,5 +1,5 @@
-//! Transactions. The body travels as bytes, and what is hashed and signed is those bytes, so no re-encoding
-//! can change an id.
+//! Transactions. A transaction keeps its body as the bytes that the sender encoded. The id and the signature
+//! are computed from those bytes, so encoding the transaction again cannot change its id.
 
 use std::io;
 use std::sync::OnceLock;
@@ -18,7 +18,8 @@ use crate::sign_bytes;
 /// Limit on the encoded form of one signed transaction, in bytes; it fits one frame of the peer protocol.
 pub const MAX_TRANSACTION_BYTES: usize = 128 * 1024;
 
-/// A transaction as it is sent, stored and counted. Nothing is checked by constructing one.
+/// A transaction in the form in which it is sent and stored. Constructing one checks neither its body nor its
+/// signature.
 #[derive(Clone, Debug, Eq)]
 pub struct SignedTransaction {
     /// The borsh encoding of a [`TransactionBody`], as the sender made it.
@@ -79,8 +80,9 @@ impl TransactionBody {
         if matches!(self.action, Action::Operation(_)) { self.gas_limit.min(MAX_FUEL) } else { 0 }
     }
 
-    /// Returns the balance that the signer needs: the fee, plus the amount or the price of the maximum fuel.
-    /// The type is wider than a balance, so the sum cannot overflow.
+    /// Returns the balance that the signer needs. For a transfer or a bond, this is the fee plus the amount.
+    /// For any other action, it is the fee plus the price of the [maximum fuel](Self::fuel). The type is
+    /// wider than a balance, so the sum cannot overflow.
     pub fn cost(&self) -> u128 {
         let amount = match self.action {
             Action::Transfer { amount, .. } | Action::Stake { action: StakeAction::Bond { amount }, .. } => {
@@ -124,7 +126,7 @@ impl SignedTransaction {
         *self.id.get_or_init(|| id_of(&self.body, &self.signer))
     }
 
-    /// Reads the body strictly.
+    /// Decodes the body. Fails if it is malformed or has trailing bytes.
     pub fn decode_body(&self) -> Result<TransactionBody, DecodeError> {
         decode("transaction body", &self.body)
     }

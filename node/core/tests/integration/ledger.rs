@@ -85,7 +85,7 @@ fn run<V: StateView>(
 }
 
 #[test]
-fn signer_receiver_and_proposer_may_be_one() {
+fn signer_receiver_and_proposer_may_be_the_same_account() {
     // Each case maps (signer, receiver, proposer) to the balances of accounts 0, 1 and 2 after account 1 has
     // paid 10 and a fee of 3.
     let cases = [
@@ -124,7 +124,7 @@ fn a_transaction_that_does_not_apply_changes_nothing() {
         assert_eq!(run(&mut state, 0, signer, &body), Err(expected));
         assert_eq!(state.diff(), &before);
     }
-    // The whole balance can be spent; then the nonce is used.
+    // An account can spend its whole balance. Afterwards, that transaction's nonce cannot be used again.
     run(&mut state, 0, 1, &body(0, 1, 2, 999)).unwrap();
     assert_eq!(
         run(&mut state, 0, 1, &body(0, 0, 2, 0)),
@@ -134,7 +134,7 @@ fn a_transaction_that_does_not_apply_changes_nothing() {
 
 #[test]
 fn an_overflow_in_the_last_step_undoes_the_first() {
-    // No genesis allows this balance; the ledger does not depend on that.
+    // A valid genesis cannot lead to this balance, but the ledger must detect the overflow anyway.
     let rich = Account { balance: u64::MAX, nonce: 0 };
     let mut diff = start();
     diff.set(netsplit_core::ledger::account_key(&address(0)), Some(netsplit_core::encode(&rich)));
@@ -144,7 +144,7 @@ fn an_overflow_in_the_last_step_undoes_the_first() {
 }
 
 #[test]
-fn a_free_transaction_leaves_no_account_of_its_proposer() {
+fn a_transfer_without_fee_or_amount_creates_no_account() {
     let mut state = Overlay::with_diff(EmptyState, start());
     let accounts = state.diff().len();
     run(&mut state, 9, 1, &body(0, 0, 8, 0)).unwrap();

@@ -137,7 +137,7 @@ impl World {
 }
 
 #[test]
-fn a_file_of_any_size_is_carried_along_a_line_and_then_dropped_there() {
+fn intermediate_nodes_relay_a_file_of_any_size_and_then_delete_their_copies() {
     for size in [0, 1, PIECE, PIECE + 1, 3 * PIECE - 1] {
         let mut world = World::new(5, 1, size);
         assert!(world.download(4..5) < 2.0);
@@ -156,14 +156,14 @@ fn peers_upload_while_they_download_and_leechers_get_little() {
         }
     };
     (8..11).for_each(|leecher| drop(world.fetch(leecher)));
-    let beside = world.download(1..8);
+    let with_leechers = world.download(1..8);
     let leeched = (8..11).map(|leecher| world.fetch(leecher).bytes / PIECE_BYTES).sum::<u64>() / 3;
-    println!("{alone} s alone, {beside} s beside leechers, which have {leeched} of 240 pieces");
-    assert!((5.8..8.0).contains(&alone) && alone / beside > 0.9 && (10..72).contains(&leeched));
+    println!("{alone} s alone, {with_leechers} s beside leechers, which have {leeched} of 240 pieces");
+    assert!((5.8..8.0).contains(&alone) && alone / with_leechers > 0.9 && (10..72).contains(&leeched));
 }
 
 #[test]
-fn a_peer_with_wrong_bytes_or_a_wrong_size_is_dropped_and_a_silent_one_passed_over() {
+fn a_peer_that_sends_wrong_bytes_or_a_wrong_size_is_blamed_and_a_silent_peer_is_skipped() {
     let mut world = World::new(6, 6, 20 * PIECE);
     world.cheat = |node, body| match (node, &mut *body) {
         (0, Body::Piece { size, .. }) => *size = 0,

@@ -51,7 +51,8 @@ pub struct Applied {
 /// Applies the objects by server-side apply as the field manager `netsplit`, which takes over the fields of
 /// other managers. It also deletes groups that are no longer rendered. It is safe to repeat.
 ///
-/// If one of the names belongs to another owner's object, this fails with an error that names the object.
+/// If an object with one of these names already exists and does not belong to the testnet, this fails with an
+/// error that names the object.
 pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, BackendError> {
     let Some(namespace) = objects.service.namespace() else {
         return Err(BackendError::Invalid("the objects of a testnet have no namespace".to_owned()));
@@ -103,7 +104,8 @@ fn with_rollout_partition(set: &StatefulSet, waits: bool) -> StatefulSet {
     set
 }
 
-/// Checks whether all pods have the newest template and have been ready, or the set has just been created.
+/// Checks whether the set's rollout is complete, which means that every pod has the newest template and has
+/// become ready. A set that has just been created also counts as settled.
 fn is_settled(set: &StatefulSet) -> bool {
     let status = set.status.clone().unwrap_or_default();
     let Some(observed) = status.observed_generation else { return true };
@@ -180,11 +182,13 @@ where
     delete_matching(api, selector, is_ours).await
 }
 
-/// Deletes the objects of an earlier testnet with the same name. The caller must know that that testnet was
-/// deleted. The cluster does the same, but up to a minute later if the kind `Testnet` was registered only
-/// recently.
+/// Deletes the objects of an earlier testnet with the same name. The caller must have made sure that the
+/// earlier testnet was deleted.
+///
+/// Kubernetes' garbage collector would delete these objects too, but it can take up to a minute if the kind
+/// `Testnet` was registered only recently.
 pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError> {
-    async fn of<K>(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError>
+    async fn delete_kind<K>(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
     {
@@ -194,11 +198,11 @@ pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Resul
         let api = Api::<K>::namespaced(client.clone(), &config.namespace);
         delete_matching(&api, &config.selector(), is_earlier).await.map(drop)
     }
-    of::<StatefulSet>(client, config).await?;
-    of::<PodDisruptionBudget>(client, config).await?;
-    of::<Secret>(client, config).await?;
-    of::<ConfigMap>(client, config).await?;
-    of::<Service>(client, config).await
+    delete_kind::<StatefulSet>(client, config).await?;
+    delete_kind::<PodDisruptionBudget>(client, config).await?;
+    delete_kind::<Secret>(client, config).await?;
+    delete_kind::<ConfigMap>(client, config).await?;
+    delete_kind::<Service>(client, config).await
 }
 
 /// Deletes the objects that match the selector and the predicate. Returns each as `Kind/name`.
@@ -216,14 +220,14 @@ where
     let mut deleted = Vec::new();
     for meta in found.items.into_iter().map(|object| object.metadata).filter(|meta| should_delete(meta)) {
         let (name, uid) = (meta.name.unwrap_or_default(), meta.uid.unwrap_or_default());
-        delete(api, &name, &only(&uid, DeleteParams::background())).await?;
+        delete(api, &name, &with_uid_precondition(&uid, DeleteParams::background())).await?;
         deleted.push(format!("{kind}/{name}"));
     }
     Ok(deleted)
 }
 
 /// Restricts a deletion to the object with this UID.
-fn only(uid: &str, params: DeleteParams) -> DeleteParams {
+fn with_uid_precondition(uid: &str, params: DeleteParams) -> DeleteParams {
     let preconditions = Preconditions { uid: Some(uid.to_owned()), ..Preconditions::default() };
     DeleteParams { preconditions: Some(preconditions), ..params }
 }

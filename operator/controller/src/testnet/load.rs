@@ -14,7 +14,8 @@ use crate::by_hand::{LEASE, Mark};
 /// Runs the load for as long as the future is polled, except during a manual load. The name of the manual
 /// sender is published on `manual_sender`.
 ///
-/// A mark expires one lease after this operator saw it, so that the sender's clock does not matter.
+/// A manual sender announces itself with a [`Mark`] on the Testnet object. The mark expires one [`LEASE`]
+/// after this operator last saw it change, so the sender's clock does not matter.
 pub async fn keep(
     session: Arc<Session>,
     mut facts: watch::Receiver<Facts>,

@@ -1,4 +1,5 @@
-//! Counts, for each kind of wrong verdict, the worlds in which it could occur and those in which it did.
+//! Counts wrong verdicts by kind. For each kind, the tally shows in how many worlds (random scenarios) it
+//! could have occurred, and in how many it did.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -10,7 +11,10 @@ use crate::reference::Mistake;
 const SHOWN: usize = 8;
 
 /// A world whose verdict was compared with the reference.
-#[expect(clippy::struct_excessive_bools, reason = "each says whether one row covers the world")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "the flags independently select the rows that count this world"
+)]
 pub struct Trial {
     pub phase: Phase,
     pub codes: Vec<Reason>,
@@ -35,7 +39,8 @@ impl Trial {
 }
 
 impl Tally {
-    /// Panics on a wrong verdict, and if the worlds ask too little of the judge.
+    /// Panics if a verdict is wrong. Also panics if the worlds are not varied enough, which means that a
+    /// verdict is too rare or that one of `expected_codes` never occurs.
     pub fn assert_right(&self, expected_codes: &[Reason]) {
         use Mistake::{InvalidHidesFailure, InvalidWithoutCause, WrongCode, WrongFailed, WrongPassed};
         let examples = |mistake: Mistake| {
@@ -45,8 +50,8 @@ impl Tally {
         let mistakes = [WrongPassed, WrongFailed, InvalidHidesFailure, InvalidWithoutCause, WrongCode];
         let wrong: Vec<&str> = mistakes.into_iter().flat_map(examples).collect();
         assert!(wrong.is_empty(), "{}: wrong verdicts, such as\n{}", self.title, wrong.join("\n"));
-        // A judge that gives one verdict to all, or worlds that ask for only one, prove nothing. Shares vary more
-        // among few worlds.
+        // The test proves nothing if nearly all worlds get the same verdict, so each verdict must occur in a
+        // minimum share of them. The minimum is lower for a small sample, whose shares vary more.
         let least = self.trials.len() / if self.trials.len() < 1_000 { 20 } else { 10 };
         for phase in [Phase::Passed, Phase::Failed, Phase::Invalid] {
             let count = self.count(|trial| trial.phase == phase);

@@ -5,8 +5,10 @@ use crate::expectations::{Judge, Turn};
 
 impl State {
     /// Returns the checks that the caller has to work on now, as indices into the expectations. From the next
-    /// step on, the caller reports on each of them in [`Observed::checks`](super::Observed::checks). It
-    /// follows logs, and samples the series of `when: always`, even before they are due.
+    /// step on, the caller reports on each of them in [`Observed::checks`](super::Observed::checks).
+    ///
+    /// The caller starts two kinds of checks before they are due: it follows the logs for log checks, and
+    /// samples the metrics of checks with `when: always`.
     pub fn due_checks(&self) -> Vec<usize> {
         let undecided = self.expect.iter().filter(|judge| judge.result.is_none() && self.ending.is_none());
         undecided.filter_map(|judge| judge.check()?.due()).collect()
@@ -19,26 +21,27 @@ impl State {
         due_ms.is_some_and(|due_ms| self.pressure.overload_in(Span::new(due_ms, self.last_step_ms)).is_some())
     }
 
-    /// Returns whether the caller has to keep the run's download going.
+    /// Returns whether a `download` expectation is still undecided, in which case the caller has to keep its
+    /// download running.
     pub fn awaits_download(&self) -> bool {
         self.expect.iter().any(Judge::awaits_download)
     }
 
     /// Makes checks due when their time has come. The checks of the final audit wait until the nodes have
-    /// caught up, or until the run gives up on them.
+    /// caught up, or until the run stops waiting for those nodes.
     pub(super) fn begin_checks(&mut self, now_ms: u64) {
         let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
-        let mut is_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));
+        let mut may_begin_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));
         let record = self.record(now_ms, false);
-        let mut is_next = self.closing.began_ms.is_some()
+        let mut may_audit = self.closing.began_ms.is_some()
             && (record.evidence(&[Need::Blocks]).is_ok() || self.closing.gives_up(&record));
-        is_last &= is_next;
+        may_begin_last &= may_audit;
         self.with_judges(now_ms, false, |judge, record| {
             let Some(check) = judge.check_mut() else { return };
             let is_its_turn = match check.turn() {
                 Turn::Own => false,
-                Turn::FinalAudit => std::mem::take(&mut is_next),
-                Turn::Last => is_last,
+                Turn::FinalAudit => std::mem::take(&mut may_audit),
+                Turn::Last => may_begin_last,
             };
             check.begin(record, is_its_turn);
         });

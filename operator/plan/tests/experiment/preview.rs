@@ -15,7 +15,7 @@ fn latency(ms: u64) -> Links {
 }
 
 #[test]
-fn each_stretch_has_every_link_and_node_of_its_time() {
+fn each_stretch_lists_the_faults_in_force_and_their_effects_on_links_and_nodes() {
     let faults = "faults: [
         {name: crash, at: 5s, for: 2s, every: 4s, repeat: 2, kill: [validator-1]},
         {name: hang, at: 6s, for: 5s, pause: [validator-1, full-0]},
@@ -45,7 +45,7 @@ fn each_stretch_has_every_link_and_node_of_its_time() {
     let changed: Vec<_> = links_of(both).into_iter().filter(|(ends, does)| first[ends] != *does).collect();
     let expected = [([0, 1], LinkDoes::Shape(latency(80))), ([0, 5], LinkDoes::Cut), ([5, 0], LinkDoes::Cut)];
     assert_eq!(changed, expected, "a cut link has no other effect");
-    assert_eq!(links_of(&stretches[7]), first, "after the last heal all is as before the first fault");
+    assert_eq!(links_of(&stretches[7]), first, "the last heal restores the original links");
 }
 
 type AllLinks = BTreeMap<[NodeIndex; 2], LinkDoes>;
@@ -88,7 +88,7 @@ fn any_fault_of_links() -> impl Strategy<Value = String> {
 
 proptest! {
     #[test]
-    fn links_and_their_groups_are_those_of_a_run(
+    fn the_previewed_links_and_link_groups_match_what_a_run_would_request(
         faults in prop::collection::vec(any_fault_of_links(), 1..4),
         links in prop::sample::select(vec![
             "",

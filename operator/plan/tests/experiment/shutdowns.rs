@@ -51,7 +51,7 @@ pub fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
     }
 }
 
-/// A world in which `validator-2` reports this exit from that time on.
+/// Returns a world in which `validator-2` reports `exit` from the time `from_ms` on.
 fn reporting(from_ms: u64, exit: ProcessExit) -> World {
     let edit = move |now: u64, observed: &mut Observed| {
         observed.nodes[2].exits.extend((now >= from_ms).then(|| ExitObserved { id: 7, exit: exit.clone() }));
@@ -76,7 +76,7 @@ fn a_crash_of_any_process_in_a_shutdown_fails_the_run_and_is_named() {
 }
 
 #[test]
-fn another_code_in_a_shutdown_is_only_shown_and_only_once() {
+fn a_nonzero_exit_code_in_a_shutdown_is_noted_once_and_does_not_fail_the_run() {
     let Run { verdict, state, .. } = run(reporting(5_400, exit("app", ExitCause::Shutdown, false)), RESTART);
     assert_eq!((verdict.phase, verdict.reasons.len()), (Phase::Passed, 0));
     let note = "validator-2: process `app` exited (2) in the shutdown; it logged: last";
@@ -85,7 +85,7 @@ fn another_code_in_a_shutdown_is_only_shown_and_only_once() {
 }
 
 #[test]
-fn a_failing_code_is_invalid_if_the_end_of_the_output_is_lost() {
+fn a_nonzero_exit_code_makes_the_run_invalid_if_the_end_of_the_output_is_lost() {
     let world = || {
         reporting(5_400, ProcessExit { may_have_crashed: true, ..exit("app", ExitCause::Shutdown, false) })
     };
@@ -103,7 +103,7 @@ fn a_possible_crash_does_not_count_before_the_baseline() {
 }
 
 #[test]
-fn a_crash_does_not_count_before_the_run_with_allowed_exits_or_on_a_byzantine_node() {
+fn a_crash_is_ignored_if_it_precedes_the_run_or_exits_are_allowed_or_the_node_is_byzantine() {
     let crash = |from_ms| reporting(from_ms, exit("node", ExitCause::Shutdown, true));
     let earlier = run(crash(0), RESTART);
     assert_eq!((earlier.verdict.phase, earlier.state.process_exits().len()), (Phase::Passed, 0));
@@ -142,7 +142,7 @@ fn an_exit_that_a_fault_asks_for_is_no_failure() {
 }
 
 #[test]
-fn a_node_that_has_exited_before_the_baseline_is_named_while_an_earlier_one_still_starts() {
+fn the_verdict_names_a_node_that_exited_before_the_baseline_even_if_another_is_still_starting() {
     let edit = |_, observed: &mut Observed| observed.nodes[3].stays_down = true;
     let world = World {
         up: Box::new(|node, _| node != 3),

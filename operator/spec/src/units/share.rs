@@ -1,8 +1,9 @@
-//! Shares, such as those of packets, written in percent.
+//! Parses and formats percentages, such as the share of packets that a link loses.
 
 use super::{Refusal, number, read};
 
-/// A share in millionths, which is written like `2%` or `0.05%`.
+/// A share between 0% and 100%. It is stored in millionths, and written as a percentage such as `2%` or
+/// `0.05%`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Share(u32);
 
@@ -34,16 +35,16 @@ pub fn parse_share(text: &str) -> Result<Share, String> {
 
 fn share(text: &str) -> Result<Share, Refusal> {
     let (number, sign) = number::split(text);
-    let of_all = |unit: u64| {
+    let scaled_by = |unit: u64| {
         let millionths = u32::try_from(number::times(number, unit)?).ok()?;
         (millionths <= Share::ALL.0).then_some(Share(millionths))
     };
     match sign.to_lowercase().as_str() {
-        "%" | "percent" | "pct" => of_all(10_000).ok_or(Refusal::Malformed),
+        "%" | "percent" | "pct" => scaled_by(10_000).ok_or(Refusal::Malformed),
         "" if number::times(number, 1) == Some(0) => Ok(Share::default()),
         "" => {
             // `0.02` can mean 2% or 0.02%, but `10` only 10%.
-            let part = of_all(1_000_000).filter(|part| *part < Share::ALL).map(|part| part.to_string());
+            let part = scaled_by(1_000_000).filter(|part| *part < Share::ALL).map(|part| part.to_string());
             let instead = part.into_iter().chain([format!("{number}%")]).collect();
             Err(Refusal::Ambiguous("is not a share", instead))
         }

@@ -45,7 +45,8 @@ use super::{pairs::Pairs, wire as convert};
 /// The maximum age of a report that still counts as evidence. Even an idle agent sends one per second.
 const FRESH: Duration = Duration::from_secs(2);
 
-/// The interval at which healing links are observed, even if no evidence is requested.
+/// While links are healing, the agents' reports are passed to the tracker at this interval, even if nobody
+/// requests evidence.
 const OBSERVE_EVERY: Duration = Duration::from_millis(250);
 
 /// A node's pod, as the API server reports it.
@@ -79,8 +80,10 @@ pub struct AgentStatus {
 pub(super) struct Newcomer {
     pub(super) pod: String,
     pub(super) uid: String,
+    /// A random number that the agent chooses when it starts, so that a restart can be detected.
     pub(super) boot: u32,
     pub(super) address: IpAddr,
+    /// The reason why the agent cannot cut links, if it cannot.
     pub(super) unable: Option<String>,
     pub(super) cannot_shape: Option<String>,
     /// The version of the table that is in force at the agent.
@@ -109,7 +112,8 @@ struct Agent {
     /// the agent is not connected.
     stream: Option<u64>,
     tables: watch::Sender<Option<wire::LinkTable>>,
-    /// The table that was sent last, without versions and times.
+    /// The contents of the table that was sent last, without its version and times. They are compared with
+    /// the next table to find out whether it has changed.
     sent_table: Option<SentTable>,
     /// The version of the table that was sent last.
     sent: Option<Version>,
@@ -124,7 +128,7 @@ struct Agent {
     processes: String,
     exits: String,
     decoded_exits: Vec<Exit>,
-    /// The shim's last totals of the node's wait for a processor.
+    /// How long the node has waited for a processor in total, as the shim last reported it.
     cpu_wait: Option<CpuWait>,
     /// The setting that the node reported last.
     setting: Option<SettingSeen>,
@@ -160,10 +164,12 @@ struct Desired {
 #[derive(Debug)]
 pub(super) struct TestnetState {
     nodes: BTreeMap<String, Node>,
+    /// The number that every probe carries. Probes with another number are not counted.
     session: u32,
     term: u64,
     sequence: u64,
-    /// Whether the cuts are known: a new leader must not heal faults that it has not adopted yet.
+    /// Whether this leader knows which cuts are desired. No table is sent until it does, because a table
+    /// without the cuts would heal faults that a new leader has not adopted yet.
     are_cuts_known: bool,
     desired: Vec<Desired>,
     /// The shaped links, or `None` while they are unknown.
@@ -173,6 +179,7 @@ pub(super) struct TestnetState {
     /// The settings, or `None` while they are unknown.
     settings: Option<AppliedSettings>,
     software: Software,
+    /// The times at which the faults are planned to end.
     ends: Ends,
     /// The number of times that faults have restarted each node.
     node_restarts: BTreeMap<String, Restarts>,
@@ -183,10 +190,12 @@ pub(super) struct TestnetState {
     pairs: Pairs,
     /// The time at which the cuts were last observed.
     observed_at: Option<Instant>,
-    /// The time at which the newest fault begins. Tables that are sent earlier take effect at that time.
+    /// The time at which the newest fault begins. A table that is sent before this time does not take effect
+    /// until then.
     activation_time: Option<Instant>,
     next_stream: u64,
-    /// The number of reports so far, which lets changes wait for the next one.
+    /// A counter that increases with each report and each disconnection of an agent. Code that waits for the
+    /// agents to confirm a change watches it.
     pub(super) report_count: watch::Sender<u64>,
 }
 
@@ -234,7 +243,7 @@ impl TestnetState {
         self.nodes.values().find(|node| node.member.pod == pod).map(|node| node.member.node.clone())
     }
 
-    /// Updates the pods, and removes the agents of deleted and replaced pods with their addresses.
+    /// Updates the pods. If a pod was deleted or replaced, its agent and its address are forgotten.
     pub(super) fn set_members(&mut self, members: Vec<Member>, now: Instant) {
         let mut before = std::mem::take(&mut self.nodes);
         for member in members {
@@ -291,8 +300,8 @@ impl TestnetState {
             if applied.term > self.term {
                 return Err(JoinError::LaterLeader(applied));
             }
-            // The agent's table is from this leader before its restart, so the sequence must continue after
-            // it.
+            // This leader sent the agent's table before the leader was restarted. New tables need higher
+            // sequence numbers, or the agent would refuse them.
             if applied.term == self.term {
                 self.sequence = self.sequence.max(applied.sequence);
             }
@@ -308,8 +317,8 @@ impl TestnetState {
         let of_pod = before.as_ref().filter(|before| before.uid == newcomer.uid);
         // The shim keeps running while its agent restarts.
         let shim = of_pod.and_then(|before| before.shim.clone());
-        // The exits are kept. Otherwise, a run that starts before the next report would mistake them for its
-        // own.
+        // Keep the known process exits. Otherwise, a run that starts before the next report would first see
+        // them in that report, and conclude that they happened during the run.
         let exits = of_pod.map(|before| before.exits.clone()).unwrap_or_default();
         let restarted = of_pod.is_some() && !same;
         known.agent = Some(Agent {

@@ -8,6 +8,8 @@ use netsplit_core::{Address, SecretKey};
 
 use crate::problem::Usage;
 
+/// The name of the account that every testnet funds. Its key is derived from the testnet's seed, and is not
+/// stored in the wallet.
 pub const READY: &str = "ready";
 
 pub struct Accounts {

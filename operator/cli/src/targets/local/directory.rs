@@ -7,7 +7,7 @@ use netsplit_host::{
     paths::{self, TestnetDir},
 };
 
-/// The maximum number of testnets with the same base name that runs can use at a time.
+/// The number of names that a run tries for its testnet: `NAME`, `NAME-2`, and so on.
 const MAX_RUNS: u32 = 100;
 
 /// The contents of a testnet's directory.
@@ -119,12 +119,12 @@ mod tests {
         assert_eq!(contents(&dir).unwrap(), Contents::Taken);
         drop(supervisor);
         let command = lock::mark(&dir.ephemeral_file(), "run").unwrap();
-        assert_eq!(contents(&dir).unwrap(), Contents::Taken, "its command is not done with it");
+        assert_eq!(contents(&dir).unwrap(), Contents::Taken, "the owning command is still running");
         drop(command);
         assert_eq!(
             contents(&dir).unwrap(),
             Contents::Free,
-            "it was to be removed with its command, which was killed"
+            "the owning command was killed before it could remove the testnet"
         );
     }
 }

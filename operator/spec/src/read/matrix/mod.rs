@@ -1,5 +1,7 @@
-//! Reads the links between regions from the table in a file: a list, whose first line names the columns, or a
-//! grid, with the regions in its first row and column.
+//! Reads the links between regions from a table in a file. The table has one of two layouts:
+//!
+//! - A list names its columns in the first line.
+//! - A grid has the regions' names in its first row and its first column.
 
 mod grid;
 mod list;
@@ -97,21 +99,21 @@ fn add_reverse_rows(rows: &mut Vec<MatrixRow>) {
     rows.extend(back);
 }
 
-/// Returns the problems of a row, each prefixed with its column. `time` is the column with the latency or the
-/// round trip.
-fn problems(time: &str, links: &Links) -> Vec<String> {
+/// Returns the problems of a row, each prefixed with its column. `time_column` is the name of the column that
+/// gave the latency, either `latency` or `rtt_ms`.
+fn problems(time_column: &str, links: &Links) -> Vec<String> {
     let describe = |(field, problem): (&str, String)| match field {
-        LATENCY if time == ROUND_TRIP && links.latency.is_some() => {
-            format!("{time}: half of it, the latency of one direction, {problem}")
+        LATENCY if time_column == ROUND_TRIP && links.latency.is_some() => {
+            format!("{time_column}: half of it, the latency of one direction, {problem}")
         }
-        LATENCY => format!("{time}: {problem}"),
+        LATENCY => format!("{time_column}: {problem}"),
         _ => format!("{field}: {problem}"),
     };
     links::row_problems(links).into_iter().map(describe).collect()
 }
 
-/// Returns the one-way latency in whole microseconds. It is half the round trip, which cannot show a
-/// difference between the two directions.
+/// Returns the one-way latency, rounded down to whole microseconds. A round-trip time does not show which
+/// direction is slower, so each direction gets half of it.
 fn half(rtt: Duration) -> Duration {
     Duration::from_micros(rtt.as_micros() as u64 / 2)
 }

@@ -1,5 +1,5 @@
-//! Tracks the settings that faults apply to nodes: each node's desired setting, and the one that its agent
-//! reports.
+//! Tracks the settings that faults apply to nodes, such as a clock offset. For each node, the hub knows the
+//! desired setting and the setting that the node's agent reports.
 //!
 //! The node itself enforces the lease, and its agent renews it with each table. The lease therefore expires
 //! if the agent or the operator is gone.
@@ -30,7 +30,8 @@ impl AppliedSettings {
     /// Returns the desired setting of a node as a message, with its remaining lease.
     pub(super) fn message(&self, node: &str, end: Option<&Instant>, now: Instant) -> Option<Setting> {
         let left = lease_left(self.deadline, end, now);
-        // The setting is sent even if its lease has expired, so that the loss is observed.
+        // An expired setting stays in the table, with a lease of zero. The agent then reports that the node
+        // has lost the setting.
         Some(convert::setting(self.of(node)?, left))
     }
 }
@@ -52,8 +53,8 @@ impl TestnetState {
         }
         let before =
             self.settings.replace(AppliedSettings { wanted: settings, lasts, deadline: now + lasts });
-        // No agent gets a table until every part is known, and a suspended node does not report, so neither
-        // is awaited.
+        // Wait only for nodes that can confirm. No node can while a part of the tables is unknown, because no
+        // table is sent. A suspended node cannot confirm either, because it does not report.
         let is_suspended =
             |node: &str| self.suspensions.as_ref().is_none_or(|suspensions| suspensions.of(node).is_some());
         let is_changed = |(node, setting): &(&String, &Setting)| {
@@ -67,7 +68,8 @@ impl TestnetState {
         Ok((before, Awaited { settings, ..Awaited::default() }))
     }
 
-    /// Renews the settings. If their lease has expired, this returns their description for the error instead.
+    /// Renews the lease of the settings and returns `None`. If the lease has already expired, it is not
+    /// renewed, and this returns a description of the settings for the error message.
     pub(super) fn renew_settings(&mut self, now: Instant) -> Option<String> {
         let settings = self.settings.as_mut().filter(|settings| !settings.wanted.is_empty())?;
         if now >= settings.deadline {
