@@ -30,15 +30,15 @@ try = @$(MAKE) --no-print-directory $(1) || echo "*** make $(1) FAILED: TESTS TH
 help: ## list the commands
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
 
-setup: ## install what the build needs (Debian packages; needs root, else prints the line to run)
+setup: ## install the Debian packages that the build needs (without root, print the command that installs them)
 	@scripts/setup.sh
 	@scripts/rocksdb.sh >/dev/null
 
-setup-cluster: ## install what the Kubernetes test cluster needs (Debian packages; its programs from conda-forge, or built by Go)
+setup-cluster: ## install what the Kubernetes test cluster needs (Debian packages, and Kubernetes from conda-forge or built with Go)
 	@scripts/setup.sh cluster
 	@e2e/cluster/cluster.sh programs >/dev/null
 
-setup-chains: ## install the nodes of other chains that the tests run (litecoind, etcd)
+setup-chains: ## install the third-party nodes that the tests run (litecoind, etcd)
 	@scripts/setup.sh chains
 
 setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium, Node.js)
@@ -46,12 +46,12 @@ setup-observe: ## install what the tests of metrics, dashboards and the live pag
 	@e2e/tools/python.sh -c ''
 	@e2e/tools/node.sh --eval ''
 
-setup-bench: setup-chains ## install what the benchmarks need, apart from Go, which builds CometBFT
+setup-bench: setup-chains ## install what the benchmarks need, except Go, which you must install to build CometBFT
 
-setup-dist: ## install what packing needs (Debian packages)
+setup-dist: ## install the Debian packages that `make dist` needs
 	@scripts/setup.sh dist
 
-cometbft: ## build CometBFT from its Go module, once, and print where: for testnets with `chain: {cometbft: {}}`
+cometbft: ## build CometBFT with Go unless it is cached, and print its path, for testnets with `chain: {cometbft: {}}`
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft" && echo "NETSPLIT_ABCI_CLI=$$folder/abci-cli"
 
 build: setup ## build netsplit and netsplit-node
@@ -65,39 +65,39 @@ dist: setup-dist build ## write the archive, a .deb, the packaged chart, the ima
 	scripts/dist/pack.sh $(BIN) $(DIST)
 	scripts/dist/paths.sh $(DIST)
 
-dist-try: ## run the main job from the archive of `make dist`, as a user without privileges, within a minute
+dist-try: ## check that an unprivileged user can unpack the archive of `make dist` and run an experiment within a minute
 	scripts/dist/try.sh $(DIST)
 
 release: export TAG ?=
-release: ## upload target/dist as a draft of the release TAG on GitHub (needs gh)
+release: ## upload target/dist to GitHub as a draft release for the tag TAG (needs gh)
 	@[ -e "$(DIST)/netsplit-$${TAG#v}.tgz" ] || { echo "$(DIST) holds no version that TAG='$$TAG' names: see Cargo.toml" >&2; exit 2; }
 	gh release create "$$TAG" --draft --verify-tag --generate-notes $(DIST)/*
 
-allow-namespaces: ## on Ubuntu, let users without privileges run testnets until the next boot (root)
+allow-namespaces: ## on Ubuntu, let unprivileged users run testnets until the next boot (needs root)
 	sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
 
 demo: build ## launch a testnet, split it, heal it, print the verdict, write a report
 	@scripts/demo.sh $(BIN) $(TARGET)/demo-report
 
-demo-kubernetes: build setup-cluster ## the same on a real Kubernetes, by helm and kubectl (root; NETSPLIT_CLUSTER_VERSION=1.29: another version)
+demo-kubernetes: build setup-cluster ## run the demo on a local Kubernetes cluster (needs root; NETSPLIT_CLUSTER_VERSION=1.29 selects a version)
 	@scripts/demo-kubernetes.sh $(BIN)
 
-images: build ## make the container images as OCI archives (no registry, no Docker), beside the binaries
+images: build ## build the container images as OCI archives in target/release/images (needs no registry or Docker)
 	@e2e/cluster/images.sh $(BIN) $(IMAGES)
 
 push: export TO ?=
-push: ## make the images and push them (TO=registry.example/team; needs skopeo), or load them (TO=kind, TO=minikube)
+push: ## build the images, and push them to a registry (TO=registry.example/team; needs skopeo) or load them into a cluster (TO=kind, TO=minikube)
 	@scripts/deliver-images.sh --check "$$TO"
 	@$(MAKE) --no-print-directory images
 	@scripts/deliver-images.sh $(IMAGES) "$$TO"
 
-cluster-up: setup-cluster images ## bring up a real Kubernetes here, with the images (root; ready in seconds)
+cluster-up: setup-cluster images ## start a Kubernetes cluster on this machine, with netsplit's images loaded (needs root; ready in seconds)
 	@e2e/cluster/cluster.sh up $(IMAGES)/netsplit.tar $(IMAGES)/netsplit-node.tar
 
-cluster-down: ## take it down; nothing remains of it or of its data
+cluster-down: ## remove that cluster and all of its data
 	@e2e/cluster/cluster.sh down
 
-check: fmt-check lint doc walls deny typos links chart scripts workflows ## all gates that run no test
+check: fmt-check lint doc walls deny typos links chart scripts workflows ## run all static checks, without running any test
 
 fmt: ## format the code
 	$(CARGO) fmt --all
@@ -110,10 +110,10 @@ lint: setup
 
 # This uses the profile of `lint` and sets only rustdoc's flags, so it reuses the dependencies that clippy has checked.
 # It selects no targets: cargo then skips a binary that is named like its library, whose pages it would overwrite.
-doc: setup ## build the documentation of all crates into target/doc, and refuse any warning
+doc: setup ## build the documentation of all crates into target/doc, and fail on any warning
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --locked --workspace --no-deps --document-private-items --keep-going
 
-walls: ## refuse dependencies that cross a wall of ARCHITECTURE.md
+walls: ## check the rules of ARCHITECTURE.md for dependencies between crates, and that the compiled contracts are up to date
 	scripts/check-walls.sh
 	scripts/contracts.sh --check
 
@@ -124,12 +124,12 @@ typos: $(TOOLS)/bin/typos
 	typos
 
 # Addresses on the web are not checked, because the gate has to pass without a network.
-links: $(TOOLS)/bin/lychee ## refuse broken links and anchors in Markdown files
+links: $(TOOLS)/bin/lychee ## check the links and anchors in Markdown files
 	find . \( -path ./target -o -name node_modules \) -prune -o -name '*.md' -print0 \
 		| xargs -0 lychee --offline --include-fragments --no-progress
 
 # Whether it is a good chart is asked of helm and of an API server, which tests have (e2e/tests/kubernetes/extended/chart.rs).
-chart: ## refuse a README of the chart or dashboards that differ from their sources
+chart: ## check that the chart's generated README and dashboards are up to date
 	scripts/chart-readme.py --check
 	scripts/dashboards.py --check
 
@@ -137,7 +137,7 @@ SHELLCHECK := shellcheck --external-sources --source-path=SCRIPTDIR
 # Older than the gate, and checked for errors only. Add none; mypy.ini has such a list, too.
 EXEMPT_SHELL := $(addprefix e2e/cluster/,cluster.sh config.sh inside.sh lib.sh) examples/swap.sh scripts/demo-kubernetes.sh
 
-scripts: $(TOOLS)/bin/ruff $(TOOLS)/bin/mypy ## check shell by shellcheck, Python by ruff and mypy
+scripts: $(TOOLS)/bin/ruff $(TOOLS)/bin/mypy ## check shell scripts with shellcheck, and Python scripts with ruff and mypy
 	@scripts/setup.sh check
 	find . \( -path ./target -o -name node_modules $(EXEMPT_SHELL:%=-o -path ./%) \) -prune -o -name '*.sh' -print0 \
 		| xargs -0 $(SHELLCHECK) .ci/run
@@ -145,11 +145,11 @@ scripts: $(TOOLS)/bin/ruff $(TOOLS)/bin/mypy ## check shell by shellcheck, Pytho
 	ruff check --quiet
 	mypy
 
-workflows: ## check .github/workflows by actionlint
+workflows: ## check .github/workflows with actionlint
 	@scripts/setup.sh check
 	scripts/check-workflows.sh
 
-gen: ## write what is generated: custom resource definitions, the chart's README, dashboards, the references of metrics and commands
+gen: ## regenerate the custom resource definitions, the chart's README, the dashboards, and the references of metrics and commands
 	$(CARGO) run --locked --package netsplit-spec --example crds charts/netsplit/crds
 	scripts/chart-readme.py
 	scripts/dashboards.py
@@ -158,28 +158,28 @@ gen: ## write what is generated: custom resource definitions, the chart's README
 contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknown-unknown`
 	scripts/contracts.sh
 
-test: setup $(TOOLS)/bin/cargo-nextest ## gates, unit and property tests, simulation, each feature on one machine, the core of Kubernetes (STAGES=tests ONLY='test(cut)': a part)
+test: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first tier of tests (STAGES=tests ONLY='test(cut)' runs selected tests)
 	@CARGO=$(CARGO) scripts/test.sh default $(STAGES)
 
-test-all: setup $(TOOLS)/bin/cargo-nextest ## the same, and the other cluster scenarios, the oldest Kubernetes, IPv6, the browser, dashboards, packages, chains that Go builds
+test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
-test-quick: setup $(TOOLS)/bin/cargo-nextest ## what needs no root, namespace or cluster: two minutes after an edit
+test-quick: setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
-sim: setup ## more seeds of the consensus simulation under each consensus (SEEDS=10000; CONSENSUS=bft|dpos|pow: only one)
+sim: setup ## run the consensus simulation with many seeds (SEEDS=10000 by default; CONSENSUS=bft|dpos|pow selects one kind)
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-sim --bin netsplit-sim
 	for consensus in $(or $(CONSENSUS),bft dpos pow); do \
 		echo "$$consensus"; \
 		$(BIN)/netsplit-sim $(or $(SEEDS),10000) --consensus "$$consensus" || exit; \
 	done
 
-bench: build ## measure: start-up, transfers/s, latency, memory, cuts, heals (QUICK=1: a short form)
+bench: build ## measure start-up time, transfers/s, latency, memory, and the speed of cuts and heals (QUICK=1 for a short run)
 	$(call try,setup-bench)
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-bench
 	$(BIN)/netsplit-bench $(if $(QUICK),--quick) $(BENCH)
 
-soak: build ## hours of trials that CI has no time for (docs/internals/soak-tests.md; SOAK_ONLY=hour: one part; SOAK=3m: a short form; SEED=2)
+soak: build ## run the tests that take hours (SOAK_ONLY=hour selects a part, SOAK=3m shortens it, SEED=2 sets the seed; see docs/internals/soak-tests.md)
 	@CARGO=$(CARGO) SOAK='$(SOAK)' SEED='$(SEED)' scripts/soak/run.sh $(BIN) $(SOAK_ONLY)
 
 clean: ## remove what was built
