@@ -33,7 +33,7 @@ impl Process {
             registry
                 .float_counter(
                     "process_cpu_seconds_total",
-                    "Processor time used, by the program and for it.",
+                    "Total user and system CPU time used by the process.",
                 )?
                 .inc_by(Duration::from(used).as_secs_f64());
         }
@@ -47,11 +47,11 @@ impl Process {
         let limit = getrlimit(Resource::RLIMIT_NOFILE).ok().map(|(soft, _)| soft);
         let started = self.started.duration_since(UNIX_EPOCH).ok().map(|since| since.as_secs());
         for (name, value, help) in [
-            ("process_resident_memory_bytes", bytes("VmRSS:"), "Resident memory, shared pages included."),
-            ("process_virtual_memory_bytes", bytes("VmSize:"), "Size of the address space."),
-            ("process_threads", field("Threads:"), "Threads."),
+            ("process_resident_memory_bytes", bytes("VmRSS:"), "Resident memory, including shared pages."),
+            ("process_virtual_memory_bytes", bytes("VmSize:"), "The size of the virtual address space."),
+            ("process_threads", field("Threads:"), "The number of threads."),
             ("process_open_fds", open, "Open file descriptors."),
-            ("process_max_fds", limit, "Limit of open file descriptors."),
+            ("process_max_fds", limit, "The maximum number of open file descriptors."),
             ("process_start_time_seconds", started, "Unix time at which the process started."),
         ] {
             if let Some(value) = value {

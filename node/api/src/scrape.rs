@@ -60,14 +60,20 @@ impl Disk {
         let used = all.gauges(
             "netsplit_storage_used_bytes",
             &["part"],
-            "Size of the files of the database and of the log.",
+            "The size of the node's files, by part: database or log (the consensus write-ahead log).",
         )?;
         used.with_label_values(&["database"]).set(self.database as i64);
         used.with_label_values(&["log"]).set(self.log as i64);
-        all.gauge("netsplit_storage_disk_available_bytes", "Free space on the disk of the node's data.")?
-            .set(self.available as i64);
-        all.gauge("netsplit_storage_disk_size_bytes", "Size of the disk of the node's data.")?
-            .set(self.size as i64);
+        all.gauge(
+            "netsplit_storage_disk_available_bytes",
+            "The free space on the disk that stores the node's data.",
+        )?
+        .set(self.available as i64);
+        all.gauge(
+            "netsplit_storage_disk_size_bytes",
+            "The total size of the disk that stores the node's data.",
+        )?
+        .set(self.size as i64);
         Ok(())
     }
 }
@@ -75,17 +81,25 @@ impl Disk {
 impl Reading {
     pub(crate) fn metrics(&self) -> Result<Registry> {
         let mut all = Registry::default();
-        all.gauges("netsplit_build_info", &["version"], "Always 1.")?
+        all.gauges("netsplit_build_info", &["version"], "Always 1. The label gives the node's version.")?
             .with_label_values(&[env!("CARGO_PKG_VERSION")])
             .set(1);
-        all.gauge("netsplit_chain_height", "Height of the last final block.")?.set(self.height as i64);
-        all.gauge("netsplit_chain_first_height", "Height of the oldest block that is kept.")?
-            .set(self.first_height as i64);
-        all.gauge("netsplit_consensus_height", "Height that consensus works on.")?
-            .set(self.height as i64 + 1);
+        all.gauge("netsplit_chain_height", "The height of the latest finalized block.")?
+            .set(self.height as i64);
+        all.gauge(
+            "netsplit_chain_first_height",
+            "The height of the oldest block that the node still stores.",
+        )?
+        .set(self.first_height as i64);
+        all.gauge(
+            "netsplit_consensus_height",
+            "The height of the block that consensus is currently deciding.",
+        )?
+        .set(self.height as i64 + 1);
         all.gauge("netsplit_mempool_transactions", "Transactions in the mempool.")?
             .set(self.mempool.0 as i64);
-        all.gauge("netsplit_mempool_bytes", "Encoded bytes in the mempool.")?.set(self.mempool.1 as i64);
+        all.gauge("netsplit_mempool_bytes", "The total encoded size of the transactions in the mempool.")?
+            .set(self.mempool.1 as i64);
         self.register_peers(&mut all)?;
         if let Some(round) = &self.round {
             self.register_round(round, &mut all)?;
@@ -97,21 +111,21 @@ impl Reading {
     }
 
     fn register_round(&self, round: &RoundState, all: &mut Registry) -> Result<()> {
-        all.gauge("netsplit_consensus_round", "Round that consensus works on.")?
+        all.gauge("netsplit_consensus_round", "The current consensus round.")?
             .set(round.round.unwrap_or(0).into());
         all.gauge("netsplit_consensus_proposer", "1 while this node is the round's proposer.")?
             .set((self.validator == Some(round.proposer)).into());
         let votes = all.float_gauges(
             "netsplit_consensus_vote_power_ratio",
             &["kind"],
-            "Share of the voting power whose prevote or precommit of this round is held.",
+            "The share of voting power whose prevote or precommit this node has for the current round.",
         )?;
         for (kind, power) in [("prevote", round.prevote_power), ("precommit", round.precommit_power)] {
             votes.with_label_values(&[kind]).set(power as f64 / round.total_power as f64);
         }
         all.float_gauge(
             "netsplit_sync_lag_blocks",
-            "Blocks by which the furthest peer has proven to be ahead.",
+            "The number of blocks by which this node lags behind the highest proven height of a peer.",
         )?
         .set(round.best_peer_height.saturating_sub(round.height) as f64);
         Ok(())
@@ -120,12 +134,12 @@ impl Reading {
     fn register_peers(&self, all: &mut Registry) -> Result<()> {
         let count =
             |is: &dyn Fn(&PeerStatus) -> bool| self.peers.iter().filter(|peer| is(peer)).count() as i64;
-        all.gauge("netsplit_peer_sessions", "Peers with a session.")?
+        all.gauge("netsplit_peer_sessions", "Peers with which this node has an open session.")?
             .set(count(&|peer| peer.address.is_some()));
         let peers = all.gauges(
             "netsplit_peers",
             &["state", "direction"],
-            "Peers that are connected (inbound, outbound) or disconnected (none).",
+            "Peers by state and direction: connected (inbound or outbound) or disconnected (none).",
         )?;
         for direction in [Some(Direction::Inbound), Some(Direction::Outbound), None] {
             let labels = direction.map_or(["disconnected", "none"], |up| ["connected", up.name()]);
@@ -134,11 +148,18 @@ impl Reading {
         let connections = all.gauges(
             "netsplit_peer_connections",
             &["class"],
-            "Connections to peers that are up, by class of traffic: consensus, relay, bulk.",
+            "Open connections to peers, by traffic class: consensus, relay or bulk.",
         )?;
-        let sent = all.counters("netsplit_peer_sent_bytes_total", &["class"], "Payload queued for peers.")?;
-        let received =
-            all.counters("netsplit_peer_received_bytes_total", &["class"], "Payload received from peers.")?;
+        let sent = all.counters(
+            "netsplit_peer_sent_bytes_total",
+            &["class"],
+            "Payload bytes queued for sending to peers.",
+        )?;
+        let received = all.counters(
+            "netsplit_peer_received_bytes_total",
+            &["class"],
+            "Payload bytes received from peers.",
+        )?;
         for (class, traffic) in Class::ALL.into_iter().zip(self.traffic) {
             let label = [class.name()];
             connections.with_label_values(&label).set(count(&|peer| peer.classes.contains(&class)));

@@ -63,112 +63,146 @@ impl Metrics {
         let mut all = Registry::default();
         let metrics = Self {
             transactions: all
-                .counter("netsplit_chain_transactions_total", "Transactions in blocks made final.")?,
+                .counter("netsplit_chain_transactions_total", "Transactions in finalized blocks.")?,
             failed: all.counter(
                 "netsplit_chain_failed_transactions_total",
-                "Those of them that have only paid their fee.",
+                "Transactions in finalized blocks that failed, but still paid their fee.",
             )?,
-            fuel: all
-                .counter("netsplit_chain_fuel_total", "Fuel that contracts have burnt in final blocks.")?,
-            blocks: all.counter("netsplit_chain_blocks_total", "Blocks made final since the start.")?,
-            block_bytes: all.histogram("netsplit_chain_block_bytes", &BYTES, "Size of final blocks.")?,
+            fuel: all.counter(
+                "netsplit_chain_fuel_total",
+                "Fuel (gas) consumed by contracts in finalized blocks.",
+            )?,
+            blocks: all.counter("netsplit_chain_blocks_total", "Blocks finalized since the node started.")?,
+            block_bytes: all.histogram(
+                "netsplit_chain_block_bytes",
+                &BYTES,
+                "The size of each finalized block.",
+            )?,
             block_interval: all.histogram(
                 "netsplit_chain_block_interval_seconds",
                 &NETWORK_SECONDS,
-                "From one final block's own time to that of the next.",
+                "The time between the timestamps of consecutive finalized blocks.",
             )?,
             block_propagation: all.histogram(
                 "netsplit_chain_block_propagation_seconds",
                 &NETWORK_SECONDS,
-                "From the own time of another node's block to this node holding all of it.",
+                "The time from the timestamp of another node's block until this node has the whole block.",
             )?,
             finality: all.histogram(
                 "netsplit_consensus_finality_seconds",
                 &SECONDS,
-                "From a block's own time to this node seeing it final.",
+                "The time from a block's timestamp until this node finalizes the block.",
             )?,
             step: all.histogram(
                 "netsplit_consensus_step_seconds",
                 &SECONDS,
-                "Time that the engine needs for one message or timer.",
+                "The time that the consensus engine takes to handle one message or timer.",
             )?,
             round_step: all.histograms(
                 "netsplit_consensus_round_step_seconds",
                 &["step"],
                 &NETWORK_SECONDS,
-                "Time in a step of a round: propose (with the wait for the block time), prevote, precommit.",
+                "The duration of each step: propose (includes the block time wait), prevote or precommit.",
             )?,
-            rounds: all
-                .counter("netsplit_consensus_rounds_total", "Rounds that the final blocks have needed.")?,
+            rounds: all.counter(
+                "netsplit_consensus_rounds_total",
+                "Consensus rounds that were needed to finalize blocks.",
+            )?,
             proposed: all.counter(
                 "netsplit_consensus_proposed_blocks_total",
-                "Final blocks that this node has proposed.",
+                "Finalized blocks that this node proposed.",
             )?,
             messages: all.counters(
                 "netsplit_consensus_received_messages_total",
                 &["kind"],
-                "Messages from peers: vote, proposal, block_part, status, sync_response and others.",
+                "Messages from peers, by kind, such as vote, proposal, block_part, status or sync_response.",
             )?,
             sync_requests: all.counter(
                 "netsplit_sync_requests_total",
-                "Requests for final blocks that this node lacked.",
+                "Requests that this node sent to fetch finalized blocks that it was missing.",
             )?,
             store_commit: all.histogram(
                 "netsplit_storage_commit_seconds",
                 &SECONDS,
-                "Time to write a final block and its state.",
+                "The time taken to write a finalized block and its state to storage.",
             )?,
-            wal_syncs: all.counter("netsplit_wal_syncs_total", "Syncs of the consensus log.")?,
+            wal_syncs: all.counter(
+                "netsplit_wal_syncs_total",
+                "The number of times that the consensus write-ahead log was synced to disk.",
+            )?,
             wal_sync: all.histogram(
                 "netsplit_wal_sync_seconds",
                 &SECONDS,
-                "Time of one sync of the consensus log.",
+                "The time taken to sync the consensus write-ahead log to disk.",
             )?,
-            wal_bytes: all
-                .counter("netsplit_wal_written_bytes_total", "Bytes appended to the consensus log.")?,
-            evidence: all.counter("netsplit_consensus_evidence_total", "Proofs of double signing found.")?,
+            wal_bytes: all.counter(
+                "netsplit_wal_written_bytes_total",
+                "Bytes appended to the consensus write-ahead log.",
+            )?,
+            evidence: all.counter(
+                "netsplit_consensus_evidence_total",
+                "Proofs of double signing that this node has found.",
+            )?,
             hashes: all.counter("netsplit_pow_hashes_total", "Nonces that this miner has tried.")?,
-            difficulty: all
-                .gauge("netsplit_pow_difficulty", "Hashes that the next block takes, on average.")?,
-            stale_blocks: all
-                .counter("netsplit_pow_stale_blocks_total", "Mined blocks that have lost for good.")?,
+            difficulty: all.gauge(
+                "netsplit_pow_difficulty",
+                "The expected number of hashes needed to mine the next block.",
+            )?,
+            stale_blocks: all.counter(
+                "netsplit_pow_stale_blocks_total",
+                "Stale blocks: valid mined blocks that can no longer become final.",
+            )?,
             reorganisations: all.histogram(
                 "netsplit_pow_reorganisation_blocks",
                 &[1.0, 2.0, 4.0, 8.0, 16.0],
-                "Blocks that a reorganisation has undone.",
+                "The number of blocks that each chain reorganisation reverted.",
             )?,
-            undone: all
-                .counter("netsplit_pow_undone_transactions_total", "Transactions returned to the mempool.")?,
-            files_sent: all.counter("netsplit_files_sent_bytes_total", "Pieces of files sent to peers.")?,
-            files_received: all
-                .counter("netsplit_files_received_bytes_total", "Verified pieces from peers.")?,
-            files_choked: all
-                .counter("netsplit_files_choked_total", "Requests declined since their peer is in debt.")?,
-            files_stored: all.gauge("netsplit_files_stored_bytes", "Verified pieces on the disk.")?,
+            undone: all.counter(
+                "netsplit_pow_undone_transactions_total",
+                "Transactions that a chain reorganisation returned to the mempool.",
+            )?,
+            files_sent: all
+                .counter("netsplit_files_sent_bytes_total", "Bytes of file pieces sent to peers.")?,
+            files_received: all.counter(
+                "netsplit_files_received_bytes_total",
+                "Bytes of verified file pieces received from peers.",
+            )?,
+            files_choked: all.counter(
+                "netsplit_files_choked_total",
+                "Requests for file pieces that were declined because the peer has uploaded too little.",
+            )?,
+            files_stored: all
+                .gauge("netsplit_files_stored_bytes", "Bytes of verified file pieces stored on disk.")?,
             sessions_lost: all
                 .counter("netsplit_peer_sessions_lost_total", "Sessions with peers that have ended.")?,
             known_nodes: all.gauges(
                 "netsplit_discovery_records",
                 &["table"],
-                "With discovery: nodes in the address book, new and tried.",
+                "Nodes in the address book of peer discovery, by table: new or tried.",
             )?,
             malformed: all
-                .counter("netsplit_peer_malformed_total", "Frames from peers that could not be read.")?,
-            relay_dropped: all
-                .counter("netsplit_relay_dropped_total", "Batches that the relay could not take.")?,
+                .counter("netsplit_peer_malformed_total", "Frames from peers that could not be decoded.")?,
+            relay_dropped: all.counter(
+                "netsplit_relay_dropped_total",
+                "Batches of transactions that the relay dropped because a queue was full.",
+            )?,
             send_dropped: all.counters(
                 "netsplit_peer_send_dropped_total",
                 &["class"],
-                "Messages not sent because a peer's queue was full or its session gone.",
+                "Messages that were not sent because the peer's queue was full or its session had ended.",
             )?,
             misbehaviour: all.counters(
                 "netsplit_consensus_misbehaviour_total",
                 &["kind"],
-                "Messages that no correct peer sends.",
+                "Messages from peers that violate the consensus protocol, by kind of violation.",
             )?,
             accepted: all
-                .counter("netsplit_mempool_accepted_total", "Transactions taken into the mempool.")?,
-            refused: all.counters("netsplit_mempool_refused_total", &["reason"], "Transactions refused.")?,
+                .counter("netsplit_mempool_accepted_total", "Transactions accepted into the mempool.")?,
+            refused: all.counters(
+                "netsplit_mempool_refused_total",
+                &["reason"],
+                "Transactions that were refused admission to the mempool, by reason.",
+            )?,
             registry: all,
         };
         // Create these series now, because Prometheus's `rate` misses the first increase of a series that did
