@@ -78,14 +78,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | quote }}
 {{- if $digest }}@{{ $digest }}{{ else }}:{{ kindIs "float64" $tag | ternary (int64 $tag) $tag }}{{ end -}}
 {{- end -}}
 
-{{/* Refuses a second operator of one namespace, since both would undo each other's changes. A deleted
-namespace leaves its roles behind, so the Deployment must exist, too. */}}
+{{/* Refuses to install a second operator for a namespace, because the two would undo each other's changes. A deleted
+namespace leaves its ClusterRoles behind, so another release counts only if its Deployment still exists. */}}
 {{- define "netsplit.alone" -}}
 {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items -}}
 {{- $labels := .metadata.labels | default dict -}}
 {{- $release := get $labels "app.kubernetes.io/instance" -}}
 {{- if and (eq (get $labels "app.kubernetes.io/part-of") "netsplit") (ne $release $.Release.Name) -}}
-{{- fail (printf "the release %s is in the namespace %s already: both would look after the same testnets. Keep one of the two, or install this one into another namespace" $release $.Release.Namespace) -}}
+{{- fail (printf "the release %s is already installed in the namespace %s: both would manage the same testnets. Keep only one of the two releases, or install this one into another namespace" $release $.Release.Namespace) -}}
 {{- end -}}
 {{- end -}}
 {{- range (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "").items -}}
@@ -96,13 +96,13 @@ namespace leaves its roles behind, so the Deployment must exist, too. */}}
 {{- $namespace := index $name 0 -}}
 {{- if and (ne $namespace $.Release.Namespace) (lookup "apps/v1" "Deployment" $namespace (index $name 1)) -}}
 {{- $release := get (.metadata.labels | default dict) "app.kubernetes.io/instance" -}}
-{{- fail (printf "the release %s in the namespace %s has `scope: %s`, this one would have `scope: %s`: both would look after the same testnets. Uninstall one of the two, or use `scope: namespace` for each" $release $namespace $scope $.Values.scope) -}}
+{{- fail (printf "the release %s in the namespace %s has `scope: %s`, and this one would have `scope: %s`: both would manage the same testnets. Uninstall one of the two releases, or use `scope: namespace` for both" $release $namespace $scope $.Values.scope) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{/* The operator's rights to the objects of a testnet. Server-side apply needs create and patch. */}}
+{{/* The operator's permissions on the objects of a testnet. Server-side apply needs create and patch. */}}
 {{- define "netsplit.rules" -}}
 - apiGroups: [netsplit.dev]
   resources: [testnets, experiments]

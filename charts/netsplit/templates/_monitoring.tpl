@@ -111,7 +111,7 @@ The chart knows of no Prometheus that reads this namespace. The PodMonitors have
 {{- end }}
 {{- end }}
 
-If the dashboards stay empty, set podMonitor.labels to those that yours selects:
+If the dashboards stay empty, set podMonitor.labels to the labels that your Prometheus selects. This command lists them:
 
   kubectl get prometheuses --all-namespaces -o custom-columns=NAME:.metadata.name,LABELS:.spec.podMonitorSelector
 {{- end -}}

@@ -20,7 +20,7 @@ const UNKNOWN_USER: &str = "podSecurityContext.runAsUser=1000690000";
 fn is_refused(mut install: Command) {
     let ended = install.output().expect("helm can be started");
     let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-    assert!(!ended.status.success() && said.contains("both would look after the same testnets"), "{said}");
+    assert!(!ended.status.success() && said.contains("both would manage the same testnets"), "{said}");
 }
 
 #[test]
