@@ -68,12 +68,12 @@ pub enum Refusal {
     #[error("nonce {nonce} was used already; the account's next nonce is {next}")]
     NonceUsed { nonce: u64, next: u64 },
     #[error(
-        "nonce {nonce} is too far ahead; the account's next nonce is {next} and at most {gap} more may wait"
+        "nonce {nonce} is too far ahead; the account's next nonce is {next}, and the maximum gap is {gap}"
     )]
     NonceAhead { nonce: u64, next: u64, gap: u64 },
     #[error("fee {fee} is below this node's minimum of {min}")]
     Fee { fee: u64, min: u64 },
-    #[error("account holds {balance}, its waiting transactions and this one cost {cost}")]
+    #[error("the account holds {balance}, but its waiting transactions and this one cost {cost} in total")]
     Balance { balance: u64, cost: u128 },
     #[error("transaction is for chain {actual}, this node runs chain {expected}")]
     Chain { expected: Hash, actual: Hash },

@@ -93,12 +93,12 @@ fn each_refusal_has_its_reason() {
     );
     assert_eq!(
         refused(&pool, pay(6, 1, 1), RICH),
-        "nonce 6 is too far ahead; the account's next nonce is 0 and at most 5 more may wait"
+        "nonce 6 is too far ahead; the account's next nonce is 0, and the maximum gap is 5"
     );
     assert_eq!(refused(&pool, pay(1, 0, 1), RICH), "fee 0 is below this node's minimum of 1");
     assert_eq!(
         refused(&pool, pay(1, 1, 8), Account { balance: 10, nonce: 0 }),
-        "account holds 10, its waiting transactions and this one cost 11"
+        "the account holds 10, but its waiting transactions and this one cost 11 in total"
     );
     assert!(pool.precheck(&pay(1, 1, 7), &Account { balance: 10, nonce: 0 }).is_ok());
     let mut foreign = TransactionBody { chain_id: Hash::ZERO, ..pay(1, 1, 1).decode_body().unwrap() };
