@@ -351,7 +351,7 @@ impl NodeFault {
     }
 }
 
-/// The links to cut between two sets of nodes. Both directions are cut unless `one_way` is set.
+/// The links to cut between two sets of nodes. Both directions are cut unless `oneWay` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Cut<N = String> {

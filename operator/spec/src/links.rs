@@ -121,7 +121,7 @@ pub struct MatrixRow {
     pub links: Links,
 }
 
-/// A change to every link between two sets of nodes. Both directions are changed unless `one_way` is set.
+/// A change to every link between two sets of nodes. Both directions are changed unless `oneWay` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkChange<N = String> {

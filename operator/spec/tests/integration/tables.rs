@@ -149,7 +149,7 @@ fn a_problem_in_a_table_is_reported_with_its_line() {
         ("from,to,rtt_ms\neu,us,\n", "2: rtt_ms: is missing: write it, or remove the row"),
         (
             "from,to,rtt_ms\neu,us,4100\n",
-            "2: rtt_ms: half of it, the latency of one direction, must be at most 2s",
+            "2: rtt_ms: the one-way latency (half of the round-trip time) must be at most 2s",
         ),
         (
             "from,to,rtt_ms\neu,us,\"1,234\"\n",

@@ -104,7 +104,7 @@ fn add_reverse_rows(rows: &mut Vec<MatrixRow>) {
 fn problems(time_column: &str, links: &Links) -> Vec<String> {
     let describe = |(field, problem): (&str, String)| match field {
         LATENCY if time_column == ROUND_TRIP && links.latency.is_some() => {
-            format!("{time_column}: half of it, the latency of one direction, {problem}")
+            format!("{time_column}: the one-way latency (half of the round-trip time) {problem}")
         }
         LATENCY => format!("{time_column}: {problem}"),
         _ => format!("{field}: {problem}"),
