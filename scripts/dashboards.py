@@ -185,7 +185,7 @@ DASHBOARDS = {
     ],
     ("load", "Load"): [
         TRANSFERS,
-        lines("From submit to final", "s", quantiles("netsplit_load_latency_seconds_bucket{T}")),
+        lines("Time to finality", "s", quantiles("netsplit_load_latency_seconds_bucket{T}")),
         lines("Transfers that failed", "cps", {"{{cause}}": rate("netsplit_load_failed_transfers_total{T}", "cause")}),
         MEMPOOL,
         lines("Transactions made final", "cps", {NODE: rate("netsplit_chain_transactions_total{N}", "node")}),

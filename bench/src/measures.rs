@@ -211,8 +211,8 @@ fn throughput(harness: &Harness, plan: &Plan) -> [Row; 2] {
 
 fn latency_and_memory(harness: &Harness, plan: &Plan, baseline: Option<Baseline>) -> Vec<Row> {
     let name = |what: &str| format!("{what} at {STEADY} transfers/s");
-    let mut p50 = Row::new(&name("submit to final, p50 (baseline: mean)"), "ms", Goal::AtMost, 80.0);
-    let mut p99 = Row::new(&name("submit to final, p99 (baseline: worst)"), "ms", Goal::AtMost, 180.0);
+    let mut p50 = Row::new(&name("time to finality, p50 (baseline: mean)"), "ms", Goal::AtMost, 80.0);
+    let mut p99 = Row::new(&name("time to finality, p99 (baseline: worst)"), "ms", Goal::AtMost, 180.0);
     let mut idle = Row::new("memory (PSS) of the largest node, idle", "MiB", Goal::AtMost, 16.0);
     let mut after = Row::new("memory (PSS) of the largest node, after that load", "MiB", Goal::AtMost, 44.6);
     if let Some(baseline) = baseline {

@@ -28,7 +28,7 @@ SCRAPE_SECONDS = int(sys.argv[3])
 KNOWN = {
     "Block interval": (0.15, 2),
     "Block propagation": (0.02, 2),
-    "From submit to final": (0.05, 30),
+    "Time to finality": (0.05, 30),
     "Latency, configured": (0.2, 0.2),
     "Latency, measured": (0.175, 0.3),
     "Rate, configured": (10e6, 10e6),

@@ -42,7 +42,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
         (faults(outcome))
         (charts(outcome))
         @if !outcome.kinds().is_empty() {
-            section { h2 { "From submit to final, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
+            section { h2 { "Time to finality, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
         }
         @if let Some(cost) = outcome.cost { p.note { (cost) } }
         @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
@@ -182,7 +182,7 @@ fn charts(outcome: &RunOutcome) -> Markup {
             h2 { "What happened" }
             (chart("Final height of each node", "", outcome.nodes.iter().enumerate().map(node).collect()))
             (chart(transfers, "per second", vec![Line { name: "final".to_owned(), points: rate.collect() }]))
-            (chart("From submit to final, mean", "ms", vec![Line { name: "latency".to_owned(), points: latency(points) }]))
+            (chart("Time to finality, mean", "ms", vec![Line { name: "latency".to_owned(), points: latency(points) }]))
         }
     }
 }

@@ -88,7 +88,7 @@ pub fn line(load: &LoadProgress) -> String {
         if load.failed > 0 { format!("{} failed in their blocks, ", load.failed) } else { String::new() };
     let latency = if load.committed > 0 {
         format!(
-            "; submit to final p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
+            "; time to finality: p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
             load.latency_p50_ms, load.latency_p90_ms, load.latency_p99_ms, load.latency_max_ms
         )
     } else {
@@ -137,6 +137,6 @@ mod tests {
     fn latencies_are_shown_only_once_a_transfer_is_final() {
         let load = |committed| LoadProgress { committed, latency_p50_ms: 80.0, ..LoadProgress::default() };
         assert!(!line(&load(0)).contains("p50"));
-        assert!(line(&load(1)).contains("; submit to final p50 80 ms"));
+        assert!(line(&load(1)).contains("; time to finality: p50 80 ms"));
     }
 }
