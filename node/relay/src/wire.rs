@@ -1,4 +1,5 @@
-//! The messages of the relay. Each is one version byte, followed by strict Borsh. A frame is at most 192 KiB.
+//! The messages of the relay. Each is one version byte, followed by strict Borsh. A frame contains at most
+//! 192 KiB of transactions or ids, plus a 6-byte header: the version, the kind of message and the count.
 
 use std::io;
 use std::sync::Arc;
@@ -10,8 +11,8 @@ use netsplit_core::{Hash, SignedTransaction};
 const VERSION: u8 = 1;
 /// The maximum number of ids in one message. That many ids take 128 KiB.
 pub(crate) const MAX_IDS: usize = 4096;
-/// The size at which a frame of transactions is full. The largest transaction still fits into a frame of its
-/// own.
+/// The maximum total size of the transactions in a frame, excluding the header. The largest transaction still
+/// fits into a frame of its own.
 const FRAME_BYTES: usize = 192 << 10;
 
 /// A message between the relays of two peers.
