@@ -1,8 +1,8 @@
-//! Sells what is sent with the deploy to the highest bid, in coins. Who is outbid is paid back at once.
+//! Auctions the funds sent with the deploy for the highest bid in coins. Outbid bidders are refunded at once.
 
 use netsplit_contract::{Address, Amount, COIN, Global, context, emit, export, fail, pay, require};
 
-/// The seller, what is sold, and the end.
+/// The seller, the lot that is for sale, and the time at which the auction ends.
 const SALE: Global<(Address, Amount, u64)> = Global::named("sale");
 const BEST: Global<(Address, Amount)> = Global::named("best");
 
@@ -26,7 +26,7 @@ fn bid() {
     BEST.set(&(now.caller, bid));
 }
 
-/// Returns who gets the lot.
+/// Pays out the lot and the highest bid, and returns the address that gets the lot.
 fn settle() -> Address {
     let (seller, lot, end_ms) = SALE.get().unwrap_or_else(|| fail("the auction is settled"));
     require(context().time_ms >= end_ms, "the auction is not over");

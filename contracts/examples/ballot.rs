@@ -1,4 +1,4 @@
-//! Each account votes once. A counter, which is another contract, hears of each vote.
+//! A ballot in which each account votes once. Each vote also increments a separate counter contract.
 
 use netsplit_contract::{Address, Global, Map, call, context, emit, export, require};
 
@@ -12,13 +12,13 @@ fn init(counter: Address) {
     TURNOUT.set(&counter);
 }
 
-/// Returns the votes that the choice has now.
+/// Casts the caller's vote, and returns the number of votes that the choice has now.
 fn vote(choice: String) -> u64 {
     if let Some(counter) = TURNOUT.get() {
         call(counter, "add", &[1.into()], None);
     }
     let voter = context().caller;
-    // This undoes the call above, too.
+    // A failure here also undoes the call above.
     require(VOTED.get(&voter).is_none(), "this account has voted already");
     VOTED.set(&voter, &());
     let votes = VOTES.get(&choice).unwrap_or(0) + 1;

@@ -1,4 +1,4 @@
-//! What a contract and the node say to each other, in borsh. `A` is an address: 33 bytes on both sides.
+//! The borsh-encoded messages between a contract and the node. `A` is an address, 33 bytes on both sides.
 //!
 //! A contract exports `memory`, and its methods as functions without parameters and results. It imports from the
 //! module `netsplit`: `request(pointer, length) -> length` hands over a [`Request`], and `answer(pointer)` copies
@@ -13,7 +13,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 /// The symbol of the chain's own money.
 pub const COIN: &str = "COIN";
 
-/// So many of a token's smallest units.
+/// An amount of a token, in its smallest units.
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub struct Amount {
     pub symbol: String,
@@ -39,7 +39,7 @@ pub struct Call<A> {
     pub contract: A,
     pub method: String,
     pub arguments: Vec<Value<A>>,
-    /// Goes from the caller to the contract first.
+    /// The money that is transferred from the caller to the contract before the method runs.
     pub send: Option<Amount>,
 }
 
@@ -56,11 +56,11 @@ pub struct Context<A> {
 
 #[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
 pub enum Request<A> {
-    /// Answered with `Vec<Value>`.
+    /// Asks for the call's arguments. The answer is a `Vec<Value>`.
     Arguments,
-    /// Answered with [`Context`].
+    /// Asks for the call's context. The answer is a [`Context`].
     Context,
-    /// Answered with `Option<Vec<u8>>`.
+    /// Reads a stored value. The answer is an `Option<Vec<u8>>`.
     Get {
         key: Vec<u8>,
     },
@@ -76,7 +76,7 @@ pub enum Request<A> {
         to: A,
         amount: Amount,
     },
-    /// Answered with `Option<Value>`.
+    /// Calls another contract. The answer is an `Option<Value>`.
     Call(Call<A>),
     Return(Value<A>),
     Fail(String),
@@ -92,7 +92,7 @@ impl<A: fmt::Display> fmt::Display for Value<A> {
     }
 }
 
-/// Text is what stands in double quotes, and what is neither a number nor an address.
+/// Parses a word as text if it is in double quotes, or if it is neither a number nor an address.
 impl<A: FromStr> FromStr for Value<A> {
     type Err = Infallible;
 

@@ -10,7 +10,7 @@ use abi::{Call, Context, Request};
 use host::ask;
 pub use storage::{Global, Map};
 
-/// Of an account or a contract.
+/// The address of an account or a contract.
 pub type Address = [u8; 33];
 pub type Value = abi::Value<Address>;
 
@@ -22,17 +22,17 @@ pub fn emit(name: &str, values: &[Value]) {
     ask::<()>(&Request::Emit { name: name.to_owned(), values: values.to_vec() });
 }
 
-/// From the contract's own balance. No code of the receiver runs.
+/// Pays `amount` from the contract's own balance. No code of the receiver runs.
 pub fn pay(to: Address, amount: Amount) {
     ask::<()>(&Request::Pay { to, amount });
 }
 
-/// If the other contract fails, so does this one.
+/// Calls a method of another contract. If that contract fails, so does this one.
 pub fn call(contract: Address, method: &str, arguments: &[Value], send: Option<Amount>) -> Option<Value> {
     ask(&Request::Call(Call { contract, method: method.to_owned(), arguments: arguments.to_vec(), send }))
 }
 
-/// Undoes all that the transaction has done. So does a panic, whose message is the reason.
+/// Fails the transaction and undoes its changes. A panic does the same, with its message as the reason.
 pub fn fail(reason: &str) -> ! {
     ask::<()>(&Request::Fail(reason.to_owned()));
     std::process::abort()

@@ -1,4 +1,4 @@
-//! From plain functions to methods.
+//! Turns plain functions into the methods of a contract.
 
 use std::panic::PanicHookInfo;
 
@@ -25,11 +25,11 @@ macro_rules! export {
     )*};
 }
 
-/// What [`export!`] does before each method.
+/// Prepares a call. [`export!`] runs this before each method.
 #[doc(hidden)]
 pub fn begin(method: &str, is_payable: bool) {
     std::panic::set_hook(Box::new(report_panic));
-    // Also if it is payable: the node refuses money for a method that has not read its context.
+    // Read the context even in a payable method: the node refuses money unless the method has read it.
     let is_sent = context().sent.is_some_and(|sent| sent.units > 0);
     if is_sent && !is_payable {
         fail(&["`", method, "` takes no money: call it without sending any"].concat());
@@ -37,7 +37,7 @@ pub fn begin(method: &str, is_payable: bool) {
 }
 
 fn report_panic(panic: &PanicHookInfo<'_>) {
-    /// A receipt shows no more, and a request has a limit.
+    /// The limit on the message. A receipt shows no more, and the size of a request is limited.
     const MAX_BYTES: usize = 300;
     let message = panic.payload_as_str().unwrap_or("no message");
     let message = &message[..message.floor_char_boundary(MAX_BYTES)];

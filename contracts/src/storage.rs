@@ -1,4 +1,4 @@
-//! What a contract keeps between calls. Each global and each map needs a name of its own.
+//! The values that a contract stores between calls. Each global and each map needs a name of its own.
 
 use std::marker::PhantomData;
 
