@@ -1,6 +1,6 @@
 //! The `Testnet`, `Experiment` and `Chain` documents, as a user writes them.
 //!
-//! [`parse`] reads the YAML or JSON documents of a file and reports every problem at once. Each problem has a
+//! [`parse()`] reads the YAML or JSON documents of a file and reports every problem at once. Each problem has a
 //! line and a path, and says what is wrong and what to write instead. [`validate`] checks an experiment
 //! against its testnet, after which planning cannot fail. This crate uses no clock, files or network.
 //!
@@ -108,7 +108,7 @@ pub fn parse(text: &str, file: &str) -> Result<Vec<Document>, Problems> {
     parse::parse(text, file, None)
 }
 
-/// Works like [`parse`], but also takes the contents of the text's [`named_files`], and the declarations of
+/// Works like [`parse()`], but also takes the contents of the text's [`named_files`], and the declarations of
 /// any [`named_chains`] that the caller has found elsewhere. Every other chain must be [`bundled`].
 pub fn parse_with(
     text: &str,
@@ -129,7 +129,7 @@ pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Valu
 }
 
 /// Checks an experiment against its testnet and resolves the names of nodes. The testnet must have passed
-/// [`parse`] or [`validate_testnet`].
+/// [`parse()`] or [`validate_testnet`].
 pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment, Problems> {
     let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
     if experiment.name.is_empty() {
@@ -173,7 +173,7 @@ pub fn resolve(
         .ok_or_else(|| Problems::of(report.take_problems()))
 }
 
-/// Checks a testnet that was not read by [`parse`].
+/// Checks a testnet that was not read by [`parse()`].
 pub fn validate_testnet(testnet: &Testnet) -> Result<(), Problems> {
     let problems = parse::testnet_problems(testnet);
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }

@@ -10,7 +10,7 @@ use crate::overrides::{self, Applied};
 /// One problem of a file or a document.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Problem {
-    /// The file that was passed to [`crate::parse`], or a file that a document refers to. It is empty for
+    /// The file that was passed to [`crate::parse()`], or a file that a document refers to. It is empty for
     /// specs that were not read from a file. For the value of an [override](crate::Override), it is the
     /// option, such as `--set`.
     pub file: String,

@@ -1,5 +1,5 @@
 //! Transfers files that are too large for one ConfigMap or Secret, such as a genesis with many accounts. The
-//! operator [`cut`]s them into parts, with one Secret for each. A pod mounts all parts as one folder, and
+//! operator cuts them into parts, with one Secret for each. A pod mounts all parts as one folder, and
 //! [`join`]s its files before its node starts.
 
 use std::{

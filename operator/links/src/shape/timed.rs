@@ -1,7 +1,7 @@
 //! The timed probe: a UDP packet that carries the link that it measures, its own number, and its send time.
 //!
 //! The shaper recognises a probe and decides its fate by its number, so the receiver can compute the same
-//! decision. The packets of a train ([`super::train`]) are longer, and are subject to the link's rate. Their
+//! decision. The packets of a train (`super::train`) are longer, and are subject to the link's rate. Their
 //! numbers encode the train and their position in it.
 
 use crate::family::Family;

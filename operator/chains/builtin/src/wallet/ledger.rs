@@ -77,7 +77,7 @@ impl Ledger {
         Ok(status)
     }
 
-    /// Returns the [chain's time](chain_time_ms) plus `duration`, in Unix milliseconds.
+    /// Returns the chain's time (see `chain_time_ms`) plus `duration`, in Unix milliseconds.
     pub async fn time_after(&self, duration: Duration) -> Result<u64> {
         Ok(chain_time_ms(&self.current_status().await?).saturating_add(duration.as_millis() as u64))
     }
