@@ -192,7 +192,8 @@ impl Launch {
             let status = self.command_of(words, folder)?.status();
             let status = status.map_err(|error| not_started(&words[0], &error))?;
             if !status.success() {
-                return Err(format!("the `init` command `{}` failed ({status})", words.join(" ")));
+                // `compare` identifies this failure by its text, also in the reports of earlier releases.
+                return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")));
             }
         }
         fs::rename(folder.join(WIPE_MARKER), folder.join(READY)).map_err(cannot("record the end of `init`"))
@@ -392,7 +393,7 @@ mod tests {
         };
         let init = "printf x >>runs; printf + >>'config/a b'";
         let failed = launch("1", "printf half >>runs; false").prepare(folder).unwrap_err();
-        assert!(failed.contains("the `init` command"), "{failed}");
+        assert!(failed.contains("of `init` has failed"), "{failed}");
         for _ in 0..2 {
             launch("1", init).prepare(folder).unwrap();
             assert_eq!(read(), ["1+", "1", "x"]);

@@ -185,7 +185,8 @@ impl Member {
         } else if self.suspension.is_some() {
             self.starting_since = Some(Instant::now());
         } else if since.elapsed() > READY_WITHIN {
-            return Err(format!("`{}` is not listening on port {port} after {READY_WITHIN:?}", self.name));
+            // `compare` identifies this failure by its text, also in the reports of earlier releases.
+            return Err(format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name));
         }
         Ok(self.starting_since.is_none() && !self.is_killed)
     }
