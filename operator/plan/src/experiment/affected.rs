@@ -17,12 +17,32 @@ impl State {
     /// Records which nodes and links each active fault has affected. Call it at each step, after faults have
     /// been requested.
     pub(super) fn note_affected(&mut self) {
+        self.note_kills();
         for n in 0..self.faults.len() {
             if self.faults[n].is_active() {
                 let mut left = std::mem::take(&mut self.faults[n].unaffected);
                 left.retain(|node| !self.affects(n, *node));
                 self.faults[n].unaffected = left;
                 self.faults[n].is_covered = self.faults[n].is_covered && self.are_all_links_cut(n);
+            }
+        }
+    }
+
+    /// Records which nodes have not run since a fault killed them.
+    fn note_kills(&mut self) {
+        let is_kill = |fault: &FaultState| {
+            fault.process().is_some_and(|kill| kill.what == NodeFault::Kill && kill.process.is_none())
+        };
+        let suspends_whole_node =
+            |fault: &&FaultState| fault.process().is_some_and(|suspension| suspension.process.is_none());
+        let faults: Vec<&FaultState> =
+            self.faults.iter().filter(|fault| fault.is_outstanding()).filter(suspends_whole_node).collect();
+        for (index, node) in self.nodes.list.iter_mut().enumerate() {
+            let mut suspending = faults.iter().copied().filter(|fault| fault.suspends_now(index)).peekable();
+            if suspending.peek().is_none() {
+                node.is_still_killed &= !node.up;
+            } else {
+                node.is_still_killed |= suspending.any(is_kill);
             }
         }
     }
@@ -84,6 +104,8 @@ impl State {
             Some(_) if own.is_some() => node.up && !is_hidden,
             // The program that runs afterwards shows the effect of an upgrade.
             Some(NodeFault::Upgrade) => true,
+            // A restart tests a graceful shutdown, which a killed node cannot perform.
+            Some(NodeFault::Restart) if node.is_still_killed => false,
             // Keeping a node down after another fault has released it is an effect, too.
             Some(NodeFault::Kill | NodeFault::Restart | NodeFault::Leave) => {
                 node.up || (node.is_down_as_asked() && !is_ended)
@@ -99,9 +121,15 @@ impl State {
     /// requested state.
     pub fn no_effect(&self, fault: &FaultState) -> Option<String> {
         fault.heal_requested_at_ms?;
-        let on_node = fault.unaffected.first().map(|node| {
-            format!("no effect on {}, which was down or suspended throughout", self.nodes.name(*node))
-        });
+        let why = if fault.process().is_some_and(|suspension| suspension.what == NodeFault::Restart) {
+            "was not running, and so did not shut down gracefully"
+        } else {
+            "was down or suspended throughout"
+        };
+        let on_node = fault
+            .unaffected
+            .first()
+            .map(|node| format!("no effect on {}, which {why}", self.nodes.name(*node)));
         on_node.or_else(|| {
             fault.is_covered.then(|| "no effect, because all its links were cut throughout".to_owned())
         })

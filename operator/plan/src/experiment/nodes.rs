@@ -57,6 +57,9 @@ pub(crate) struct NodeState {
     /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
     #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
     restarts_when_kept_down: Option<u32>,
+    /// Whether a fault has killed the node, and it has not been seen running without a fault since.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub is_still_killed: bool,
     /// Whether the node has been seen running. From then on, its absence counts as an exit.
     was_up: bool,
     /// When its last exit was observed.

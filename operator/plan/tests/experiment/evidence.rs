@@ -229,6 +229,26 @@ fn a_fault_on_a_node_that_is_dead_for_its_whole_time_is_not_proven() {
 }
 
 #[test]
+fn a_restart_of_a_node_that_has_not_run_since_its_kill_is_not_proven() {
+    let with = |others: &str| {
+        let faults = format!("[{others}, {{name: second, at: 9s, for: 3s, restart: [full-0]}}]");
+        verdict(World::default(), &format!("faults: {faults}\n  expect: [agreement]"))
+    };
+    for others in [
+        "{at: 5s, for: 4s, kill: [full-0]}",
+        "{at: 5s, for: 5s, kill: [full-0]}",
+        "{at: 9s, for: 1s, kill: [full-0]}",
+        "{at: 5s, for: 9s, pause: [full-0]}, {at: 7s, for: 1s, kill: [full-0]}",
+    ] {
+        let text = "`second` had no effect on full-0, which was not running";
+        ends(&with(others), Phase::Invalid, &Reason::FaultNotProven, text);
+    }
+    for others in ["{at: 5s, for: 3s, kill: [full-0]}", "{at: 5s, for: 5s, restart: [full-0]}"] {
+        assert_eq!(with(others).phase, Phase::Passed, "{others}");
+    }
+}
+
+#[test]
 fn a_chain_that_another_fault_stops_proves_no_stall_and_misses_no_recovery() {
     let faults = "faults: [{at: 2s, for: 20s, kill: [validator-0, validator-1]}, \
                   {name: cut, at: 5s, for: 5s, cut: {from: [full-0], to: [full-1]}}]";

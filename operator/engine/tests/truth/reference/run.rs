@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     chain::{FIRST_HEIGHT, is_suspended},
-    world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS},
+    world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS, What},
 };
 
 /// A node that is behind has stopped if it gains no block for at least this long.
@@ -20,10 +20,13 @@ const STOPPED_MS: u64 = 10_000;
 pub fn faults(past: &Past<'_>) -> Finding {
     let has_leaked = past.history.has_leaked;
     let has_void_fault = (0..past.world.faults.len()).any(|fault| is_void(past, fault));
+    let restarts_killed_node = |slack_ms: u64| {
+        (0..past.world.faults.len()).any(|fault| is_restart_of_killed_node(past, fault, slack_ms))
+    };
     Finding::default()
-        .require(Demand::NoPass, has_leaked)
+        .require(Demand::NoPass, has_leaked || restarts_killed_node(0))
         .may_be_invalid(&[Reason::FaultViolated], has_leaked)
-        .may_be_invalid(&[Reason::FaultNotProven], has_void_fault)
+        .may_be_invalid(&[Reason::FaultNotProven], has_void_fault || restarts_killed_node(2 * SLACK_MS))
         .may_be_invalid(&[Reason::FaultNotApplied, Reason::FaultViolated], has_crashed_at_its_fault(past))
 }
 
@@ -39,6 +42,23 @@ fn is_void(past: &Past<'_>, fault: usize) -> bool {
     };
     steps(inner.clone()).next().is_some()
         && (0..NODES).any(|node| past.world.faults[fault].what.suspends(node) && is_covered(node))
+}
+
+/// Returns whether this fault restarts a node that has not run since it was killed, so that the node never
+/// shuts down gracefully. A node that runs for no longer than `slack_ms` counts as not having run.
+fn is_restart_of_killed_node(past: &Past<'_>, fault: usize, slack_ms: u64) -> bool {
+    let (What::Restart(nodes), Some(restart)) = (&past.world.faults[fault].what, past.time_of(fault)) else {
+        return false;
+    };
+    let stays_suspended = |node: usize, from_ms: u64| {
+        let runs = |at_ms: &u64| !is_suspended(&past.history.in_force(past.world, *at_ms, Some(fault)), node);
+        steps(from_ms..restart.start).filter(runs).count() as u64 * STEP_MS <= slack_ms
+    };
+    past.world.faults.iter().enumerate().any(|(other, planned)| {
+        let (What::Kill(killed), Some(kill)) = (&planned.what, past.time_of(other)) else { return false };
+        kill.start <= restart.start + slack_ms
+            && nodes.iter().any(|node| killed.contains(node) && stays_suspended(*node, kill.start))
+    })
 }
 
 /// Returns whether a node crashed just when a fault was due to suspend it, so that the fault could not begin.
