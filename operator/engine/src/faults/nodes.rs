@@ -163,13 +163,28 @@ impl Seen<'_> {
                 Proof::Unproven(what) | Proof::Violated(what) => drop(unproven.get_or_insert(what)),
             }
         }
-        let nodes = suspension.nodes.join(", ");
-        let measured = if suspension.ends_processes() {
-            format!("{nodes}: no process, no stream of blocks, and no answer")
-        } else {
-            format!("{nodes}: stopped, as the kernel reports, and no answer")
+        (unproven.map_or(Proof::Proven, Proof::Unproven), self.describe(suspension))
+    }
+
+    /// Describes the evidence of a proven fault.
+    fn describe(&self, suspension: &SuspensionFault<String>) -> String {
+        if suspension.ends_processes() {
+            return format!(
+                "{}: no process, no stream of blocks, and no answer",
+                suspension.nodes.join(", ")
+            );
+        }
+        let is_kept_down = |node: &&str| {
+            self.status(node).and_then(|status| status.suspension).is_some_and(ProcessFault::is_down)
         };
-        (unproven.map_or(Proof::Proven, Proof::Unproven), measured)
+        let (down, paused): (Vec<&str>, Vec<&str>) =
+            suspension.nodes.iter().map(String::as_str).partition(is_kept_down);
+        [(paused, "stopped, as the kernel reports, and no answer"), (down, "kept down by another fault")]
+            .into_iter()
+            .filter(|(nodes, _)| !nodes.is_empty())
+            .map(|(nodes, evidence)| format!("{}: {evidence}", nodes.join(", ")))
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 
     fn judge_one(&self, node: &str, what: NodeFault, since_ms: u64) -> Proof {
@@ -304,6 +319,16 @@ mod tests {
         assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
         let exited = NodeStatus { suspension: Some(ProcessFault::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
+    }
+
+    #[test]
+    fn a_pause_does_not_claim_to_have_stopped_a_killed_node() {
+        let nodes = [killed(), NodeStatus { name: "a-1".to_owned(), ..paused() }];
+        let pause = SuspensionFault::new(NodeFault::Pause, vec!["a-0".to_owned(), "a-1".to_owned()]);
+        assert_eq!(
+            Seen { nodes: &nodes, views: &[], now_ms: SINCE, silent_ms: SILENT_MS }.describe(&pause),
+            "a-1: stopped, as the kernel reports, and no answer; a-0: kept down by another fault"
+        );
     }
 
     #[test]
