@@ -67,8 +67,13 @@ async fn add(
     quality: Option<Quality>,
     lasts: Option<units::Duration>,
 ) -> Result<()> {
-    let found = targets::find(target, testnet.testnet.as_deref()).await?;
+    // In the request, zero means that the fault lasts until it is healed.
     let for_ms = lasts.map_or(0, |lasts| lasts.0.as_millis() as u64);
+    if lasts.is_some() && for_ms == 0 {
+        let message = "--for must be at least 1ms: leave it out for a fault that lasts until you heal it";
+        return Err(Usage(message.to_owned()).into());
+    }
+    let found = targets::find(target, testnet.testnet.as_deref()).await?;
     let done = if quality.is_some() { "changed" } else { "cut" };
     let request = AddFaultRequest { selector: Some(selector), for_ms, quality };
     let fault = found.handle.add_fault(request).await?;
