@@ -32,10 +32,15 @@ pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
 /// can always be resumed.
 pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
     let plan = plan_testnet(testnet);
-    match plan.chain {
-        netsplit_spec::Chain::Netsplit => Ok(()),
-        _ => Declared::new(&plan, None)?.validate(),
+    if plan.chain == netsplit_spec::Chain::Netsplit {
+        return Ok(());
     }
+    let chain = Declared::new(&plan, None)?;
+    chain.validate()?;
+    if testnet.topology.is_some() {
+        chain.validate_topology()?;
+    }
+    Ok(())
 }
 
 /// Returns a testnet of four validators, for checking a Chain whose file defines no testnet.

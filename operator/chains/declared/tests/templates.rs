@@ -142,6 +142,34 @@ fn validation_refuses_what_a_stored_testnet_still_starts_with() {
     }
 }
 
+#[test]
+fn a_topology_is_refused_if_the_chain_would_ignore_it() {
+    let check = |chain: &str, topology: &str, group: &str| {
+        let text = format!(
+            "{}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\nspec:\n  \
+             chain: {{name: {chain}}}\n  blockTime: 1s\n  topology: {topology}\n  \
+             nodes: [{{name: n, count: 4{group}}}]\n",
+            bundled::find(chain).unwrap().text
+        );
+        let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "t.yaml").unwrap().pop() else {
+            unreachable!()
+        };
+        Declared::new(&plan_testnet(&testnet), None)
+            .unwrap()
+            .validate_topology()
+            .map_err(|error| error.to_string())
+    };
+    for chain in ["etcd", "cometbft-testnet"] {
+        let error = check(chain, "star", "").unwrap_err();
+        assert!(error.starts_with("Testnet/t: spec.topology: ") && error.contains("would ignore"), "{error}");
+        assert_eq!(check(chain, "mesh", ""), Ok(()));
+    }
+    for chain in ["litecoin", "cometbft", "clique"] {
+        assert_eq!(check(chain, "ring", ""), Ok(()), "{chain}");
+    }
+    assert_eq!(check("etcd", "ring", ", env: {PEERS: '{{ node.dials | length }}'}"), Ok(()));
+}
+
 /// Validates the first Chain in a YAML or Markdown text.
 fn validate_first(text: &str) -> Result<(), String> {
     let mut documents = text.split("\n---\n").flat_map(|part| part.split("\n```"));
