@@ -113,7 +113,8 @@ impl Seen {
     /// nodes that run and report, and only if the fault is its sole cause.
     fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
         if !self.could_go_on(record) {
-            let text = "faults suspended every node, or others left no quorum: the silence proves no stall";
+            let text = "faults suspended every node, or other faults had already left no quorum, so the silence \
+                        proves no stall: choose the fault with `after`, or move the faults apart";
             return Some(with_operator_gap(record, fault, Problem::new(Reason::AllNodesHeld, text)));
         }
         let exited = || {
