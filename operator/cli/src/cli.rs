@@ -175,7 +175,7 @@ pub enum Command {
     /// Restart a node with its data, or start it if it is not running
     #[command(after_help = "Example:\n  netsplit restart validator-2 --kill")]
     Restart(RestartArgs),
-    /// Change the number of full or light nodes in a running testnet
+    /// Change the number of nodes in a group that has no validators
     ///
     /// If the testnet uses `discovery`, the other nodes keep running. If it uses a topology, netsplit
     /// restarts the nodes whose neighbours change.
