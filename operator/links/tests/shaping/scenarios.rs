@@ -242,10 +242,17 @@ fn losses() {
         answer = ask_agent(&mut agent);
         !answer.starts_with("0 ")
     });
-    meter.send(64);
+    // That later packet is lost too while the buffer is still full, so it may take several.
+    let mut sent = PACKETS;
     until("every packet has reached its link or is counted as lost", || {
         answer = ask_agent(&mut agent);
-        answer.split(' ').take(3).map(|count| count.parse::<u64>().unwrap()).sum::<u64>() == PACKETS + 1
+        let counted: u64 = answer.split(' ').take(3).map(|count| count.parse::<u64>().unwrap()).sum();
+        if counted == sent {
+            return true;
+        }
+        meter.send(64);
+        sent += 1;
+        false
     });
     println!("    of {PACKETS}: {answer}");
     assert!(answer.contains("packets were lost by a full"), "{answer}");
