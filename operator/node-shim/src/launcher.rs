@@ -36,7 +36,7 @@ use crate::{
     kernel::{self, ProcessTable},
     member::{Member, say, send},
     processes::{self, Process},
-    reaper,
+    reaper, redirection,
     relays::{self, Channel, Readers},
 };
 
@@ -87,6 +87,8 @@ struct Launcher<'a> {
     is_overdue: bool,
     /// Whether the launcher had no descendant when it last reaped. This saves a scan of all processes.
     has_no_children: bool,
+    /// Whether `tail` has relayed the output of a member, under this launcher or the previous one.
+    is_tailed: bool,
     /// The relays among the processes of the member that is being stopped.
     readers: Readers,
     /// Exits whose last lines may still be in a relay, or that wait for the status of an untraced child.
@@ -116,6 +118,7 @@ pub(crate) fn run(
         phase: Phase::Running,
         is_overdue: false,
         has_no_children: false,
+        is_tailed: redirection::take_tail_marker(),
         readers: Readers::default(),
         postponed: Vec::new(),
         reported: Vec::new(),
@@ -160,6 +163,7 @@ impl Launcher<'_> {
         for member in &mut self.members {
             member.apply_suspensions(suspensions.as_deref().unwrap_or_default());
         }
+        self.is_tailed |= self.members.iter().any(Member::is_tailed);
         // Start nothing while a process is kept down, since those that depend on it would exit again.
         if self
             .members
@@ -167,7 +171,7 @@ impl Launcher<'_> {
             .all(|member| member.suspension != Some(ProcessFault::Killed) || member.starts == 0)
         {
             for member in &mut self.members {
-                if !member.start()? {
+                if !member.start(self.is_tailed)? {
                     break;
                 }
             }

@@ -25,7 +25,7 @@ use crate::{
     launch::not_started,
     output::Tail,
     processes::{Process, Suspension},
-    redirection::RedirectionCheck,
+    redirection::{REPEATING_LOG, RedirectionCheck, TAIL_RESTARTS},
     relays::{Channel, Readers},
     shutdown_evidence::ShutdownEvidence,
 };
@@ -121,6 +121,11 @@ impl Member {
         check.due_at
     }
 
+    /// Returns whether `tail` is known to relay the output of the latest process.
+    pub fn is_tailed(&self) -> bool {
+        self.redirection.as_ref().is_some_and(RedirectionCheck::has_found_tail)
+    }
+
     /// Copies what the process has written to the node's log.
     pub fn relay_output(&mut self, buffer: &mut [u8]) -> Result<(), String> {
         let mut relayed = 0;
@@ -161,12 +166,16 @@ impl Member {
         send(&kernel::ProcessTable::read().families([pid]), signal);
     }
 
-    /// Starts the process if necessary, and returns whether the next member may start.
-    pub fn start(&mut self) -> Result<bool, String> {
+    /// Starts the process if necessary, and returns whether the next member may start. `is_node_tailed` says
+    /// whether `tail` has relayed the output of any member, because any other member may be that relay.
+    pub fn start(&mut self, is_node_tailed: bool) -> Result<bool, String> {
         if self.suspension == Some(ProcessFault::Killed) {
             return Ok(false);
         }
         if self.pid.is_none() {
+            if is_node_tailed {
+                write_to_log(format!("{REPEATING_LOG}{TAIL_RESTARTS}\n").as_bytes());
+            }
             let started = self.command.spawn();
             let program = self.command.get_program().to_string_lossy();
             // The launcher reaps it, together with its orphans.

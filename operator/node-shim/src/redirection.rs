@@ -14,6 +14,9 @@ use nix::unistd::{Pid, getpid};
 
 use crate::{
     kernel,
+    launch::RECORDS,
+    member::say,
+    processes,
     relays::{self, Channel, output_descriptors},
 };
 
@@ -21,6 +24,13 @@ use crate::{
 pub const INCOMPLETE_LOG: &str = "netsplit: this log may be incomplete: ";
 /// The beginning of the notice that old lines may appear again after each restart of the node.
 pub const REPEATING_LOG: &str = "netsplit: this log may repeat lines: ";
+/// Follows [`REPEATING_LOG`] just before a process starts, if `tail` has relayed the node's output before.
+pub const TAIL_RESTARTS: &str = "a process starts, and `tail` may print old lines";
+/// The end of each repetition of a notice. A log whose first notice is a repetition has lost its beginning.
+pub const REMINDER: &str = " (as noted earlier)";
+
+/// The file in [`RECORDS`] that tells the node's next launcher that `tail` relays the output.
+const TAIL_MARKER: &str = "tailed";
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
 /// The time to wait for a relay to appear. A relay may start after the server, and `tail -F` looks for a new
@@ -32,6 +42,20 @@ const INSPECTED_FOR: Duration = Duration::from_mins(10);
 const REPEAT_AFTER_BYTES: usize = 32 << 10;
 /// The maximum number of relays that are followed, in case relays feed each other in a circle.
 const MAX_RELAYS: usize = 8;
+
+/// Returns whether the node's previous launcher found a `tail`, and forgets it, since the script may have
+/// changed. An inspection would come too late, because `tail` prints the old lines as soon as it starts.
+pub(crate) fn take_tail_marker() -> bool {
+    fs::remove_file(Path::new(RECORDS).join(TAIL_MARKER)).is_ok()
+}
+
+fn leave_tail_marker() {
+    let folder = Path::new(RECORDS);
+    let written = fs::create_dir_all(folder).and_then(|()| processes::replace(folder, TAIL_MARKER, "\n"));
+    if let Err(error) = written {
+        say(&format!("cannot record that `tail` relays the output: {error}"));
+    }
+}
 
 /// Inspects a process and its children repeatedly after it has started, until it finds a flaw.
 pub(crate) struct RedirectionCheck {
@@ -54,9 +78,13 @@ impl RedirectionCheck {
         }
     }
 
+    pub fn has_found_tail(&self) -> bool {
+        self.notice.as_ref().is_some_and(|notice| notice.starts_with(REPEATING_LOG))
+    }
+
     /// Runs an inspection if one is due. If it finds a flaw, it returns the notice and ends the check.
     /// `captured` lists the pipes that the launcher reads.
-    pub fn run(&mut self, now: Instant, pid: Pid, captured: &[Channel]) -> Option<&str> {
+    pub fn run(&mut self, now: Instant, pid: Pid, captured: &[Channel]) -> Option<String> {
         self.due_at.take_if(|due_at| *due_at <= now)?;
         // An inspection may read all of `/proc`, so the interval grows with the age of the process.
         let age = now.duration_since(self.started_at);
@@ -67,7 +95,10 @@ impl RedirectionCheck {
         };
         let output = format!("the output of `{}`", kernel::name_of_running(server)?);
         let notice = match flaw {
-            Flaw::Tailed => format!("{REPEATING_LOG}{output} passes through `tail`"),
+            Flaw::Tailed => {
+                leave_tail_marker();
+                format!("{REPEATING_LOG}{output} passes through `tail`")
+            }
             _ if now < *self.lost_since.get_or_insert(now) + RELAY_WITHIN => {
                 self.due_at = Some(now + SHORTEST_PAUSE);
                 return None;
@@ -78,8 +109,8 @@ impl RedirectionCheck {
             }
         };
         self.due_at = None;
-        self.notice = Some(format!("{notice}\n"));
-        self.notice.as_deref()
+        self.notice = Some(format!("{notice}{REMINDER}\n"));
+        Some(format!("{notice}\n"))
     }
 
     /// Returns the notice again from time to time, because a long log is rotated and a run reads only its

@@ -11,8 +11,9 @@ pub const LOG_BEGINNING_BYTES: u32 = 256 << 10;
 /// A receiver of a node's log. No method may block.
 pub trait LogSink: Send + Sync {
     /// Reports that the log is open. Every later line is passed to the sink, and no earlier one. `beginning`
-    /// contains the first 256 KiB of the log, or is `None` if nothing was ever logged.
-    fn opened(&self, beginning: Option<&[u8]>);
+    /// contains the first 256 KiB of the log, or is `None` if nothing was ever logged. `is_partial` is set if
+    /// the backend knows that `beginning` lacks some of the earlier lines.
+    fn opened(&self, beginning: Option<&[u8]>, is_partial: bool);
 
     /// Receives the next bytes, which may end in the middle of a line.
     fn text(&self, bytes: &[u8]);

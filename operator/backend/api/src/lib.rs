@@ -39,7 +39,7 @@ pub use netsplit_node_shim::{
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     launch::Sidecar,
-    redirection::{INCOMPLETE_LOG, REPEATING_LOG},
+    redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
 };
 pub use refusal::Refusal;
 pub use settings::NodeSetting;

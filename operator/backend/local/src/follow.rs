@@ -43,7 +43,8 @@ async fn read(log: &Path, asks: LogAsks, sink: &dyn LogSink) -> io::Result<()> {
     File::open(log)?.take(offset.min(LOG_BEGINNING_BYTES.into())).read_to_end(&mut beginning)?;
     let mut piece = vec![0; PIECE_BYTES];
     let mut tail = before(&file, offset)?;
-    sink.opened((offset > 0 || rotated.is_some()).then_some(&beginning));
+    let is_partial = offset > u64::from(LOG_BEGINNING_BYTES) || rotated.is_some();
+    sink.opened((offset > 0 || rotated.is_some()).then_some(&beginning), is_partial);
     while asks.has_changed().is_ok() {
         let asked = *asks.borrow();
         let length = file.metadata()?.len();
@@ -111,7 +112,7 @@ mod tests {
     }
 
     impl LogSink for RecordingSink {
-        fn opened(&self, _: Option<&[u8]>) {}
+        fn opened(&self, _: Option<&[u8]>, _: bool) {}
 
         fn text(&self, bytes: &[u8]) {
             self.text.lock().unwrap().extend(bytes);

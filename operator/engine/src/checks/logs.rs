@@ -9,7 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{INCOMPLETE_LOG, LogSink, REPEATING_LOG};
+use netsplit_backend::{INCOMPLETE_LOG, LogSink, REMINDER, REPEATING_LOG, TAIL_RESTARTS};
 use netsplit_plan::experiment::{Checked, LogLine, LogRead};
 use netsplit_spec::{NodeIndex, ValidExperiment, checks::ValidCheck};
 use parking_lot::Mutex;
@@ -58,10 +58,20 @@ struct Scan {
     /// Whether the node has logged anything, before or during the run.
     has_logged: bool,
     lost: Option<String>,
-    /// Whether the node may print old lines again.
-    may_repeat: bool,
+    replay: Replay,
     /// The id of the newest flush that this log has completed.
     flushed_up_to: u64,
+}
+
+/// Whether old lines may appear in a log again.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Replay {
+    #[default]
+    Never,
+    /// The node's output passes through `tail`.
+    Possible,
+    /// `tail` may have been restarted since the log was opened.
+    Announced,
 }
 
 struct Pattern {
@@ -73,6 +83,8 @@ struct Pattern {
     /// The hashes of the lines that have matched, including those at the beginning of the log, before the
     /// run.
     known_lines: HashSet<u64>,
+    /// Whether `known_lines` has every matching line that the node has ever logged.
+    knows_all_lines: bool,
     /// Whether a matching line was ignored because it may have been an old one.
     has_doubtful_line: bool,
 }
@@ -150,7 +162,7 @@ impl Logs {
 }
 
 impl LogSink for Log {
-    fn opened(&self, beginning: Option<&[u8]>) {
+    fn opened(&self, beginning: Option<&[u8]>, is_partial: bool) {
         let mut scan = self.0.lock();
         scan.is_open = true;
         scan.has_logged = beginning.is_some();
@@ -159,6 +171,11 @@ impl LogSink for Log {
             for pattern in scan.patterns.iter_mut().filter(|pattern| pattern.regex.is_match(line)) {
                 pattern.remember(line);
             }
+        }
+        // What an earlier restart has printed is already in the log.
+        scan.replay = scan.replay.min(Replay::Possible);
+        if is_partial {
+            scan.note_unread_lines();
         }
     }
 
@@ -180,7 +197,9 @@ impl LogSink for Log {
     }
 
     fn lost(&self, why: String) {
-        self.0.lock().lost.get_or_insert(why);
+        let mut scan = self.0.lock();
+        scan.lost.get_or_insert(why);
+        scan.note_unread_lines();
     }
 
     fn whole(&self, number: u64) {
@@ -194,15 +213,27 @@ impl LogSink for Log {
 }
 
 impl Scan {
+    /// Records that the node has logged lines which this run has not read.
+    fn note_unread_lines(&mut self) {
+        for pattern in &mut self.patterns {
+            pattern.knows_all_lines = false;
+        }
+    }
+
     /// Records the launcher's notice about this log, if the line ends with one. Returns the part of the line
     /// that the node wrote.
     fn take_notice<'a>(&mut self, line: &'a str) -> &'a str {
         if let Some((own, what)) = line.split_once(INCOMPLETE_LOG) {
             let advice = "let the node write its output directly, or through `2>&1 | tee FILE`";
-            self.lost.get_or_insert_with(|| format!("{what}: {advice}"));
+            self.lost.get_or_insert_with(|| format!("{}: {advice}", what.trim_end_matches(REMINDER)));
             own
-        } else if let Some((own, _)) = line.split_once(REPEATING_LOG) {
-            self.may_repeat = true;
+        } else if let Some((own, what)) = line.split_once(REPEATING_LOG) {
+            let is_restart = what == TAIL_RESTARTS;
+            // Both kinds follow a first notice. If that is missing, the log was rotated or replaced.
+            if self.replay == Replay::Never && (is_restart || what.ends_with(REMINDER)) {
+                self.note_unread_lines();
+            }
+            self.replay = self.replay.max(if is_restart { Replay::Announced } else { Replay::Possible });
             own
         } else {
             line
@@ -214,24 +245,38 @@ impl Scan {
         let text = plain(text);
         let lines: Vec<&str> = lines_of(&text).map(|line| self.take_notice(line)).collect();
         for pattern in &mut self.patterns {
-            pattern.match_lines(&lines, self.may_repeat);
+            pattern.match_lines(&lines, self.replay);
         }
     }
 }
 
 impl Pattern {
     fn new(check: usize, regex: Regex) -> Self {
-        Self { check, regex, first: None, last: None, known_lines: HashSet::new(), has_doubtful_line: false }
+        Self {
+            check,
+            regex,
+            first: None,
+            last: None,
+            known_lines: HashSet::new(),
+            knows_all_lines: true,
+            has_doubtful_line: false,
+        }
     }
 
-    fn match_lines(&mut self, lines: &[&str], may_repeat: bool) {
+    fn match_lines(&mut self, lines: &[&str], replay: Replay) {
         let timed = |line: &str| LogLine { at_ms: unix_ms(), text: shown(line.as_bytes()) };
         let mut last = None;
         for &line in lines {
             if !self.regex.is_match(line) {
                 continue;
             }
-            if self.remember(line) || !may_repeat {
+            let is_unknown = self.remember(line);
+            let is_new = match replay {
+                Replay::Never => true,
+                Replay::Possible => is_unknown,
+                Replay::Announced => is_unknown && self.knows_all_lines,
+            };
+            if is_new {
                 self.first.get_or_insert_with(|| timed(line));
                 last = Some(line);
             } else {
@@ -243,10 +288,11 @@ impl Pattern {
         }
     }
 
-    /// Remembers a line, and returns whether it is new.
+    /// Remembers a line, and returns whether it was unknown.
     fn remember(&mut self, line: &str) -> bool {
         if self.known_lines.len() >= MAX_KNOWN_LINES {
             self.known_lines.clear();
+            self.knows_all_lines = false;
         }
         let hash = self.known_lines.hasher().hash_one(line);
         self.known_lines.insert(hash)
@@ -295,7 +341,7 @@ mod tests {
     fn a_redirection_before_or_during_the_run_is_a_loss_and_no_line_of_the_node() {
         let notice = format!("starting\n{INCOMPLETE_LOG}output of `node` goes to error.log\n");
         let before = scanned("error", &[]);
-        before.opened(Some(notice.as_bytes()));
+        before.opened(Some(notice.as_bytes()), false);
         for log in [before, scanned("error", &[notice.as_bytes()])] {
             assert_eq!(first(&log), None);
             assert!(log.0.lock().lost.as_ref().unwrap().starts_with("output of `node` goes to error.log: "));
@@ -305,12 +351,33 @@ mod tests {
     #[test]
     fn a_line_that_tail_may_have_printed_again_is_no_match() {
         let log = scanned("ready", &[]);
-        log.opened(Some(format!("ready at 1\n{REPEATING_LOG}`tail`\n").as_bytes()));
+        log.opened(Some(format!("ready at 1\n{REPEATING_LOG}`tail`\n").as_bytes()), false);
         log.text(b"ready at 1\n");
         assert!(first(&log).is_none() && log.0.lock().patterns[0].has_doubtful_line);
         log.text(b"ready at 2\nready at 3\nready at 2\n");
         assert_eq!(first(&log).as_deref(), Some("ready at 2"));
         assert_eq!(log.0.lock().patterns[0].last.as_ref().unwrap().text, "ready at 3");
+    }
+
+    #[test]
+    fn after_a_restart_of_tail_a_line_counts_only_if_all_earlier_lines_were_read() {
+        let found = format!("{REPEATING_LOG}`tail`\n");
+        let reminder = format!("{REPEATING_LOG}`tail`{REMINDER}\n");
+        let restart = format!("{REPEATING_LOG}{TAIL_RESTARTS}\n");
+        let counts = |earlier: &str, is_partial: bool, in_run: &str| {
+            let log = scanned("ready", &[]);
+            log.opened(Some(earlier.as_bytes()), is_partial);
+            log.text(format!("{in_run}ready\n").as_bytes());
+            let is_doubtful = log.0.lock().patterns[0].has_doubtful_line;
+            assert_eq!(first(&log).is_none(), is_doubtful);
+            !is_doubtful
+        };
+        assert!(counts(&format!("{found}{reminder}{restart}"), false, &restart));
+        assert!(counts(&format!("{found}{restart}"), true, &reminder), "nothing restarts during the run");
+        assert!(!counts(&found, true, &restart), "the earlier log is too long");
+        for rotated in [reminder.as_str(), restart.as_str(), ""] {
+            assert!(!counts(rotated, false, &restart), "{rotated}");
+        }
     }
 
     #[test]

@@ -60,15 +60,20 @@ impl Node {
         // Reading from it blocks for ever.
         mkfifo(&folder.path().join("still"), Mode::S_IRWXU).unwrap();
         fs::write(folder.path().join("launch"), launch.encode()).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_netsplit-keeper"));
-        command.args(["--launch", "launch"]).current_dir(&folder).process_group(0);
-        command.env(processes::FOLDER_VARIABLE, folder.path());
-        let launcher = command.stdout(fs::File::create(folder.path().join("log")).unwrap()).spawn().unwrap();
+        let launcher = Self::spawn_launcher(&folder);
         let node = Self { folder, launcher };
         for name in names {
             node.until_logged(&format!("{name} runs"));
         }
         node
+    }
+
+    /// Starts a launcher with an empty log.
+    fn spawn_launcher(folder: &TempDir) -> Child {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_netsplit-keeper"));
+        command.args(["--launch", "launch"]).current_dir(folder).process_group(0);
+        command.env(processes::FOLDER_VARIABLE, folder.path());
+        command.stdout(fs::File::create(folder.path().join("log")).unwrap()).spawn().unwrap()
     }
 
     fn pid(&self) -> Pid {
@@ -193,12 +198,27 @@ fn a_process_that_ignores_sigterm_is_killed_and_the_next_one_has_its_own_grace_p
     assert_eq!((status.signal(), exits[1].status.code()), (Some(SIGKILL), Some(0)));
 }
 
+const SERVER: &str = "python3 -c 'import socket, signal; s = socket.create_server((\"127.0.0.1\", 0)); \
+                      open(\"listens\", \"w\"); signal.pause()'";
+
+#[test]
+fn the_log_announces_a_restart_of_tail_before_the_old_lines() {
+    let script = format!("echo node runs >>own; tail -f own & exec {SERVER} >>own 2>&1");
+    let mut node = Node::start(&launch(&script, &[]), &["node"]);
+    node.until_logged(redirection::REPEATING_LOG);
+    node.stop();
+    assert!(!node.log().contains(redirection::TAIL_RESTARTS), "{}", node.log());
+
+    node.launcher = Node::spawn_launcher(&node.folder);
+    node.until_logged("node runs");
+    node.stop();
+    assert!(node.log().lines().next().unwrap().ends_with(redirection::TAIL_RESTARTS), "{}", node.log());
+}
+
 #[test]
 fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
-    let server = "python3 -c 'import socket, signal; s = socket.create_server((\"127.0.0.1\", 0)); \
-                  open(\"listens\", \"w\"); signal.pause()'";
     let start = |script: &str| {
-        let node = Node::start(&launch(&script.replace("SERVER", server), &[]), &[]);
+        let node = Node::start(&launch(&script.replace("SERVER", SERVER), &[]), &[]);
         until_some("the server listens", LIMIT, || node.folder.path().join("listens").exists().then_some(()));
         node
     };

@@ -84,6 +84,7 @@ impl Follower<'_> {
         pods.wait_for(|pods| pods.listed).await.ok()?;
         let mut place = None;
         let mut beginning = Vec::new();
+        let mut is_partial = true;
         if let Some(container) = self.running() {
             let ends = tokio::try_join!(self.stamp(None), self.stamp(Some(1)));
             let (first, last) = ends.unwrap_or_else(|why| {
@@ -92,12 +93,16 @@ impl Follower<'_> {
                 (None, Some(Timestamp::now()))
             });
             match self.read(None, LOG_BEGINNING_BYTES.into()).await {
-                Ok(bytes) => beginning = text_until(&bytes, last),
+                Ok(bytes) => {
+                    is_partial = bytes.len() >= LOG_BEGINNING_BYTES as usize;
+                    beginning = text_until(&bytes, last);
+                }
                 Err(why) => self.sink.lost(why),
             }
             place = Some(Place { container, first, last });
         }
-        self.sink.opened(place.as_ref().and_then(|place| place.last).map(|_| beginning.as_slice()));
+        self.sink
+            .opened(place.as_ref().and_then(|place| place.last).map(|_| beginning.as_slice()), is_partial);
         loop {
             let before = place.as_ref().map(|place| place.container.clone());
             if let Some(place) = place {

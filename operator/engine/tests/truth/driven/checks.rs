@@ -20,7 +20,7 @@ fn check(shared: &Shared) -> Check {
 pub async fn follow_log(shared: &Shared, node: usize, asks: LogAsks, sink: &dyn LogSink) {
     let check = check(shared);
     let mut read_ms = now_ms();
-    sink.opened(Some(b"started\n"));
+    sink.opened(Some(b"started\n"), false);
     while asks.has_changed().is_ok() {
         sleep(POLL).await;
         let line_ms = check.line_ms(node).filter(|at_ms| (read_ms + 1..=now_ms()).contains(at_ms));
