@@ -28,19 +28,9 @@ pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
     of(&plan)?.programs(&plan)
 }
 
-/// Validates a declared chain with [`Declared::validate`]. Stored testnets are not validated, so that they
-/// can always be resumed.
+/// Validates the chain of a new testnet with [`Chain::validate`].
 pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
-    let plan = plan_testnet(testnet);
-    if plan.chain == netsplit_spec::Chain::Netsplit {
-        return Ok(());
-    }
-    let chain = Declared::new(&plan, None)?;
-    chain.validate()?;
-    if testnet.topology.is_some() {
-        chain.validate_topology()?;
-    }
-    Ok(())
+    of(&plan_testnet(testnet))?.validate()
 }
 
 /// Returns a testnet of four validators, for checking a Chain whose file defines no testnet.

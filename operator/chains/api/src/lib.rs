@@ -38,6 +38,13 @@ pub use netsplit_spec::{Capabilities, Feature};
 
 /// A kind of chain, which defines how its nodes are set up and reached.
 pub trait Chain: Launch {
+    /// Checks the chain's declaration against its testnet, more strictly than starting the nodes does.
+    ///
+    /// Call this for a new testnet only: a stored one must start even if an earlier release accepted more.
+    fn validate(&self) -> Result<(), ArtifactsError> {
+        Ok(())
+    }
+
     /// Returns a client of one node. The client connects on first use, and reconnects whenever the connection
     /// is lost.
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient>;

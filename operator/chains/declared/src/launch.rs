@@ -194,7 +194,7 @@ impl Declared {
 }
 
 /// Returns sample addresses for rendering before the real ones are known.
-fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
+pub(crate) fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
     let host = |node: &PlannedNode| {
         NodeHost::local(Ipv4Addr::from(0x0a00_0001 + node.index as u32).into(), PathBuf::from("/"))
     };

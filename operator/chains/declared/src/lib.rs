@@ -20,6 +20,7 @@ mod keys;
 mod language;
 mod launch;
 mod node;
+mod topology;
 mod variables;
 
 use std::{collections::HashMap, sync::Arc};
@@ -93,44 +94,6 @@ impl Declared {
         })))
     }
 
-    /// Fails for an unknown filter, test, function or argument anywhere in the Chain or in the templates of
-    /// the testnet's groups, and for a missing field in what can be evaluated without a node.
-    ///
-    /// Call this for a new testnet only: a stored one must start even if an earlier release accepted more.
-    pub fn validate(&self) -> Result<(), ArtifactsError> {
-        self.0.expressions.validate(&self.0.variables, self.0.plan.nodes.len())?;
-        self.validate_templates()
-    }
-
-    /// Fails if the testnet's topology leaves out some connections, but nothing passes it on to the nodes.
-    /// They would connect in some other way, and a run would test a different network than the file describes.
-    ///
-    /// Call this only if the user has chosen the topology, and only for a new testnet.
-    pub fn validate_topology(&self) -> Result<(), ArtifactsError> {
-        let Shared { declaration, plan, .. } = &*self.0;
-        let error = |problem| ArtifactsError::Declared {
-            place: format!("Testnet/{}: spec.topology", plan.name),
-            problem,
-        };
-        let is_mesh = plan.nodes.iter().all(|node| node.peers.len() + 1 == plan.nodes.len());
-        if is_mesh || declaration.connect.is_some() {
-            return Ok(());
-        }
-        // The nodes of a group share their software.
-        let software: Vec<_> =
-            plan.nodes.iter().filter(|node| node.ordinal == 0).map(|node| &node.software).collect();
-        let sources =
-            serde_json::to_string(&(declaration, software)).map_err(|cause| error(cause.to_string()))?;
-        if sources.contains("dials") || sources.contains("neighbours") {
-            return Ok(());
-        }
-        Err(error(format!(
-            "the Chain `{}` would ignore this topology: remove it, or make the Chain use `node.dials`, \
-             `node.neighbours` or `connect`",
-            declaration.name
-        )))
-    }
-
     /// Returns an inspector like [`Chain::inspector`]. If `rpc` is given, it answers the `rpc(...)` calls in
     /// place of JSON-RPC.
     pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
@@ -165,6 +128,15 @@ impl Declared {
 }
 
 impl Chain for Declared {
+    /// Fails for an unknown filter, test, function or argument anywhere in the Chain or in the templates of
+    /// the testnet's groups, for a missing field in what can be evaluated without a node, and for a topology
+    /// that the Chain would ignore.
+    fn validate(&self) -> Result<(), ArtifactsError> {
+        self.0.expressions.validate(&self.0.variables, self.0.plan.nodes.len())?;
+        self.validate_templates()?;
+        self.validate_topology()
+    }
+
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
         let index = self.0.plan.node(node).expect("a client is made for a node of the plan").index;
         Arc::new(Client::with_branches(self.node(index, network)))

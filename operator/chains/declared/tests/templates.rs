@@ -4,7 +4,7 @@
 
 use std::net::Ipv4Addr;
 
-use netsplit_chain_api::{Launch as _, NodeArtifacts, NodeHost};
+use netsplit_chain_api::{Chain as _, Launch as _, NodeArtifacts, NodeHost};
 use netsplit_declared::Declared;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};
@@ -154,10 +154,7 @@ fn a_topology_is_refused_if_the_chain_would_ignore_it() {
         let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "t.yaml").unwrap().pop() else {
             unreachable!()
         };
-        Declared::new(&plan_testnet(&testnet), None)
-            .unwrap()
-            .validate_topology()
-            .map_err(|error| error.to_string())
+        Declared::new(&plan_testnet(&testnet), None).unwrap().validate().map_err(|error| error.to_string())
     };
     for chain in ["etcd", "cometbft-testnet"] {
         let error = check(chain, "star", "").unwrap_err();
@@ -168,6 +165,10 @@ fn a_topology_is_refused_if_the_chain_would_ignore_it() {
         assert_eq!(check(chain, "ring", ""), Ok(()), "{chain}");
     }
     assert_eq!(check("etcd", "ring", ", env: {PEERS: '{{ node.dials | length }}'}"), Ok(()));
+    for unused in ["it dials its neighbours", "{# node.dials #}", "{{ node.dials if false }}"] {
+        let error = check("etcd", "ring", &format!(", env: {{NOTE: 'a {unused}'}}")).unwrap_err();
+        assert!(error.contains("would ignore"), "{error}");
+    }
 }
 
 /// Validates the first Chain in a YAML or Markdown text.

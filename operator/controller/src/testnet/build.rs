@@ -45,6 +45,9 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
     let plan = plan_testnet(&valid.spec).in_pods();
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
+    if valid.is_new_network() {
+        chain.validate().map_err(|error| error.to_string())?;
+    }
     let ports = chain.ports();
     let mut images = context.args.images();
     let own_image = match chain.pods()? {

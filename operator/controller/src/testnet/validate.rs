@@ -46,6 +46,15 @@ pub struct Valid {
 }
 
 impl Valid {
+    /// Returns whether no operator has accepted this testnet with this topology yet. Only then is its chain
+    /// validated strictly, so that a testnet that an earlier release has started keeps running.
+    pub fn is_new_network(&self) -> bool {
+        let topology = |accepted: &AcceptedSpec| {
+            serde_json::from_str::<serde_json::Value>(&accepted.spec).ok()?.get("topology").cloned()
+        };
+        self.status.accepted.as_ref().is_none_or(|before| topology(before) != topology(&self.accepted))
+    }
+
     /// Sets the testnet's rules, and records them in the accepted spec that is copied into the status. Fails
     /// if the rules are unknown.
     pub fn keep_rules(&mut self, rules: u32) -> Result<(), Vec<String>> {
@@ -176,6 +185,20 @@ mod tests {
             (Some(3), Some(4), &third.spec)
         );
         assert!(at(3).is_none() && at(1).is_none());
+    }
+
+    #[test]
+    fn a_network_is_new_until_it_is_accepted_and_again_when_its_topology_changes() {
+        let valid = |topology: &str, count: u32| {
+            let nodes = serde_json::json!([{ "name": "a", "count": count }]);
+            let spec = serde_json::json!({ "blockTime": "1s", "topology": topology, "nodes": nodes });
+            validate(&object(&spec)).ok().unwrap()
+        };
+        let first = valid("ring", 4);
+        assert!(first.is_new_network());
+        let status = TestnetStatus { accepted: Some((*first.accepted).clone()), ..TestnetStatus::default() };
+        assert!(!Valid { status: status.clone(), ..valid("ring", 5) }.is_new_network());
+        assert!(Valid { status, ..valid("star", 4) }.is_new_network());
     }
 
     #[test]

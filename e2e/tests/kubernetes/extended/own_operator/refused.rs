@@ -31,6 +31,17 @@ fn a_testnet_goes_on_as_it_was_also_under_another_operator() {
     here.wait_for("testnet/crowd", "condition=Accepted=false");
     let why = here.message("testnet/crowd", "Accepted");
     assert_eq!(why, "spec.nodes: at most 128 validators in total are allowed, not 129");
+    let star = json!({
+        "apiVersion": "netsplit.dev/v1alpha1", "kind": "Testnet", "metadata": { "name": "star" },
+        "spec": {
+            "chain": { "name": "etcd" }, "blockTime": "1s", "topology": "star",
+            "nodes": [{ "name": "member", "count": 3, "image": "registry.example/etcd" }],
+        },
+    });
+    here.namespace.apply(&star.to_string());
+    here.wait_for("testnet/star", "condition=Accepted=false");
+    let why = here.message("testnet/star", "Accepted");
+    assert!(why.contains("the Chain `etcd` would ignore this topology"), "{why}");
     here.wait_for(OBJECT, "condition=Ready");
     let pods = || {
         let ours = "--selector=app.kubernetes.io/name=netsplit-node";
