@@ -3,7 +3,7 @@
 #[cfg(any(test, feature = "sample"))]
 pub mod sample;
 
-use netsplit_plan::experiment::{ExitEvent, Outcome, TimelineEvent, Verdict};
+use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -332,8 +332,16 @@ impl RunOutcome {
         }
         let phase = self.verdict.phase.as_str().to_uppercase();
         let seconds = self.verdict.lasted_ms as f64 / 1000.0;
-        out + &format!("{phase}  {} in {seconds:.1} s\n", self.experiment)
+        let codes = listed_codes(&self.verdict.reason_codes);
+        out + &format!("{phase}  {} in {seconds:.1} s{codes}\n", self.experiment)
     }
+}
+
+/// Returns the distinct reason codes in parentheses, so that a user can look them up in the manual.
+fn listed_codes(codes: &[Reason]) -> String {
+    let distinct = codes.iter().enumerate().filter(|(n, code)| !codes[..*n].contains(code));
+    let names: Vec<String> = distinct.map(|(_, code)| code.to_string()).collect();
+    if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) }
 }
 
 /// Describes what happened to the load's transactions. Reports of earlier releases do not have these counts.
@@ -378,6 +386,14 @@ mod tests {
             "{voted}"
         );
         assert!(summary(900).contains("together: 900 hashes of work and 0.020 s of CPU"));
+    }
+
+    #[test]
+    fn the_last_line_has_each_reason_code_once() {
+        assert!(sample::passed().summary().ends_with(" s\n"));
+        let mut failed = sample::failed();
+        failed.verdict.reason_codes.extend([Reason::LineLogged, Reason::NotRecovered]);
+        assert!(failed.summary().ends_with(" s (NotRecovered, LineLogged)\n"), "{}", failed.summary());
     }
 
     #[test]
