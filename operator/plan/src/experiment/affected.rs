@@ -30,9 +30,7 @@ impl State {
 
     /// Records which nodes have not run since a fault killed them.
     fn note_kills(&mut self) {
-        let is_kill = |fault: &FaultState| {
-            fault.process().is_some_and(|kill| kill.what == NodeFault::Kill && kill.process.is_none())
-        };
+        let is_kill = |fault: &FaultState| fault.process().is_some_and(|kill| kill.what == NodeFault::Kill);
         let suspends_whole_node =
             |fault: &&FaultState| fault.process().is_some_and(|suspension| suspension.process.is_none());
         let faults: Vec<&FaultState> =
