@@ -4,6 +4,7 @@ use std::io::IsTerminal as _;
 
 use anyhow::Result;
 use futures::TryStreamExt as _;
+use netsplit_chain_api::load::MAX_RATE;
 use netsplit_engine::histogram;
 use netsplit_proto::control::{LatencyBar, LoadProgress, RunLoadRequest};
 use netsplit_spec::Feature;
@@ -19,6 +20,9 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
+    if !(1..=u64::from(MAX_RATE)).contains(&args.rate.0) {
+        return Err(Usage(format!("--rate must be between 1/s and {MAX_RATE}/s")).into());
+    }
     let found = targets::find(target, args.name.name()).await?;
     if let Some(lack) = found.handle.current_spec().await?.capabilities().lack_of(Feature::Load) {
         return Err(Usage(format!("a load {lack}")).into());

@@ -191,6 +191,7 @@ fn wrong_command_lines() {
         "netsplit split validator-0",
         "netsplit split validator-0 validator-1 --for 20",
         "netsplit pause validator-0 --for 0",
+        "netsplit load --rate 0",
         "netsplit cut validator-0",
         "netsplit link validator-0 validator-1",
         "netsplit link validator-0 validator-1 --loss 200%",
