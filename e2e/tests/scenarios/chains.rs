@@ -131,6 +131,21 @@ fn a_testnet_is_up_only_when_each_node_has_the_blocks_of_prepare() {
 }
 
 #[test]
+fn a_running_or_stopped_testnet_cannot_get_a_topology_that_its_chain_ignores() {
+    let lab = Lab::new();
+    let file = planted(&lab, "none");
+    let assert_refused = || {
+        let ended = lab.run(&["up", "-f", &file, "--detach", "--set", "spec.topology=star"]);
+        assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("would ignore"), "{ended:#?}");
+    };
+    lab.ok(&["up", "-f", &file, "--detach"]);
+    assert_refused();
+    assert!(lab.status("planted").floor() > 0, "the testnet keeps running");
+    lab.ok(&["stop", "planted"]);
+    assert_refused();
+}
+
+#[test]
 fn a_node_below_a_start_script_is_paused_killed_and_swept_with_it() {
     let lab = Lab::new();
     let file = planted(&lab, "none");

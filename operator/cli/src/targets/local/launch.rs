@@ -79,6 +79,7 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
     if resumes {
         let kept = kept_spec(&dir)?;
         ensure_same_chain(&dir, &kept, &testnet)?;
+        check_edit(&kept, &testnet)?;
         testnet = testnet.or_rules(kept.rules);
     } else {
         check_new(&testnet)?;
@@ -236,6 +237,11 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
 pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
     crate::chains::validate(testnet)
         .map_err(|mistake| Usage(format!("testnet `{}` cannot start: {mistake}", testnet.name)))
+}
+
+/// Checks an edited testnet like a new one if its topology has changed, because its Chain may ignore that.
+pub fn check_edit(before: &Testnet, wanted: &Testnet) -> Result<(), Usage> {
+    if before.topology == wanted.topology { Ok(()) } else { check_new(wanted) }
 }
 
 /// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of

@@ -257,6 +257,7 @@ impl Handle for Supervised {
 
     async fn change(&self, file: &str, wanted: &Testnet, differences: &[Difference]) -> Result<()> {
         let name = &self.dir.name;
+        launch::check_edit(&self.current_spec().await?, wanted)?;
         let takes = differences.iter().map(|difference| difference.takes).max();
         let remedy = match takes {
             None | Some(Takes::Nothing) => {
