@@ -20,6 +20,7 @@ mod experiment;
 mod fleet;
 mod http;
 mod metrics;
+pub mod object_size;
 mod owner;
 mod page;
 pub mod plain;

@@ -148,8 +148,8 @@ pub fn kubernetes_error(testnet: &Testnet) -> Option<String> {
             "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
         );
     }
-    if let Err(error) = netsplit_spec::crd::Testnet::of(testnet) {
-        return Some(format!("it cannot be converted to a Kubernetes object: {error}"));
+    if let Err(why) = netsplit_controller::object_size::check(testnet) {
+        return Some(why);
     }
     crate::chains::of(&netsplit_plan::plan_testnet(testnet)).ok()?.pods().err()
 }

@@ -32,6 +32,7 @@ use crate::{
     by_hand::LOAD_MADE_WAY,
     context::{Context, Written, write_status},
     fleet::Key,
+    object_size,
 };
 
 /// How often the nodes are observed.
@@ -44,9 +45,6 @@ const HEIGHTS_EVERY: Duration = Duration::from_secs(20);
 const LINKS_EVERY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 /// The pause after a failed write.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The size, in bytes, of the largest spec that is copied into the status. The spec and its copy have to fit
-/// into one object of 1.5 MiB.
-const MAX_ACCEPTED: usize = 512 << 10;
 /// The interval between writes while the stored status has no accepted spec. Older custom resource
 /// definitions drop that field, so it is rewritten until they have been upgraded.
 const ACCEPTED_EVERY: Duration = Duration::from_secs(1);
@@ -297,6 +295,6 @@ async fn look(
         links: None,
         software: session.software(u64::MAX).into_iter().map(software_status).collect(),
         conditions: updated,
-        accepted: (facts.accepted.spec.len() <= MAX_ACCEPTED).then(|| facts.accepted.as_ref().clone()),
+        accepted: object_size::for_status(&facts.accepted),
     }
 }
