@@ -98,6 +98,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let Trial { mut found, declaration, .. } = trial;
     let steps = std::mem::take(&mut *steps.lock());
     found.values = steps.into_iter().map(ValueRead::from).collect();
+    found.drop_repeated_causes();
     if args.json {
         println!("{:#}", serde_json::to_value(&found)?);
     } else {
@@ -373,6 +374,15 @@ impl From<Step> for ValueRead {
 }
 
 impl Findings {
+    /// Removes the later lines of the first problem if another problem says the same. The error of a failed
+    /// start quotes the failed call, which the check then reports again with its file and line.
+    fn drop_repeated_causes(&mut self) {
+        let Some((first, others)) = self.problems.split_first_mut() else { return };
+        let is_new = |line: &&str| !others.iter().any(|other| other.contains(line));
+        let lines: Vec<&str> = first.lines().take(1).chain(first.lines().skip(1).filter(is_new)).collect();
+        *first = lines.join("\n");
+    }
+
     fn print(&self) {
         for CommandRun { node, words } in &self.commands {
             let shown = |word: &String| {
@@ -396,5 +406,18 @@ impl Findings {
         for problem in &self.problems {
             println!("problem: {problem}");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_call_is_reported_once_with_its_location() {
+        let problems = ["no block\nno such field\na hint", "chain.yaml:3: no such field"];
+        let mut found = Findings { problems: problems.map(str::to_owned).into(), ..Findings::default() };
+        found.drop_repeated_causes();
+        assert_eq!(found.problems, ["no block\na hint", problems[1]]);
     }
 }
