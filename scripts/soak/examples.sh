@@ -17,10 +17,17 @@ if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
     NETSPLIT_GETH=$(../scripts/go-node.sh geth 1.13.15)
     export NETSPLIT_GETH
 fi
-NETSPLIT_STATE_DIR=$(mktemp -d)
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+NETSPLIT_STATE_DIR=$work/state
 NETSPLIT_ABCI_CLI=$(dirname "$NETSPLIT_COMETBFT")/abci-cli
 export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR
-trap 'rm -rf "$NETSPLIT_STATE_DIR"' EXIT
+
+# release.yaml needs two different builds beside it. A byte at the end changes a program's digest, but not its behaviour.
+cp -r . "$work/examples"
+cd "$work/examples"
+for version in old new; do install -D "$netsplit-node" "$version/netsplit-node"; done
+echo >>new/netsplit-node
 
 experiments() { awk '/^kind:/ {is = $2 == "Experiment"} is && sub(/^(metadata: *\{| +)name: */, "") {sub(/[},].*/, ""); print; is = 0}' "$1"; }
 
