@@ -73,15 +73,21 @@ fn raise(peaks: &mut Bytes, now: Bytes) {
     }
 }
 
-/// Measures the nodes' memory through the backend if it can see their processes, and otherwise through their
-/// own metrics.
+/// Measures the nodes' memory through the backend if it can see their processes or their agents report it,
+/// and otherwise through their own metrics.
 async fn measure(session: &Session) -> Bytes {
-    if let Some(bytes) = session.backend.memory(&session.state().await.nodes).await {
+    let nodes = session.state().await.nodes;
+    if let Some(bytes) = session.backend.memory(&nodes).await {
         return bytes;
     }
+    let reported =
+        &nodes.into_iter().filter_map(|node| Some((node.name, node.runs.resident_bytes?))).collect::<Bytes>();
     let ask = |index: usize| async move {
         let node = &session.plan.nodes[index].name;
-        let bytes = timeout(ANSWER_WITHIN, scrape(session, node)).await.ok()??;
+        let bytes = match reported.get(node) {
+            Some(bytes) => *bytes,
+            None => timeout(ANSWER_WITHIN, scrape(session, node)).await.ok()??,
+        };
         Some((node.clone(), bytes))
     };
     let answers = stream::iter(0..session.plan.nodes.len()).map(ask).buffer_unordered(ASKED_AT_ONCE);

@@ -9,6 +9,8 @@
 //! The kernel forgets the waits of a thread that has exited. If a sample finds a new thread that is ready to
 //! run, the whole time since the previous sample therefore counts as waiting. Over many samples, this gives
 //! the share of time in which short-lived threads and processes had work to do.
+//!
+//! With each sample, a shim also publishes the resident memory of the same processes.
 
 use std::{
     collections::BTreeMap,
@@ -24,6 +26,8 @@ use crate::{kernel, processes};
 /// The file in which a shim publishes its totals for the agent, which cannot see the processes in the node's
 /// container.
 const FILE: &str = "cpu-wait";
+/// The file in which a shim publishes the resident memory of the node's processes, in bytes.
+const MEMORY_FILE: &str = "memory";
 /// The minimum time between two samples of a shim.
 const PUBLISH_EVERY: Duration = Duration::from_secs(2);
 
@@ -110,8 +114,10 @@ impl Meter {
             return Ok(());
         }
         let below = kernel::ProcessTable::read().families([Pid::this()]).into_iter().skip(1);
+        let resident_bytes: u64 = below.clone().filter_map(kernel::resident_bytes).sum();
         let CpuWait { measured_ms, waited_ms } = self.sample(below, now);
-        processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))
+        processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))?;
+        processes::replace(folder, MEMORY_FILE, &resident_bytes.to_string())
     }
 }
 
@@ -122,6 +128,11 @@ pub fn read(folder: &Path) -> io::Result<Option<CpuWait>> {
         Some(CpuWait { measured_ms: measured.parse().ok()?, waited_ms: waited.parse().ok()? })
     };
     Ok(text.split_once(' ').and_then(parse))
+}
+
+/// Reads the resident memory that a shim has published, in bytes. A shim of an earlier release publishes none.
+pub fn read_memory(folder: &Path) -> io::Result<Option<u64>> {
+    Ok(processes::read(folder, MEMORY_FILE)?.parse().ok())
 }
 
 /// Reads the threads of a process, and skips those that exit in the meantime.
@@ -211,5 +222,20 @@ mod tests {
         let totals = CpuWait { measured_ms: 900, waited_ms: 40 };
         Meter { last: None, totals }.publish(folder.path(), Instant::now()).unwrap();
         assert_eq!(read(folder.path()).unwrap(), Some(totals));
+    }
+
+    #[test]
+    fn the_shim_publishes_the_memory_of_its_children() {
+        use std::{io::Read as _, process::Stdio};
+
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(read_memory(folder.path()).unwrap(), None);
+        let mut command = std::process::Command::new("sh");
+        command.args(["-c", "echo; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        Meter::default().publish(folder.path(), Instant::now()).unwrap();
+        child.wait().unwrap();
+        assert!(read_memory(folder.path()).unwrap() > Some(0));
     }
 }

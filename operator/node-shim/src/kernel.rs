@@ -42,6 +42,13 @@ pub fn parent_of(pid: Pid) -> Option<Pid> {
     stat(pid)?.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)
 }
 
+/// Returns the resident memory of a process in bytes, or `None` if the process has exited.
+pub fn resident_bytes(pid: Pid) -> Option<u64> {
+    let status = read_lossy(format!("/proc/{pid}/status"))?;
+    let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
 /// Waits until a descriptor is ready, a signal interrupts the wait, or the deadline has passed. Returns
 /// whether a descriptor is ready.
 pub fn poll_until(fds: &mut [PollFd<'_>], deadline: Option<Instant>) -> nix::Result<bool> {

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use netsplit_backend::NodeStatus;
-use netsplit_node_shim::kernel;
-use nix::unistd::Pid;
+use netsplit_node_shim::kernel::resident_bytes;
 
 use super::families;
 
@@ -14,13 +13,6 @@ pub(super) fn of(nodes: &[NodeStatus]) -> BTreeMap<String, u64> {
     let families = families::of(nodes).into_iter();
     let sums = families.map(|(name, family)| (name, family.into_iter().filter_map(resident_bytes).sum()));
     sums.filter(|(_, bytes)| *bytes > 0).collect()
-}
-
-/// Returns the resident memory of a process in bytes, or `None` if the process has exited.
-fn resident_bytes(pid: Pid) -> Option<u64> {
-    let status = kernel::read_lossy(format!("/proc/{pid}/status"))?;
-    let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
 }
 
 #[cfg(test)]

@@ -372,6 +372,7 @@ impl Follower {
         // caused it.
         message.exits = self.shim.exits();
         message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
+        message.resident_bytes = self.shim.resident_bytes().unwrap_or(0);
         message.setting = self.setting.seen().map(wire::setting::seen);
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {

@@ -149,6 +149,12 @@ impl NodeShim {
             .unwrap_or_default()
     }
 
+    /// Returns the resident memory of the node's processes, if the shim measures it.
+    pub(super) fn resident_bytes(&self) -> Option<u64> {
+        let read = cpu_wait::read_memory(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's memory")).unwrap_or_default()
+    }
+
     /// Applies a table's suspension of the node, unless a newer table has been applied.
     pub(super) fn apply(&mut self, version: Version, suspension: Option<(ProcessFault, Duration)>) {
         if self.applied.is_some_and(|applied| version <= applied) {

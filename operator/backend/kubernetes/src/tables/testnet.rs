@@ -130,6 +130,7 @@ struct Agent {
     decoded_exits: Vec<Exit>,
     /// How long the node has waited for a processor in total, as the shim last reported it.
     cpu_wait: Option<CpuWait>,
+    resident_bytes: Option<u64>,
     /// The setting that the node reported last.
     setting: Option<SettingSeen>,
     /// The time of the agent's last report.
@@ -340,6 +341,7 @@ impl TestnetState {
             decoded_exits: decode_exits(&exits),
             exits,
             cpu_wait: None,
+            resident_bytes: None,
             setting: None,
             reported_at: now,
             deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
@@ -382,6 +384,7 @@ impl TestnetState {
             agent.decoded_exits = decode_exits(&message.exits);
         }
         agent.cpu_wait = message.cpu_wait.map(convert::node::read_cpu_wait);
+        agent.resident_bytes = Some(message.resident_bytes).filter(|bytes| *bytes > 0);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);
         let mut report = convert::read_report(message);
         let shaped = report.shaped.take();

@@ -151,6 +151,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         processes: String::new(),
         exits: String::new(),
         cpu_wait: None,
+        resident_bytes: 0,
     }
 }
 

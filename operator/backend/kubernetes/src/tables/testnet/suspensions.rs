@@ -102,6 +102,7 @@ pub struct ObservedNode {
     restarts: u32,
     processes: Vec<ProcessStatus>,
     exits: Vec<Exit>,
+    resident_bytes: Option<u64>,
 }
 
 impl ObservedNode {
@@ -128,6 +129,7 @@ impl ObservedNode {
             processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
             exits: self.exits.clone(),
             are_exits_unknown: self.status.is_none(),
+            resident_bytes: self.resident_bytes.filter(|_| state == NodeState::Running),
             ..pod.runs
         };
         NodeStatus {
@@ -264,7 +266,8 @@ impl TestnetState {
             let reported = node.agent.as_ref().map_or("", |agent| &agent.processes);
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
             let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
-            (name.clone(), ObservedNode { status, suspension, restarts, processes, exits })
+            let resident_bytes = node.agent.as_ref().and_then(|agent| agent.resident_bytes);
+            (name.clone(), ObservedNode { status, suspension, restarts, processes, exits, resident_bytes })
         };
         self.nodes.iter().map(observed).collect()
     }

@@ -138,6 +138,19 @@ fn exits_are_passed_on_also_when_the_container_has_ended() {
 }
 
 #[test]
+fn memory_is_known_only_for_a_running_node_whose_agent_reports_it() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let mut memory = |resident_bytes, node| {
+        state.report("a", 1, wire::AgentReport { resident_bytes, ..wire::AgentReport::default() }, now);
+        state.observed_nodes(now)["a"].merge(pod(node)).runs.resident_bytes
+    };
+    assert_eq!(memory(7, NodeState::Running), Some(7));
+    assert_eq!(memory(7, NodeState::Exited { code: Some(1), signal: None }), None);
+    assert_eq!(memory(0, NodeState::Running), None);
+}
+
+#[test]
 fn exits_stay_known_when_the_agent_connects_again() {
     let now = Instant::now();
     let (mut state, _tables) = running(now);
