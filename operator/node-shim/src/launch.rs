@@ -19,7 +19,9 @@ use nix::sys::{
 };
 
 use crate::{
-    BY_SIGNAL, launcher,
+    BY_SIGNAL,
+    launch_error::LaunchError,
+    launcher,
     member::Member,
     processes, records,
     upgrade::{self, Upgrade},
@@ -170,7 +172,7 @@ impl Launch {
     }
 
     /// Prepares the folder, so that the node can start in it.
-    fn prepare(&self, folder: &Path) -> Result<(), String> {
+    fn prepare(&self, folder: &Path) -> Result<(), LaunchError> {
         let cannot = |what: &'static str| {
             move |error: io::Error| format!("cannot {what} in {}: {error}", folder.display())
         };
@@ -193,10 +195,12 @@ impl Launch {
             let status = status.map_err(|error| not_started(&words[0], &error))?;
             if !status.success() {
                 // `compare` identifies this failure by its text, also in the reports of earlier releases.
-                return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")));
+                return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")).into());
             }
         }
-        fs::rename(folder.join(WIPE_MARKER), folder.join(READY)).map_err(cannot("record the end of `init`"))
+        fs::rename(folder.join(WIPE_MARKER), folder.join(READY))
+            .map_err(cannot("record the end of `init`"))?;
+        Ok(())
     }
 
     fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
@@ -256,11 +260,12 @@ fn find(program: &str) -> PathBuf {
     found.filter(|_| !program.contains('/')).unwrap_or_else(|| program.into())
 }
 
-pub(crate) fn not_started(program: &str, error: &io::Error) -> String {
-    if error.kind() == ErrorKind::NotFound && find(program).is_file() {
-        return format!("cannot start `{program}`: its interpreter or its dynamic loader is missing");
+pub(crate) fn not_started(program: &str, error: &io::Error) -> LaunchError {
+    let is_not_found = error.kind() == ErrorKind::NotFound;
+    if is_not_found && find(program).is_file() {
+        return format!("cannot start `{program}`: its interpreter or its dynamic loader is missing").into();
     }
-    format!("cannot start `{program}`: {error}")
+    LaunchError { message: format!("cannot start `{program}`: {error}"), is_program_missing: is_not_found }
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -290,8 +295,8 @@ pub fn forget(folder: &Path) -> io::Result<()> {
 }
 
 /// Launches the node of a launch file in the current folder. If the node is killed by a signal, this process
-/// raises the same signal. Otherwise, the node's exit code is returned. An error is a message for the user.
-pub fn run(file: &Path) -> Result<u8, String> {
+/// raises the same signal. Otherwise, the node's exit code is returned.
+pub fn run(file: &Path) -> Result<u8, LaunchError> {
     let mut launch = Launch::read(file)?;
     let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
     launch.upgrade(upgrade.ok_or("the node's upgrade is malformed")?);
@@ -309,14 +314,14 @@ pub fn run(file: &Path) -> Result<u8, String> {
 }
 
 /// Works like [`run`] for a node that needs nothing but its command, and that inherits the environment.
-pub fn run_command(words: &[String]) -> Result<u8, String> {
+pub fn run_command(words: &[String]) -> Result<u8, LaunchError> {
     let (program, arguments) = words.split_first().ok_or("a command has no program")?;
     let mut command = Command::new(find(program));
     command.arg0(program).args(arguments).env_remove(processes::FOLDER_VARIABLE);
     supervise(vec![Member::new(MAIN_PROCESS, command, None)?], GRACE)
 }
 
-fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, String> {
+fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, LaunchError> {
     let folder = std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from);
     launcher::run(members, grace, folder.as_deref()).map(exit_like)
 }
@@ -392,7 +397,7 @@ mod tests {
             ["config/a b", "data/signed", "runs"].map(|path| fs::read_to_string(folder.join(path)).unwrap())
         };
         let init = "printf x >>runs; printf + >>'config/a b'";
-        let failed = launch("1", "printf half >>runs; false").prepare(folder).unwrap_err();
+        let failed = launch("1", "printf half >>runs; false").prepare(folder).unwrap_err().message;
         assert!(failed.contains("of `init` has failed"), "{failed}");
         for _ in 0..2 {
             launch("1", init).prepare(folder).unwrap();

@@ -34,6 +34,7 @@ use crate::{
     exits::{Cause, Exit, Journal},
     is_crash,
     kernel::{self, ProcessTable},
+    launch_error::LaunchError,
     member::{Member, say, send},
     processes::{self, Process},
     reaper, redirection,
@@ -103,7 +104,7 @@ pub(crate) fn run(
     members: Vec<Member>,
     grace: Duration,
     folder: Option<&Path>,
-) -> Result<ExitStatus, String> {
+) -> Result<ExitStatus, LaunchError> {
     let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, KILL_REQUEST]);
     signals.thread_block().map_err(|errno| format!("cannot block signals: {errno}"))?;
     let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
@@ -131,7 +132,7 @@ pub(crate) fn run(
     launcher.set_unfinished(launcher.phase != Phase::Killing);
     let stopped = launcher.shut_down(grace);
     launcher.set_unfinished(false);
-    supervised.and(stopped).map(|()| launcher.status())
+    supervised.and(stopped.map_err(LaunchError::from)).map(|()| launcher.status())
 }
 
 impl Launcher<'_> {
@@ -139,7 +140,7 @@ impl Launcher<'_> {
         self.members.len() > 1
     }
 
-    fn supervise(&mut self) -> Result<(), String> {
+    fn supervise(&mut self) -> Result<(), LaunchError> {
         let captured: Vec<Channel> = self.members.iter().filter_map(Member::captured).collect();
         let mut next_tick = Some(Instant::now());
         while self.phase == Phase::Running {
@@ -156,7 +157,7 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    fn suspend_and_start(&mut self) -> Result<(), String> {
+    fn suspend_and_start(&mut self) -> Result<(), LaunchError> {
         let suspensions = self.folder.map(processes::read_suspensions).transpose();
         let suspensions =
             suspensions.map_err(|error| format!("cannot read which processes are suspended: {error}"))?;

@@ -27,6 +27,7 @@ pub mod exits;
 mod fault;
 pub mod kernel;
 pub mod launch;
+pub mod launch_error;
 mod launcher;
 mod lease;
 mod log_file;

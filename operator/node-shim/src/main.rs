@@ -12,7 +12,7 @@ mod socket;
 
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
-use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch};
+use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError};
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags},
@@ -73,7 +73,10 @@ fn say(what: impl fmt::Display) {
 
 /// Runs the node until it exits by itself, and returns its exit code.
 fn run() -> Result<u8, Failure> {
-    let not_started = |why: String| Failure::new(Failure::NOT_STARTED, why);
+    let not_started = |error: LaunchError| {
+        let code = if error.is_program_missing { Failure::NOT_FOUND } else { Failure::NOT_STARTED };
+        Failure::new(code, error.message)
+    };
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
         [flag, file] if flag == LAUNCH || flag == RUN => {
             return launch::run(file.as_ref()).map_err(not_started);

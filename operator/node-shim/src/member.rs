@@ -23,6 +23,7 @@ use nix::{
 use crate::{
     ProcessFault, kernel,
     launch::not_started,
+    launch_error::LaunchError,
     output::Tail,
     processes::{Process, Suspension},
     redirection::{REPEATING_LOG, RedirectionCheck, TAIL_RESTARTS},
@@ -168,7 +169,7 @@ impl Member {
 
     /// Starts the process if necessary, and returns whether the next member may start. `is_node_tailed` says
     /// whether `tail` has relayed the output of any member, because any other member may be that relay.
-    pub fn start(&mut self, is_node_tailed: bool) -> Result<bool, String> {
+    pub fn start(&mut self, is_node_tailed: bool) -> Result<bool, LaunchError> {
         if self.suspension == Some(ProcessFault::Killed) {
             return Ok(false);
         }
@@ -195,7 +196,9 @@ impl Member {
             self.starting_since = Some(Instant::now());
         } else if since.elapsed() > READY_WITHIN {
             // `compare` identifies this failure by its text, also in the reports of earlier releases.
-            return Err(format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name));
+            return Err(
+                format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name).into()
+            );
         }
         Ok(self.starting_since.is_none() && !self.is_killed)
     }

@@ -12,7 +12,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_node_shim::{ProcessFault, Request, State, Status};
+use netsplit_node_shim::{
+    ProcessFault, Request, State, Status,
+    launch::{Launch, Sidecar},
+};
 use nix::{
     sys::{
         signal::{Signal, kill, killpg},
@@ -282,6 +285,24 @@ fn a_missing_program_and_one_that_cannot_start_are_reported() {
     let (status, said) = fixture.ended();
     assert_eq!(status.code(), Some(126), "{said}");
     assert!(said.contains("cannot start"), "{said}");
+}
+
+#[test]
+fn a_launcher_exits_with_127_only_if_a_program_is_missing() {
+    let code = |launch: Launch| {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("launch"), launch.encode()).unwrap();
+        let mut launcher = Command::new(env!("CARGO_BIN_EXE_netsplit-keeper"));
+        launcher.args(["--launch", "launch"]).current_dir(&folder).output().unwrap().status.code()
+    };
+    let words = |program: &str| vec![program.to_owned()];
+    let node = |program: &str| Launch { command: words(program), ..Launch::default() };
+    let sidecar = Sidecar { name: "app".to_owned(), command: words("no-such-program"), port: None };
+    assert_eq!(code(node("no-such-program")), Some(127));
+    assert_eq!(code(Launch { sidecars: vec![sidecar], ..node("true") }), Some(127));
+    assert_eq!(code(Launch { init: vec![words("no-such-program")], ..node("true") }), Some(127));
+    assert_eq!(code(Launch { init: vec![words("false")], ..node("true") }), Some(126));
+    assert_eq!(code(node("./launch")), Some(126), "the file is not executable");
 }
 
 #[test]

@@ -136,7 +136,7 @@ pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     } else {
         launch::run_command(command)
     };
-    ended.map_err(LocalError::Launch)
+    ended.map_err(|error| LocalError::Launch(error.message))
 }
 
 /// Replaces this process with a command that runs in a network without any links. Returns only if that fails.
