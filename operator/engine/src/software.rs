@@ -75,7 +75,7 @@ pub(crate) struct History(BTreeMap<String, VecDeque<Period>>);
 struct Period {
     runs: Runs,
     since_ms: u64,
-    /// The reported version, or `None` until the node has answered.
+    /// The reported version, or `None` until the node has reported one.
     version: Option<String>,
 }
 
@@ -87,13 +87,20 @@ impl History {
             nodes.iter().filter(|status| status.suspension.is_none() && !status.runs.digest.is_empty())
         {
             let periods = self.0.entry(status.name.clone()).or_default();
+            // After a takeover, the operator sees a pod's image before it knows the program in it.
+            if let Some(last) = periods.back_mut()
+                && last.runs.program.is_empty()
+                && last.runs.digest == status.runs.digest
+            {
+                last.runs.clone_from(&status.runs);
+            }
             let period = |version| Period { runs: status.runs.clone(), since_ms: now_ms, version };
             match periods.back_mut().filter(|last| last.runs.is_same(&status.runs)) {
                 None => periods.push_back(period(None)),
                 Some(last) if status.state == NodeState::Running => {
                     let answered =
                         view(&status.name).filter(|view| view.answered_at_ms > Some(last.since_ms));
-                    let version = answered.map(|view| view.version);
+                    let version = answered.map(|view| view.version).filter(|version| !version.is_empty());
                     if last.version.is_none() {
                         last.version = version;
                     } else if version.is_some() && version != last.version {
@@ -147,9 +154,8 @@ impl History {
 mod tests {
     use super::*;
 
-    #[test]
-    fn another_reported_version_is_listed_even_if_the_files_are_the_same() {
-        let nodes = [NodeStatus {
+    fn running() -> NodeStatus {
+        NodeStatus {
             name: "a".to_owned(),
             state: NodeState::Running,
             pid: None,
@@ -158,7 +164,12 @@ mod tests {
             paused: false,
             suspension: None,
             runs: Runs { digest: "same".to_owned(), ..Runs::default() },
-        }];
+        }
+    }
+
+    #[test]
+    fn another_reported_version_is_listed_even_if_the_files_are_the_same() {
+        let nodes = [running()];
         let mut history = History::default();
         for (now_ms, version) in [(10, "1"), (20, "1"), (30, "1"), (40, "2"), (50, "2")] {
             let view =
@@ -168,5 +179,22 @@ mod tests {
         let ran = history.since(["a"].into_iter(), 15);
         let ran: Vec<(u64, &str)> = ran.iter().map(|ran| (ran.from_ms, ran.version.as_str())).collect();
         assert_eq!(ran, [(0, "1"), (25, "2")]);
+    }
+
+    #[test]
+    fn a_program_or_version_that_becomes_known_adds_no_row() {
+        let mut history = History::default();
+        let seen = [(10, "", ""), (20, "old", ""), (30, "old", ""), (40, "old", "1"), (50, "new", "1")];
+        for (now_ms, program, version) in seen {
+            let mut node = running();
+            node.runs.image = "image".to_owned();
+            node.runs.program = program.to_owned();
+            let view =
+                NodeView { version: version.to_owned(), answered_at_ms: Some(now_ms), ..NodeView::default() };
+            history.see(&[node], |_| Some(view.clone()), now_ms);
+        }
+        let ran = history.since(["a"].into_iter(), 0);
+        let ran: Vec<_> = ran.iter().map(|ran| (ran.program.as_str(), ran.version.as_str())).collect();
+        assert_eq!(ran, [("old", "1"), ("new", "")]);
     }
 }
