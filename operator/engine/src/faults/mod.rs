@@ -227,9 +227,8 @@ impl FaultTable {
             fault.advance_ramp(unix_ms());
         }
         for fault in faults.iter_mut().filter(|fault| fault.effect.upgrade().is_some()) {
-            let own =
-                self.backend.nodes().await?.into_iter().filter(|status| fault.nodes().contains(&status.name));
-            fault.ran = own.map(|status| (status.name, status.runs)).collect();
+            let statuses = self.backend.nodes().await?;
+            fault.ran = upgrades::software_before(fault.nodes(), statuses)?;
         }
         entries.active.extend(faults);
         if let Err(error) = self.apply_all(entries).await {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{CutState, NodeState, NodeStatus, Proof, Runs, Upgrade};
+use netsplit_backend::{BackendError, CutState, ExitCause, NodeState, NodeStatus, Proof, Runs, Upgrade};
 use netsplit_observe::NodeView;
 
 use super::{Fault, evidence::evidence};
@@ -20,6 +20,23 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
         args: to.args,
         environment: to.env.into_iter().collect(),
     })
+}
+
+/// Returns what each of these nodes runs before an upgrade. Fails if one has exited by itself, because the
+/// upgrade would then depend on when a kubelet happens to restart it.
+pub(super) fn software_before(
+    nodes: &[String],
+    statuses: Vec<NodeStatus>,
+) -> Result<BTreeMap<String, Runs>, BackendError> {
+    let software = |NodeStatus { name, state, suspension, runs, .. }| {
+        let is_down = matches!(state, NodeState::Exited { .. }) && suspension.is_none();
+        if is_down && runs.exits.iter().any(|exit| exit.cause == ExitCause::ByItself) {
+            let why = format!("{name} was not running when its upgrade began: its state was `{state}`");
+            return Err(BackendError::Invalid(why));
+        }
+        Ok((name, runs))
+    };
+    statuses.into_iter().filter(|status| nodes.contains(&status.name)).map(software).collect()
 }
 
 /// Returns the version that a node has reported in answer to a request sent after `since_ms`.
@@ -209,7 +226,12 @@ mod tests {
     }
 
     fn see_with(fault: &mut Fault, runs: Runs, views: &[NodeView]) -> FaultObserved {
-        let status = NodeStatus {
+        take(fault, &[running(runs)], views);
+        fault.observed()
+    }
+
+    fn running(runs: Runs) -> NodeStatus {
+        NodeStatus {
             name: "a-0".to_owned(),
             state: NodeState::Running,
             pid: None,
@@ -218,9 +240,7 @@ mod tests {
             paused: false,
             suspension: None,
             runs,
-        };
-        take(fault, &[status], views);
-        fault.observed()
+        }
     }
 
     #[test]
@@ -284,5 +304,23 @@ mod tests {
         let earlier = [released().0];
         let known = |at_ms| versions_before(earlier[0].nodes(), &earlier, &answer("1", at_ms)).len();
         assert_eq!([90, 110].map(known), [0, 1]);
+    }
+
+    #[test]
+    fn a_node_that_has_exited_by_itself_is_not_upgraded() {
+        let refusal = |upgraded: &str, state, exits: &str| {
+            let runs = Runs { exits: netsplit_backend::decode_exits(exits), ..runs("old", 0) };
+            let statuses = vec![NodeStatus { state, ..running(runs) }];
+            software_before(&[upgraded.to_owned()], statuses).err().map(|error| error.to_string())
+        };
+        let exited = || NodeState::Exited { code: Some(1), signal: None };
+        let by_itself = "exit 20\n7 256 by-itself node";
+        assert_eq!(
+            refusal("a-0", exited(), by_itself).unwrap(),
+            "a-0 was not running when its upgrade began: its state was `exited (1)`"
+        );
+        assert_eq!(refusal("a-1", exited(), by_itself), None);
+        assert_eq!(refusal("a-0", NodeState::Running, by_itself), None, "it was restarted");
+        assert_eq!(refusal("a-0", exited(), "exit 19\n7 256 shutdown node"), None, "a fault has just ended");
     }
 }
