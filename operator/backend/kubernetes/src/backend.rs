@@ -5,6 +5,7 @@ mod logs;
 mod machines;
 mod missing;
 mod pods;
+mod pulls;
 mod script;
 mod trouble;
 mod upgrades;

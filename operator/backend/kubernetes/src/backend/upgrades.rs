@@ -20,7 +20,10 @@ use tokio::{
     time::timeout,
 };
 
-use super::pods::{Pods, container, restarts, state};
+use super::{
+    pods::{Pods, container, restarts, state},
+    pulls::{self, FailedPulls},
+};
 use crate::{
     apply::api_error,
     config::{KubernetesConfig, NODE_CONTAINER},
@@ -54,6 +57,7 @@ struct UpgradeState {
     before: Option<Upgrade>,
     /// The reason why the upgrade after this one was rolled back.
     refusal: Option<String>,
+    pulls: FailedPulls,
 }
 
 pub(super) struct Upgrades {
@@ -158,7 +162,10 @@ impl Upgrades {
         for name in names {
             self.config.known(name)?;
             let before = nodes.remove(name).map(|node| node.to).unwrap_or_default();
-            nodes.insert(name.clone(), UpgradeState { to: to.clone(), before: Some(before), refusal: None });
+            nodes.insert(
+                name.clone(),
+                UpgradeState { to: to.clone(), before: Some(before), ..UpgradeState::default() },
+            );
         }
         self.store(&nodes).await?;
         *self.nodes.lock() = nodes;
@@ -191,9 +198,7 @@ impl Upgrades {
         let nodes = self.nodes.lock().clone();
         let api = Api::<Pod>::namespaced(self.client.clone(), &self.config.namespace);
         for (name, node) in &nodes {
-            // Only the restart count shows when the new container runs, so the first container must have
-            // started.
-            let Some(pod) = pods.get(&self.config.pod_name(name)).filter(|pod| has_started(pod)) else {
+            let Some(pod) = pods.get(&self.config.pod_name(name)).filter(|pod| can_take_image(pod)) else {
                 continue;
             };
             let Some(Images { wanted, .. }) =
@@ -230,10 +235,14 @@ impl Upgrades {
             }
             let Some(pod) = pods.get(&self.config.pod_name(name)) else { continue };
             let is_given = self.images(name, &node.to, Some(pod)).is_some_and(|it| it.wanted == it.given);
-            if let NodeState::Failed { reason } = state(pod)
-                && let Some(before) = node.before.take_if(|_| is_given)
+            let failure = match state(pod) {
+                NodeState::Failed { reason } if is_given => Some(reason),
+                _ => None,
+            };
+            if node.pulls.see(failure.as_deref())
+                && let Some(before) = node.before.take()
             {
-                *node = UpgradeState { to: before, before: None, refusal: Some(reason) };
+                *node = UpgradeState { to: before, refusal: failure, ..UpgradeState::default() };
                 is_changed = true;
             }
         }
@@ -277,6 +286,12 @@ impl Upgrades {
     pub(super) fn describe(&self, status: &mut NodeStatus) {
         let nodes = self.nodes.lock();
         let Some(node) = nodes.get(&status.name) else { return };
+        // A failed pull counts only once `roll_back` has given up on it.
+        if node.before.is_some()
+            && matches!(&status.state, NodeState::Failed { reason } if pulls::is_retried(reason))
+        {
+            status.state = NodeState::Starting;
+        }
         let runs = &mut status.runs;
         runs.refusal.clone_from(&node.refusal);
         if let Some(started) = node.before.iter().chain([&node.to]).find(|one| one.id == runs.upgrade) {
@@ -291,11 +306,18 @@ struct Images<'a> {
     given: &'a str,
 }
 
-fn has_started(pod: &Pod) -> bool {
+/// Checks whether the container's next start would use an image that is written now, so that the restart count
+/// shows when that image runs. The kubelet may already be restarting an exited container with its old image.
+/// The shim then keeps the node down, and the image is written once that container is running.
+fn can_take_image(pod: &Pod) -> bool {
     let has_run = container(pod)
         .and_then(|status| status.last_state.as_ref())
         .is_some_and(|last| last.terminated.is_some());
-    has_run || matches!(state(pod), NodeState::Running | NodeState::Exited { .. })
+    match state(pod) {
+        NodeState::Running => true,
+        NodeState::Failed { .. } => has_run,
+        NodeState::Starting | NodeState::Exited { .. } => false,
+    }
 }
 
 /// Checks whether the node's container runs the image that was last written into its pod. The kubelet may
@@ -306,4 +328,25 @@ fn runs_assigned_image(pod: &Pod) -> bool {
     let is_named =
         container(pod).is_some_and(|status| status.image == *image) && state(pod) == NodeState::Running;
     is_named || before.is_some_and(|before| restarts(pod) > before)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_image_is_written_while_the_kubelet_may_be_restarting_the_old_one() {
+        let exited = json!({ "terminated": { "exitCode": 1 } });
+        let waiting = |reason: &str| json!({ "waiting": { "reason": reason } });
+        for (state, expected) in [
+            (json!({ "running": {} }), true),
+            (waiting("ErrImagePull"), true),
+            (waiting("CrashLoopBackOff"), false),
+            (exited.clone(), false),
+        ] {
+            let node = json!({ "name": NODE_CONTAINER, "state": state, "lastState": exited });
+            let pod = serde_json::from_value(json!({ "status": { "containerStatuses": [node] } })).unwrap();
+            assert_eq!(can_take_image(&pod), expected, "{state}");
+        }
+    }
 }
