@@ -122,6 +122,10 @@ pub(super) fn template(
                 // The node and the agent are in this group, which may read the node's files and open its
                 // admin socket.
                 fs_group: Some(NONROOT),
+                // By default, each mount opens all files of a volume to that group, and some nodes refuse a
+                // key that is not private. The built-in node keeps no key on its volume.
+                fs_group_change_policy: (config.own_image.is_some() && config.storage.is_some())
+                    .then(|| "OnRootMismatch".to_owned()),
                 seccomp_profile: Some(seccomp()),
                 ..PodSecurityContext::default()
             }),
