@@ -46,4 +46,17 @@ spec:
     # The operator, the API server for `netsplit status`, and clients of the chain.
     - ports: [{port: api}, {port: http}]
   egress: [{}]
+---
+# The scripts of checks and of `loadScript`, which have to reach DNS and the nodes.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ printf "%s-scripts" (include "netsplit.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "netsplit.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: netsplit-script}
+  policyTypes: [Egress]
+  egress: [{}]
 {{- end }}

@@ -96,6 +96,13 @@ fn the_chart_passes_lint_and_refuses_invalid_values() {
         assert!(all.contains(text), "{text:?} is not in {all}");
     }
     assert!(!all.contains("--namespace="), "{all}");
+    let only_policies = ["template", "net", "--show-only=templates/networkpolicy.yaml"];
+    let policies = cluster.ok(with(&only_policies, &["networkPolicy.enabled=true"]));
+    for app in ["netsplit-node", "netsplit-script"] {
+        let selector = format!("\n  podSelector:\n    matchLabels: {{app.kubernetes.io/name: {app}}}");
+        let lets_out = |policy: &str| policy.contains(&selector) && policy.contains("egress: [{}]");
+        assert!(policies.split("---").any(lets_out), "{app} may send nothing: {policies}");
+    }
     let version = format!("appVersion: {}\n", env!("CARGO_PKG_VERSION"));
     assert!(
         cluster.ok(with(&["show", "chart"], &[])).contains(&version),

@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use netsplit_e2e::until_some;
+
 use crate::{
     everywhere::{Place as _, checks},
+    installed::experiment,
     namespaced::Namespaced,
 };
 
@@ -38,4 +41,40 @@ fn each_check_gets_its_result() {
         "--selector=app.kubernetes.io/name=netsplit-script",
         "--timeout=30s",
     ]);
+}
+
+#[test]
+fn a_scripts_pod_has_the_testnets_labels_and_annotations() {
+    let Some(place) = Namespaced::new("script-pod") else { return };
+    let namespace = &place.here.namespace;
+    let image = place.here.cluster.image_of(Path::new("/bin/bash"), "1234:1234");
+    namespace.apply(
+        "apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: quickstart}
+spec:
+  labels: {team: all}
+  annotations: {note: all}
+  resources: {requests: {memory: 77Mi}}
+  topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway}]
+  nodes: [{name: v, role: validator, labels: {team: group}}]
+",
+    );
+    let script = format!("image: {image}, run: \"/bash -c '{WAIT}'\", at: 1s");
+    namespace.apply(&experiment("waits", &format!("expect: [{{script: {{{script}}}}}]")));
+    let pod = until_some("the script has a pod", place.limit(), || {
+        let pods = namespace.ok(&[
+            "get",
+            "pods",
+            "--selector=app.kubernetes.io/name=netsplit-script",
+            "--output=json",
+        ]);
+        serde_json::from_str::<serde_json::Value>(&pods).unwrap()["items"].get(0).cloned()
+    });
+    assert_eq!(pod["metadata"]["labels"]["team"], "all");
+    assert_eq!(pod["metadata"]["annotations"]["note"], "all");
+    assert!(pod["spec"]["topologySpreadConstraints"].is_null(), "{pod}");
+    assert_ne!(pod["spec"]["containers"][0]["resources"]["requests"]["memory"], "77Mi");
+    namespace.ok(&["delete", "experiment/waits", "testnet/quickstart"]);
+    place.here.nothing_is_left();
 }

@@ -71,6 +71,8 @@ pub struct KubernetesConfig {
     pub storage: Option<String>,
     /// The lease of faults. After this time without a table, all faults have expired, and a node may start.
     pub fault_lease: Duration,
+    /// The pod settings of the whole testnet, for pods that belong to no group.
+    pub pod: Box<PodTemplateSpec>,
     pub groups: Vec<GroupSpec>,
     pub addresses: Addresses,
 }

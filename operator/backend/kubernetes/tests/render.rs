@@ -11,7 +11,8 @@ use k8s_openapi::{
 };
 use netsplit_backend::{NodeArtifacts, NodeFile};
 use netsplit_backend_kubernetes::{
-    Addresses, GroupSpec, Images, KubernetesConfig, NodePorts, Objects, RenderError, TablesAddress, render,
+    Addresses, GroupSpec, Images, KubernetesConfig, NodePorts, Objects, OwnImage, RenderError, TablesAddress,
+    render,
 };
 use netsplit_links::Family;
 
@@ -46,6 +47,7 @@ fn config() -> KubernetesConfig {
         faults: true,
         storage: None,
         fault_lease: Duration::from_secs(30),
+        pod: Box::default(),
         groups: vec![group("validator", 2), group("full", 1)],
         addresses: Addresses { asked: None, cluster: Family::V4 },
         discovery: false,
@@ -101,6 +103,14 @@ fn two_validators_and_a_full_node_are_rendered() {
     insta::assert_yaml_snapshot!("budget", budget);
     insta::assert_yaml_snapshot!("stateful-set-validator", stateful_sets[0]);
     assert_eq!((secrets.len(), stateful_sets.len()), (2, 2));
+}
+
+#[test]
+fn private_files_of_a_declared_chain_keep_their_mode_on_a_volume() {
+    let own_image = Some(OwnImage { user: None, metrics_path: None });
+    let config = KubernetesConfig { own_image, storage: Some("1Gi".into()), ..config() };
+    let pod = rendered(&config).stateful_sets.remove(0).spec.template.spec.unwrap();
+    assert_eq!(pod.security_context.unwrap().fs_group_change_policy.as_deref(), Some("OnRootMismatch"));
 }
 
 #[test]

@@ -81,6 +81,7 @@ pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
         rules: valid.spec.rules.filter(|rules| *rules != Testnet::FIRST_RULES),
         storage: valid.spec.storage.clone(),
         fault_lease: context.args.fault_lease,
+        pod: Box::new(valid.spec.pods.template()),
         groups: valid.spec.nodes.iter().map(|group| group_of(&valid.spec, group)).collect(),
         addresses: Addresses {
             asked: valid.spec.ip_family.map(family),

@@ -22,7 +22,11 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{WATCH_SECONDS, pods::failure};
+use super::{
+    WATCH_SECONDS,
+    pods::failure,
+    pulls::{self, FailedPulls},
+};
 use crate::{
     apply::delete,
     config::{APP_LABEL, KubernetesConfig, MANAGER},
@@ -116,9 +120,15 @@ async fn wait_for_script(
     let mut changes = pin!(watcher(api.clone(), only).default_backoff());
     let mut waits_for = "it was not seen".to_owned();
     let start = async {
+        let mut pulls = FailedPulls::default();
         loop {
             match next(&mut changes).await? {
-                Stage::Waits(why) => waits_for = why,
+                Stage::Waits(why) => {
+                    if pulls.see(pulls::is_retried(&why).then_some(why.as_str())) {
+                        return Err(BackendError::Failed(format!("the script's pod: {why}")));
+                    }
+                    waits_for = why;
+                }
                 started => return Ok::<_, BackendError>(started),
             }
         }
@@ -215,7 +225,7 @@ impl Stage {
             return Err(deleted());
         }
         if let Some(why) = status.reason.or_else(|| failure(&state)) {
-            return failed(&why);
+            return if pulls::is_retried(&why) { Ok(Self::Waits(why)) } else { failed(&why) };
         }
         if conditions.iter().any(|one| one.type_ == "DisruptionTarget" && one.status == "True") {
             return failed("the cluster has ended it");
@@ -255,7 +265,8 @@ async fn copy(api: &Api<Pod>, name: &str, sink: &dyn ScriptSink) {
 }
 
 /// Builds the script's pod. It may run on the same machines as the first group's nodes, and uses their
-/// service account, but without its token.
+/// service account, but without its token. Its labels and annotations are those of the whole testnet, since a
+/// group's labels are meant to select that group's nodes.
 fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, BackendError> {
     let image = script.image.as_ref();
     let image =
@@ -276,15 +287,21 @@ fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, Back
         metrics: format!("{}:{}", config.host(node), script.metrics_port),
     };
     let environment = script.environment(&script.nodes.iter().map(reached).collect::<Vec<_>>());
+    let metadata = config.pod.metadata.clone().unwrap_or_default();
+    let mut labels = metadata.labels.unwrap_or_default();
+    let ours = [
+        (APP_LABEL, APP),
+        ("app.kubernetes.io/managed-by", MANAGER),
+        (OWNER_LABEL, config.owner.uid.as_str()),
+        (PROCESS_LABEL, PROCESS.as_str()),
+    ];
+    labels.extend(ours.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let priority_class = config.pod.spec.as_ref().and_then(|spec| spec.priority_class_name.clone());
     let pod = json!({
         "metadata": {
             "name": format!("{}-script-{:08x}", config.testnet, rand::random::<u32>()),
-            "labels": {
-                APP_LABEL: APP,
-                "app.kubernetes.io/managed-by": MANAGER,
-                OWNER_LABEL: config.owner.uid,
-                PROCESS_LABEL: *PROCESS,
-            },
+            "labels": labels,
+            "annotations": metadata.annotations,
             "ownerReferences": [config.owner],
         },
         "spec": {
@@ -296,7 +313,7 @@ fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, Back
             "serviceAccountName": like.service_account_name,
             "nodeSelector": like.node_selector,
             "tolerations": like.tolerations,
-            "priorityClassName": like.priority_class_name,
+            "priorityClassName": priority_class.or(like.priority_class_name),
             "imagePullSecrets": secrets.iter().map(|name| json!({ "name": name })).collect::<Vec<_>>(),
             "containers": [{
                 "name": CONTAINER,
@@ -339,6 +356,8 @@ mod tests {
         assert!(stage(None, &ended("OOMKilled", 137)).is_err());
         // A script may exit with code 0 on SIGTERM.
         assert!(stage(Some("Evicted"), &ended("Completed", 0)).is_err());
-        assert!(stage(None, &json!({ "waiting": { "reason": "ErrImagePull" } })).is_err());
+        assert!(stage(None, &json!({ "waiting": { "reason": "ErrImageNeverPull" } })).is_err());
+        let retried = stage(None, &json!({ "waiting": { "reason": "ErrImagePull" } }));
+        assert_eq!(retried, Ok(Stage::Waits("ErrImagePull".to_owned())));
     }
 }
