@@ -171,8 +171,7 @@ impl Follower<'_> {
             let mut stamp = None;
             if std::mem::replace(&mut begins_line, piece.ends_with(b"\n")) {
                 // The kubelet writes its own errors into the stream.
-                let line = Line::of(text)
-                    .ok_or_else(|| format!("the kubelet said: {}", String::from_utf8_lossy(text).trim()))?;
+                let line = Line::of(text).ok_or_else(|| kubelet_error(text))?;
                 known = known.filter(|known| line.stamp <= *known);
                 text = line.text;
                 stamp = Some(line.stamp);
@@ -193,7 +192,7 @@ impl Follower<'_> {
     /// `tail_lines` lines.
     async fn stamp(&self, tail_lines: Option<i64>) -> Result<Option<Timestamp>, String> {
         let bytes = self.read(tail_lines, STAMP_BYTES).await?;
-        let said = || format!("the kubelet said: {}", String::from_utf8_lossy(&bytes).trim());
+        let said = || kubelet_error(&bytes);
         (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
     }
 
@@ -262,6 +261,17 @@ fn params() -> LogParams {
     LogParams { container: Some(NODE_CONTAINER.to_owned()), timestamps: true, ..LogParams::default() }
 }
 
+/// Describes an error that the kubelet has written in place of a log line.
+fn kubelet_error(text: &[u8]) -> String {
+    let text = String::from_utf8_lossy(text);
+    let advice = if text.contains("fsnotify watcher: too many open files") {
+        " (raise the sysctl `fs.inotify.max_user_instances` on the pod's machine)"
+    } else {
+        ""
+    };
+    format!("the kubelet said: {}{advice}", text.trim())
+}
+
 fn unread(error: &dyn std::error::Error) -> String {
     format!("its log could not be read: {}", error_chain(error))
 }
@@ -275,5 +285,17 @@ impl<'a> Line<'a> {
     fn of(line: &'a [u8]) -> Option<Self> {
         let end = line.iter().position(|byte| *byte == b' ')?;
         Some(Self { stamp: std::str::from_utf8(&line[..end]).ok()?.parse().ok()?, text: &line[end + 1..] })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lack_of_inotify_instances_names_the_sysctl() {
+        let said = kubelet_error(b"failed to create fsnotify watcher: too many open files");
+        assert!(said.contains("fs.inotify.max_user_instances"), "{said}");
+        assert_eq!(kubelet_error(b"no log\n"), "the kubelet said: no log");
     }
 }
