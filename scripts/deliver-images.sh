@@ -50,6 +50,7 @@ for image in netsplit netsplit-node; do
     [ -f "$folder/$image.tar" ] || refuse "$folder/$image.tar is missing: 'make images' makes it"
     "by_$program" "$image"
 done
-if [ "$program" = skopeo ]; then values=image.registry=$to; else values=image.registry=localhost,image.pullPolicy=Never; fi
+# The default pull policy finds loaded images. `Never` would also apply to the images of chains and scripts.
+if [ "$program" = skopeo ]; then values=image.registry=$to; else values=image.registry=localhost; fi
 echo "install with:"
 echo "  helm install netsplit charts/netsplit --namespace netsplit --create-namespace --set $values --set-string image.tag=$tag"

@@ -129,7 +129,13 @@ fn waiting(pod: &Pod, status: &ContainerStatus) -> Option<Trouble> {
     let name = &pod.name_any();
     let message = waiting.message.as_deref().unwrap_or_default();
     match waiting.reason.as_deref()? {
-        "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "InvalidImageName" => {
+        "ErrImageNeverPull" => {
+            let what = format!("cannot get the image {}", status.image);
+            let advice = "the pull policy is `Never`, so load it into the cluster's nodes, set another image, or allow \
+                          pulling (`helm upgrade --set image.pullPolicy=IfNotPresent`)";
+            Some(Trouble::new("ImageMissing", name, what, advice))
+        }
+        "ErrImagePull" | "ImagePullBackOff" | "InvalidImageName" => {
             // The kubelet's message is left out: it differs from one attempt to the next.
             let what = format!("cannot get the image {}", status.image);
             let advice = "push it there, load it into the cluster's nodes, or set another image or the pull secrets of its \
@@ -242,6 +248,7 @@ mod tests {
         let cases = [
             (node("ErrImagePull"), "ImageMissing", "cannot get the image here/it:1: push it there"),
             (node("ImagePullBackOff"), "ImageMissing", "cannot get the image here/it:1: push it there"),
+            (node("ErrImageNeverPull"), "ImageMissing", "image.pullPolicy=IfNotPresent"),
             (node("CrashLoopBackOff"), "NodeCrashes", crashed),
             (
                 node("CreateContainerError"),
