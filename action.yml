@@ -25,7 +25,8 @@ runs:
   steps:
     - id: run
       shell: bash
-      run: bash "$GITHUB_ACTION_PATH/scripts/action.sh"
+      # The runner signals only the first process of a cancelled step.
+      run: exec bash "$GITHUB_ACTION_PATH/scripts/action.sh"
       env:
         EXPERIMENTS: ${{ inputs.experiments }}
         ARCHIVE: ${{ inputs.archive }}

@@ -13,9 +13,9 @@ annotate() { # TEXT
 
 # Otherwise the next step would publish an earlier Passed as the result of this one. The folders are moved rather than
 # deleted: they may hold a user's files, and netsplit, which could tell those apart, may be missing.
-withdraw_reports() {
+withdraw_reports() { # FOLDER...
     local folder aside=
-    for folder in "$REPORTS"/[0-9]*-*; do
+    for folder in "$@"; do
         [ -e "$folder/report.html" ] || [ -e "$folder/report.json" ] || [ -e "$folder/suite.json" ] || continue
         [ -n "$aside" ] || aside=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/netsplit-earlier.XXXXXX") || return
         mv -- "$folder" "$aside/" || return
@@ -26,7 +26,7 @@ withdraw_reports() {
 refuse() { # TEXT
     annotate "$1"
     echo "verdict=Error" >>"$GITHUB_OUTPUT"
-    withdraw_reports || annotate "cannot move the earlier reports out of $REPORTS: they are not about this run"
+    withdraw_reports "$REPORTS"/[0-9]*-* || annotate "cannot move the earlier reports out of $REPORTS: they are not about this run"
     exit 2
 }
 
@@ -42,6 +42,32 @@ unpack() { # FILE_OR_PATTERN
     echo "$folder/bin" >>"$GITHUB_PATH"
 }
 
+# The runner cancels a step with SIGINT and then SIGTERM. Only the first is passed on, because a second signal would make
+# netsplit exit before it has written its report and removed its testnet.
+cancelled='' child=''
+cancel() {
+    cancelled=yes
+    [ -n "$child" ] || return 0
+    trap '' INT TERM
+    kill -TERM "$child" 2>/dev/null || echo "netsplit has exited already"
+}
+
+# Runs netsplit in the background, since bash runs no trap while it waits for a command in the foreground.
+run_netsplit() { # ARGUMENT...
+    local code=0
+    netsplit run "$@" </dev/null &
+    child=$!
+    [ -z "$cancelled" ] || cancel
+    wait "$child" || code=$?
+    if [ -n "$cancelled" ] && [ $code -gt 128 ]; then
+        # The signal has interrupted `wait`.
+        code=0
+        wait "$child" || code=$?
+    fi
+    child=
+    return $code
+}
+
 mapfile -t lines < <(tr -d '\r' <<<"${EXPERIMENTS-}" | grep -vE '^\s*(#|$)')
 [ ${#lines[@]} != 0 ] || refuse "the input 'experiments' is empty: name one file a line"
 [ -z "${ARCHIVE-}" ] || unpack "$ARCHIVE"
@@ -50,6 +76,7 @@ version=$(netsplit --version) || refuse "netsplit does not start on this runner"
 echo "$version"
 printf '### %s\n\n| experiment | verdict | report |\n|---|---|---|\n' "$version" >>"$GITHUB_STEP_SUMMARY"
 
+trap cancel INT TERM
 worst=0 number=0 summaries=()
 for line in "${lines[@]}"; do
     # Split at spaces and nothing else: no shell reads what a workflow's author, or a pull request, has written.
@@ -60,7 +87,13 @@ for line in "${lines[@]}"; do
     report=$((++number))-$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
     echo "=== netsplit run ${arguments[*]}"
     code=0
-    netsplit run "${arguments[@]}" --report "$REPORTS/$report" </dev/null || code=$?
+    if [ -z "$cancelled" ]; then
+        run_netsplit "${arguments[@]}" --report "$REPORTS/$report" || code=$?
+    else
+        echo "not run, because the step was cancelled"
+        code=3
+        withdraw_reports "$REPORTS/$report" || annotate "cannot move $REPORTS/$report away: it is not about this run"
+    fi
     # Killed, or crashed: that proves nothing about the chain.
     [ $code -le 3 ] || code=3
     [ $code = 0 ] || annotate "${verdicts[code]}: ${arguments[*]}"

@@ -114,3 +114,34 @@ fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
     let given = sh(folder, "cat netsplit-reports/2-0/report.html");
     assert_eq!(given, "run 0.yaml --name $(other) --report netsplit-reports/2-0\n");
 }
+
+/// A fake `netsplit` that cancels its own step as a runner would, and writes a report if it is signalled.
+const CANCELLED_NETSPLIT: &str = r#"#!/bin/bash
+[ "$1" != --version ] || exec echo netsplit 1.2.3
+trap 'kill -TERM $PPID; mkdir -p "${!#}"; touch "${!#}/report.html"; exit 0' TERM
+kill -TERM $PPID
+while ((SECONDS < 20)); do sleep 0.05; done
+"#;
+
+#[test]
+fn a_cancelled_action_waits_for_the_report_and_does_not_pass() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    fs::write(folder.join("netsplit"), CANCELLED_NETSPLIT).unwrap();
+    let line = r#"chmod +x netsplit; mkdir -p out/2-b; touch out/2-b/report.html
+        export GITHUB_OUTPUT=output GITHUB_STEP_SUMMARY=summary RUNNER_TEMP=$PWD PATH=$PWD:$PATH
+        REPORTS=out EXPERIMENTS=$'a\nb' "$CHECKOUT/scripts/action.sh""#;
+    let ended = attempt(folder, line);
+    assert_eq!(ended.status.code(), Some(3), "{ended:?}");
+    assert_eq!(sh(folder, "tail -n 2 summary"), "| `a` | Passed | 1-a |\n| `b` | Invalid | none |\n");
+    sh(folder, r#"grep 'run: exec ' "$CHECKOUT/action.yml""#);
+}
+
+#[test]
+fn the_install_command_for_loaded_images_lets_other_images_be_pulled() {
+    let folder = tempfile::tempdir().unwrap();
+    let line = r#"ln -s /bin/true kind; touch netsplit{,-node}.tar
+        PATH=$PWD:$PATH "$CHECKOUT/scripts/deliver-images.sh" . kind"#;
+    let said = sh(folder.path(), line);
+    assert!(said.contains("image.registry=localhost") && !said.contains("Never"), "{said}");
+}
