@@ -12,10 +12,10 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Config, Resource,
-    api::{DeleteParams, ListParams, LogParams, PostParams, Preconditions},
+    api::{DeleteParams, ListParams, PostParams, Preconditions},
 };
 use netsplit_backend::NodeState;
-use netsplit_backend_kubernetes::{NODE_CONTAINER, TESTNET_LABEL, pod_state};
+use netsplit_backend_kubernetes::{TESTNET_LABEL, pod_state};
 use netsplit_chain_api::{Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
 use netsplit_proto::control::RestartRequest;
@@ -23,7 +23,7 @@ use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
-use super::{node_faults::node_faults, operator};
+use super::{log_history::RecordedLogs, node_faults::node_faults, operator};
 use crate::problem::Usage;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,6 +41,7 @@ const POLL: Duration = Duration::from_millis(200);
 pub struct Cluster {
     pub client: Client,
     pub namespace: String,
+    pub recorded_logs: RecordedLogs,
 }
 
 /// Returns the minor version of Kubernetes, such as 29 for 1.29.
@@ -70,6 +71,10 @@ pub fn forwarded(pods: Api<Pod>, pod: String, port: u16) -> Connector {
 }
 
 impl Cluster {
+    pub fn new(client: Client, namespace: String) -> Self {
+        Self { client, namespace, recorded_logs: RecordedLogs::default() }
+    }
+
     pub async fn connect(namespace: Option<String>) -> Result<Self> {
         let mut config = Config::infer()
             .await
@@ -77,7 +82,7 @@ impl Cluster {
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).context("cannot create a client for the cluster")?;
-        Ok(Self { client, namespace })
+        Ok(Self::new(client, namespace))
     }
 
     /// Returns a network that reaches a testnet's nodes through the API server.
@@ -198,7 +203,7 @@ impl Cluster {
                 .map(|testnet| testnet.chain)
                 .filter(|it| *it != netsplit_spec::Chain::default())
             {
-                self.withdraw(chain.as_str()).await?;
+                self.withdraw(chain.as_str(), name).await?;
             }
         }
         // Wait for the child objects, so that a new testnet with the same name does not find them.
@@ -268,19 +273,6 @@ impl Cluster {
             // No operator has reconciled it yet.
             None => operator::state(self).await.to_string(),
         }
-    }
-
-    /// Returns at most `most` bytes from the end of the running container's log. The API server can only
-    /// select the end by lines, so the result is trimmed here.
-    pub async fn end_of_log(&self, testnet: &str, node: &str, most: u64) -> Result<Vec<u8>> {
-        const LINES: i64 = 10_000;
-        let container = Some(NODE_CONTAINER.to_owned());
-        let params = LogParams { container, tail_lines: Some(LINES), ..LogParams::default() };
-        let read = self.pods().logs(&pod_name(testnet, node), &params).await;
-        let mut log = read.map_err(|error| self.explain(error, "cannot read the log"))?.into_bytes();
-        let excess = log.len().saturating_sub(usize::try_from(most).unwrap_or(usize::MAX));
-        log.drain(..excess);
-        Ok(log)
     }
 
     /// Restarts a node by deleting its pod, and waits until the new pod runs with the same data. If

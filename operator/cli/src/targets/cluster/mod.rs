@@ -5,12 +5,16 @@ mod api;
 mod chain;
 mod crash;
 mod doctor;
+mod early_exits;
 mod exec;
 mod faults;
 mod follow;
 mod links;
 mod load;
+mod log_history;
 mod logs;
+#[cfg(test)]
+mod mock;
 mod node_faults;
 mod operator;
 mod page;
@@ -29,6 +33,7 @@ use futures::{StreamExt as _, stream};
 use netsplit_backend_kubernetes::TESTNET_LABEL;
 use netsplit_backend_local::Check;
 use netsplit_chain_api::Connector;
+use netsplit_controller::object_size;
 use netsplit_engine::changes::Difference;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
@@ -36,8 +41,9 @@ use netsplit_proto::control::{
 };
 use netsplit_spec::{Problems, Testnet, crd};
 use netsplit_supervisor::options::Observe;
+use parking_lot::Mutex;
 
-use self::{api::Cluster, operator::FirstReconcile};
+use self::{api::Cluster, early_exits::EarlyExits, log_history::Recorder, operator::FirstReconcile};
 use super::{
     Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
     runs_already,
@@ -149,11 +155,12 @@ impl Target for Kubernetes {
             Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
         })?;
         if let Some(declaration) = &testnet.declaration {
-            self.0.provide(declaration).await?;
+            self.0.provide(declaration, &name).await?;
         }
         let object = self.0.create(&self.0.testnets(), &object).await?;
         let handle = Box::new(Applied {
             spec: object.read_with(testnet.declaration.clone()),
+            recorder: Mutex::new(Some(Recorder::start(&self.0, testnet))),
             ..Applied::of(&self.0, &object)?
         });
         Ok(Launched {
@@ -224,7 +231,7 @@ impl Target for Kubernetes {
     }
 }
 
-/// Rejects a declared chain that has errors or cannot run in pods.
+/// Rejects a chain that has errors or cannot run in pods, and files that are too large.
 fn check_chain(testnet: &Testnet) -> Result<()> {
     let name = &testnet.name;
     netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
@@ -235,7 +242,7 @@ fn check_chain(testnet: &Testnet) -> Result<()> {
         let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
         pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
     }
-    Ok(())
+    object_size::check(testnet).map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")).into())
 }
 
 /// Returns a stream that polls the testnet's state. Dropping the stream does not stop the testnet, because no
@@ -243,16 +250,16 @@ fn check_chain(testnet: &Testnet) -> Result<()> {
 fn states(cluster: Cluster, testnet: Testnet) -> Updates<State> {
     let first_reconcile = FirstReconcile::begin();
     stream::unfold(
-        (cluster, testnet, None::<bool>, first_reconcile),
-        |(cluster, testnet, ran, mut first_reconcile)| async move {
+        (cluster, testnet, None::<bool>, first_reconcile, EarlyExits::default()),
+        |(cluster, testnet, ran, mut first_reconcile, mut exits)| async move {
             match ran {
                 None => {}
                 Some(false) => tokio::time::sleep(LOOK_EVERY.0).await,
                 Some(true) => tokio::time::sleep(LOOK_EVERY.1).await,
             }
-            let state = state_of(&cluster, &testnet, &mut first_reconcile).await;
+            let state = state_of(&cluster, &testnet, &mut first_reconcile, &mut exits).await;
             let runs = state.as_ref().is_ok_and(|state| state.state == "running");
-            Some((state, (cluster, testnet, Some(runs), first_reconcile)))
+            Some((state, (cluster, testnet, Some(runs), first_reconcile, exits)))
         },
     )
     .boxed()
@@ -264,6 +271,7 @@ async fn state_of(
     cluster: &Cluster,
     testnet: &Testnet,
     first_reconcile: &mut FirstReconcile,
+    exits: &mut EarlyExits,
 ) -> Result<State> {
     let name = &testnet.name;
     let deadline = Instant::now() + RETRY_FOR;
@@ -282,7 +290,10 @@ async fn state_of(
                     first_reconcile.wait(cluster).await?;
                 }
                 match state::look(cluster, &object).await {
-                    Ok(state) if is_seen => return Ok(state),
+                    Ok(state) if is_seen => match exits.report(cluster, state).await {
+                        Ok(state) => return Ok(state),
+                        Err(error) => error,
+                    },
                     Ok(state) => return Ok(State { problem: first_reconcile.problem.clone(), ..state }),
                     Err(error) => error,
                 }
@@ -312,6 +323,8 @@ struct Applied {
     named_rules: Option<u32>,
     /// The UID of the Experiment that this command runs.
     running: OnceLock<String>,
+    /// The recorder of the nodes' logs, once this command has started the testnet or an experiment.
+    recorder: Mutex<Option<Recorder>>,
 }
 
 impl Applied {
@@ -324,6 +337,7 @@ impl Applied {
             spec: object.running(),
             named_rules,
             running: OnceLock::new(),
+            recorder: Mutex::default(),
         })
     }
 
@@ -345,6 +359,8 @@ impl Handle for Applied {
     }
 
     async fn end(&self) -> Result<()> {
+        // Otherwise it would copy the log of every pod that is deleted.
+        *self.recorder.lock() = None;
         self.cluster.take_down(&self.name).await
     }
 
@@ -368,6 +384,8 @@ impl Handle for Applied {
             );
             return Err(Usage(why).into());
         }
+        object_size::check(wanted)
+            .map_err(|why| Usage(format!("testnet `{}` cannot be changed: {why}", self.name)))?;
         // The API server rejects changes to immutable fields, with the messages from the schema.
         self.cluster.change(wanted).await
     }
@@ -404,7 +422,9 @@ impl Handle for Applied {
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
     ) -> Result<Updates<ExperimentEvent>> {
-        let (uid, events) = run::begin(&self.cluster, self.spec()?, requested, begins_with_testnet).await?;
+        let spec = self.spec()?;
+        self.recorder.lock().get_or_insert_with(|| Recorder::start(&self.cluster, spec));
+        let (uid, events) = run::begin(&self.cluster, spec, requested, begins_with_testnet).await?;
         self.running.set(uid).ok().context("a command runs one experiment")?;
         Ok(events)
     }
