@@ -4,7 +4,9 @@ use std::process::Command;
 
 use netsplit_e2e::{Cluster, Edit as _, programs, until};
 
-use crate::installed::{Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, partition, quickstart, split_brain};
+use crate::installed::{
+    Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, experiment, partition, quickstart, split_brain,
+};
 
 #[test]
 fn a_cut_that_is_removed_is_noticed_and_one_that_is_deleted_is_healed() {
@@ -54,6 +56,27 @@ fn a_deleted_fault_is_healed(here: &Installed<'_>) {
     here.namespace.ok(&["delete", "testnet/quickstart"]);
     let (phase, status) = here.verdict("last");
     assert!(phase == "Aborted" && status.contains("its object was deleted"), "{status}");
+}
+
+#[test]
+fn the_status_has_the_last_lines_of_a_node_that_was_killed() {
+    if !Cluster::is_ours_or("it kills a process in a pod") {
+        return;
+    }
+    let here = Installed::shared("crashed");
+    here.quickstart();
+    let spec = "faults: [{at: 0s, for: 10s, pause: [full-1]}]\n  expect: [{agreement: {}}]";
+    here.namespace.apply(&experiment("crash", spec));
+    here.until_fault_is("crash", "proven");
+    let pid = here.process("quickstart-full-0", "netsplit-node");
+    assert!(Command::new("kill").args(["-KILL", &pid.to_string()]).status().unwrap().success());
+    let (phase, status) = here.verdict("crash");
+    assert!(phase == "Failed" && status.contains("peakMemoryBytes"), "{status}");
+    let summary = here.get("experiment/crash", ".status.summary");
+    assert!(
+        summary.lines().any(|line| line.starts_with("full-0 (") && line.ends_with("logged:")),
+        "{summary}"
+    );
 }
 
 /// Where no pod may have NET_ADMIN, a testnet runs without faults, and one with faults says what to do.

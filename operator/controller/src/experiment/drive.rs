@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
+    crashes,
     journal::{Finished, Journal, WriteError},
     validate::Ready,
     witness::Witness,
@@ -58,7 +59,7 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
     // An experiment without expectations draws no conclusion about the chain, and its faults also apply to
     // new pods, so its pods may be replaced.
     let witness = (!valid.expect.is_empty())
-        .then(|| Witness::new(backend, valid.nodes.clone(), status.state.as_deref()));
+        .then(|| Witness::new(Arc::clone(&backend), valid.nodes.clone(), status.state.as_deref()));
     let (events, mut progress) = mpsc::channel(PENDING_EVENTS);
     let running = run(session, valid, left, journal.writer(witness), events);
     let follow = async {
@@ -90,7 +91,11 @@ async fn drive(context: Arc<Context>, ready: Ready, cancel: CancellationToken) {
     };
     let (ended, outcome) = tokio::join!(running, follow);
     let end = match (ended, outcome) {
-        (_, Some(outcome)) => End::of(outcome),
+        (_, Some(mut outcome)) => {
+            let pods = Api::namespaced(context.client.clone(), &experiment.namespace().unwrap_or_default());
+            crashes::explain(&mut outcome, &pods, backend.changes()).await;
+            End::of(outcome)
+        }
         (Err(error), None) if !matches!(error.downcast_ref(), Some(WriteError::Gone)) => {
             let why = format!("the run stopped with an error: {error:#}");
             End::early(Phase::Invalid, Problem::new(Reason::RunBrokeOff, why))

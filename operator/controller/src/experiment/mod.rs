@@ -3,8 +3,9 @@
 //! [`validate`] checks the object against its testnet, and [`drive`] runs it in the testnet's session.
 //! [`journal`] saves the run's state and observations in the status before the run acts. [`witness`] checks
 //! that the nodes' pods are not replaced. [`over`] prevents a finished experiment from running again, and
-//! [`expiry`] deletes it after its time to live.
+//! [`expiry`] deletes it after its time to live. [`crashes`] adds what the cluster knows about crashed nodes.
 
+mod crashes;
 mod drive;
 mod expiry;
 mod journal;

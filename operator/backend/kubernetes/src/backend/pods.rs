@@ -10,7 +10,7 @@ use std::{
 
 use futures::StreamExt as _;
 use k8s_openapi::{
-    api::core::v1::{ContainerState, ContainerStatus, Pod},
+    api::core::v1::{ContainerState, ContainerStateTerminated, ContainerStatus, Pod},
     jiff::Timestamp,
 };
 use kube::{
@@ -131,6 +131,12 @@ impl Pods {
         let pod = self.by_name.get(pod).filter(|pod| state(pod) == NodeState::Running)?;
         let status = container(pod)?;
         Some(Incarnation { pod_uid: pod.uid(), restarts: status.restart_count, image: status.image.clone() })
+    }
+
+    /// Returns the kubelet's report of how the node's container in this pod last ended.
+    pub fn last_termination(&self, pod: &str) -> Option<&ContainerStateTerminated> {
+        let status = container(self.get(pod)?)?;
+        status.state.iter().chain(&status.last_state).find_map(|state| state.terminated.as_ref())
     }
 
     /// Returns the address of a pod's ports, which is also the source address of its node's packets.

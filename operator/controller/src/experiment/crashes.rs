@@ -1,0 +1,194 @@
+//! Adds details to a verdict that reports the exit of a node: the node's last lines, and the kubelet's reason
+//! why its container ended. The phase and the reason codes are never changed.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use k8s_openapi::{
+    api::core::v1::{ContainerStateTerminated, Pod},
+    jiff::Timestamp,
+};
+use kube::{Api, api::LogParams};
+use netsplit_backend_kubernetes::{NODE_CONTAINER, Pods};
+use netsplit_engine::outcome::{NodeLog, RunOutcome};
+use netsplit_plan::experiment::{ExitCause, ExitEvent, Reason};
+use tokio::{sync::watch, time::timeout};
+
+use crate::slim::shorten;
+
+/// The longest wait for the kubelet, which reports an exit later than the pod's agent does.
+const REPORTED_WITHIN: Duration = Duration::from_secs(3);
+const READ_WITHIN: Duration = Duration::from_secs(2);
+const MAX_NODES: usize = 10;
+const MAX_LINES: i64 = 10;
+const MAX_LINE_BYTES: usize = 300;
+const MAX_LOG_BYTES: i64 = 256 << 10;
+/// The kubelet's reasons that only repeat the exit code.
+const PLAIN_REASONS: [&str; 2] = ["Completed", "Error"];
+
+/// What is known about one node's exit.
+struct Details {
+    log: NodeLog,
+    kubelet_reason: Option<String>,
+}
+
+pub async fn explain(outcome: &mut RunOutcome, api: &Api<Pod>, pods: watch::Receiver<Pods>) {
+    let exited = exited_nodes(outcome);
+    let all = join_all(exited.iter().map(|(_, node)| details(outcome, node, api, pods.clone()))).await;
+    for ((index, _), Details { log, kubelet_reason }) in exited.into_iter().zip(all) {
+        if let Some(reason) = kubelet_reason {
+            add_reason(&mut outcome.verdict.reasons[index], &reason);
+        }
+        outcome.logs.push(log);
+    }
+}
+
+/// Returns the nodes whose exits the verdict reports, each with the index of its sentence.
+fn exited_nodes(outcome: &RunOutcome) -> Vec<(usize, String)> {
+    let reasons = outcome.verdict.reasons.iter().zip(&outcome.verdict.reason_codes).enumerate();
+    let exits = reasons.filter(|(_, (_, code))| **code == Reason::NodeExited);
+    let nodes = exits.filter_map(|(index, (text, _))| {
+        let node = outcome.nodes.iter().find(|node| text.split(' ').next() == Some(node.name.as_str()))?;
+        Some((index, node.name.clone()))
+    });
+    nodes.take(MAX_NODES).collect()
+}
+
+async fn details(outcome: &RunOutcome, node: &str, api: &Api<Pod>, pods: watch::Receiver<Pods>) -> Details {
+    let pod = format!("{}-{node}", outcome.testnet);
+    let is_unexpected = |event: &&ExitEvent| {
+        event.node == node && (event.exit.crashed || event.exit.cause == ExitCause::ByItself)
+    };
+    let recorded = outcome.exits.iter().find(is_unexpected).map(|event| &event.exit);
+    // A crash in a requested shutdown does not end the container.
+    let is_in_shutdown = recorded.is_some_and(|exit| exit.cause != ExitCause::ByItself);
+    let ended = if is_in_shutdown { None } else { termination(pods, &pod, outcome.started_ms).await };
+    let mut log = NodeLog { node: node.to_owned(), state: String::new(), file: None, lines: Vec::new() };
+    if let Some(exit) = recorded {
+        log.state.clone_from(&exit.status);
+        let panic = exit.panic.iter().filter(|panic| !exit.lines.contains(panic));
+        log.lines = panic.chain(&exit.lines).cloned().collect();
+    }
+    // No lines are recorded if the node has no launcher, or if the launcher was killed with it.
+    if let Some(ended) = ended.as_ref().filter(|_| log.lines.is_empty()) {
+        log.state = format!("exited ({})", ended.exit_code);
+        match timeout(READ_WITHIN, last_lines(api, &pod, ended)).await {
+            Ok(lines) => log.lines = lines,
+            Err(error) => tracing::warn!(pod, %error, "cannot read the log of a node that has exited"),
+        }
+    }
+    Details { log, kubelet_reason: ended.and_then(|ended| ended.reason) }
+}
+
+/// Waits briefly for the kubelet to report that the node's container has ended since this Unix time.
+async fn termination(
+    mut pods: watch::Receiver<Pods>,
+    pod: &str,
+    since_ms: u64,
+) -> Option<ContainerStateTerminated> {
+    let has_ended = |pods: &Pods| {
+        let at = pods.last_termination(pod).and_then(|ended| ended.finished_at.as_ref());
+        at.is_some_and(|at| at.0.as_second() >= (since_ms / 1_000) as i64)
+    };
+    let pods = timeout(REPORTED_WITHIN, pods.wait_for(has_ended)).await.ok()?.ok()?;
+    pods.last_termination(pod).cloned()
+}
+
+/// Reads the last lines of a container. The kubelet may restart it at any moment, which makes it the previous
+/// one, so both logs are tried.
+async fn last_lines(api: &Api<Pod>, pod: &str, ended: &ContainerStateTerminated) -> Vec<String> {
+    for previous in [true, false] {
+        let params = LogParams {
+            container: Some(NODE_CONTAINER.to_owned()),
+            previous,
+            timestamps: true,
+            tail_lines: Some(MAX_LINES),
+            limit_bytes: Some(MAX_LOG_BYTES),
+            ..LogParams::default()
+        };
+        match api.logs(pod, &params).await.map(|log| lines_of(ended, &log)) {
+            Ok(lines) if !lines.is_empty() => return lines,
+            Ok(_) => {}
+            Err(error) => tracing::debug!(pod, previous, %error, "cannot read a container's log"),
+        }
+    }
+    Vec::new()
+}
+
+/// Returns the lines whose timestamps are within this container's lifetime, without control characters.
+fn lines_of(ended: &ContainerStateTerminated, log: &str) -> Vec<String> {
+    let line = |line: &str| {
+        let (at, text) = line.split_once(' ')?;
+        let lifetime = ended.started_at.as_ref()?.0.as_second()..=ended.finished_at.as_ref()?.0.as_second();
+        let mut text = text.replace(char::is_control, " ");
+        shorten(&mut text, MAX_LINE_BYTES);
+        lifetime.contains(&at.parse::<Timestamp>().ok()?.as_second()).then_some(text)
+    };
+    log.lines().filter_map(line).collect()
+}
+
+/// Adds the kubelet's reason before the time of the exit, because `explore` and `compare` identify an exit by
+/// the text that follows the time.
+fn add_reason(sentence: &mut String, reason: &str) {
+    if !PLAIN_REASONS.contains(&reason) {
+        let place = sentence.find(", at ").unwrap_or(sentence.len());
+        sentence.insert_str(place, &format!(" (the kubelet reports {reason})"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::{Client, client::Body};
+    use netsplit_engine::outcome::sample;
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a mock API whose pod has logged at 00:05 in its previous container, and at 00:25 in its current
+    /// one.
+    fn api() -> Api<Pod> {
+        let answer = |request: Request<Body>| async move {
+            let is_previous = request.uri().query().unwrap().contains("previous=true");
+            let line = if is_previous { "05.5Z first" } else { "25.5Z sec\u{7}ond" };
+            Ok::<_, Infallible>(Response::new(Body::from(format!("2026-01-01T00:00:{line}\n").into_bytes())))
+        };
+        Api::default_namespaced(Client::new(tower::service_fn(answer), "default"))
+    }
+
+    #[tokio::test]
+    async fn the_lines_come_from_the_container_that_ended() {
+        let at = |second: u32| format!("2026-01-01T00:00:{second:02}Z");
+        for (start, expected) in [(0, "first"), (10, ""), (20, "sec ond")] {
+            let ended = json!({ "exitCode": 1, "startedAt": at(start), "finishedAt": at(start + 5) });
+            let lines = last_lines(&api(), "pod", &serde_json::from_value(ended).unwrap()).await;
+            assert_eq!(lines.concat(), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_summary_has_the_recorded_lines_even_if_the_kubelet_reports_nothing() {
+        let mut outcome = sample::failed();
+        let node = outcome.nodes[0].name.clone();
+        outcome.verdict.reasons = vec![format!("{node} exited, at 3s: exited (2)")];
+        outcome.verdict.reason_codes = vec![Reason::NodeExited];
+        let exit = json!({
+            "atMs": 3_000, "node": node, "process": "node", "status": "exited (2)", "cause": "byItself",
+            "lines": ["one", "two"],
+        });
+        outcome.exits = vec![serde_json::from_value(exit).unwrap()];
+        let (_kubelet, pods) = watch::channel(Pods::default());
+        explain(&mut outcome, &api(), pods).await;
+        assert!(outcome.summary().contains(&format!("{node} (exited (2)) logged:\n  one\n  two\n")));
+    }
+
+    #[test]
+    fn the_kubelets_reason_leaves_the_symptom_unchanged() {
+        let mut sentence = "a-0 exited, at 3s: exited (137)".to_owned();
+        add_reason(&mut sentence, "Error");
+        add_reason(&mut sentence, "OOMKilled");
+        assert_eq!(sentence, "a-0 exited (the kubelet reports OOMKilled), at 3s: exited (137)");
+    }
+}
