@@ -145,9 +145,15 @@ impl Leadership {
     }
 }
 
-/// Returns the watch configuration that every controller uses.
+/// Returns the watch configuration for objects on which faults and verdicts depend.
 pub fn watching() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS)
+}
+
+/// Returns the watch configuration for all other objects. Such a watch is renewed only about every five
+/// minutes, so a connection that is lost without an error delays its events by up to that long.
+pub fn long_watch() -> watcher::Config {
+    watcher::Config::default()
 }
 
 /// Returns an object's status, even if the rest of the object cannot be deserialized because its schema is

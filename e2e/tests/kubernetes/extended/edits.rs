@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use netsplit_e2e::until;
+use netsplit_e2e::{Cluster, until};
 
 use crate::installed::{Installed, PATIENCE, testnet};
 
@@ -62,4 +62,23 @@ fn manual_changes_to_a_testnets_objects_are_reverted() {
     assert!(message.contains("cannot apply the Secret net-validator"), "{message}");
     patch("testnet/net", "{\"spec\":{\"retention\":null}}");
     here.wait_for("testnet/net", "condition=Ready");
+    if Cluster::is_ours_or("its last step reads the audit log") {
+        unchanged_objects_are_not_listed(&here);
+    }
+}
+
+/// Each annotation makes the operator reconcile the testnet, as each write of its status does.
+fn unchanged_objects_are_not_listed(here: &Installed<'_>) {
+    let request = format!("/namespaces/{}/configmaps?", here.namespace.name);
+    let mut last_list = (0, Instant::now());
+    until("the operator no longer lists the objects", PATIENCE, || {
+        let annotation = format!("touched={}", last_list.1.elapsed().as_secs());
+        here.namespace.ok(&["annotate", "--overwrite", "testnet/net", &annotation]);
+        let log = std::fs::read_to_string(here.cluster.audit_log()).expect("the cluster has an audit log");
+        let lists = log.matches(&request).count();
+        if lists != last_list.0 {
+            last_list = (lists, Instant::now());
+        }
+        lists > 0 && last_list.1.elapsed() > LEFT_ALONE
+    });
 }

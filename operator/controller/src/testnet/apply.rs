@@ -58,7 +58,7 @@ pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Resu
             let is_applied =
                 facts.applied.is_some() && facts.generation == valid.generation && facts.unapplied.is_none();
             return if is_applied {
-                revert_drift(context, valid, &followed, &facts, built).await
+                Box::pin(revert_drift(context, valid, &followed, &facts, built)).await
             } else {
                 put(context, valid, &followed, built).await
             };
@@ -108,10 +108,18 @@ async fn revert_drift(
     if since(facts.looked) < CHECK_PAUSE {
         return Ok(Action::requeue(CHECK_PAUSE.saturating_sub(since(facts.looked))));
     }
+    let is_due = facts.rolling || since(facts.applied) >= APPLY_AGAIN;
+    let when_due = Action::requeue(APPLY_AGAIN.saturating_sub(since(facts.applied)));
+    if !is_due && facts.changes == facts.compared_changes {
+        return Ok(when_due);
+    }
     let found = followed.backend.versions().await?;
-    followed.facts.send_modify(|facts| facts.looked = Some(Instant::now()));
-    if !facts.rolling && since(facts.applied) < APPLY_AGAIN && is_untouched(&facts.versions, &found) {
-        return Ok(Action::requeue(APPLY_AGAIN.saturating_sub(since(facts.applied))));
+    followed.facts.send_modify(|now| {
+        now.looked = Some(Instant::now());
+        now.compared_changes = facts.changes;
+    });
+    if !is_due && is_untouched(&facts.versions, &found) {
+        return Ok(when_due);
     }
     let action = put(context, valid, followed, built).await?;
     let (after, rolls) = {

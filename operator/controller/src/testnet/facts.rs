@@ -30,6 +30,10 @@ pub struct Facts {
     pub rolling: bool,
     /// The time at which the applied objects were last compared with those in the cluster.
     pub looked: Option<Instant>,
+    /// The number of changes to the testnet's objects that the watches have reported.
+    pub changes: u64,
+    /// The value that `changes` had before the last comparison began.
+    pub compared_changes: u64,
     /// Whether the testnet is paused, in which case nothing is applied.
     pub paused: bool,
     /// The object's mark of a manual load, and the time at which it last changed. A mark expires if it stays

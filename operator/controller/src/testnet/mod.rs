@@ -14,6 +14,7 @@ mod conditions;
 mod facts;
 mod load;
 mod nodes;
+mod owned;
 mod refusal;
 mod rules;
 mod status;
@@ -31,7 +32,7 @@ use kube::{
     runtime::{Controller, controller::Action, reflector::Store},
 };
 use netsplit_backend::BackendError;
-use netsplit_backend_kubernetes::{Names, TESTNET_LABEL, delete_earlier, names};
+use netsplit_backend_kubernetes::{Names, delete_earlier, names};
 use netsplit_spec::crd::{Experiment, Testnet};
 
 pub use self::facts::Facts;
@@ -68,13 +69,12 @@ pub enum Error {
 
 /// Runs the testnet controller until the future is dropped.
 pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Experiment>>) {
-    let ours = || watching().labels(TESTNET_LABEL);
-    let controller = Controller::new(context.watched::<Guarded<Testnet>>(), watching())
-        .owns(context.watched::<StatefulSet>(), ours())
-        .owns(context.watched::<Service>(), ours())
-        .owns(context.watched::<ConfigMap>(), ours())
-        .owns(context.watched::<Secret>(), ours())
-        .owns(context.watched::<PodDisruptionBudget>(), ours());
+    let mut controller = Controller::new(context.watched::<Guarded<Testnet>>(), watching());
+    controller = owned::watch::<StatefulSet>(controller, context);
+    controller = owned::watch::<Service>(controller, context);
+    controller = owned::watch::<ConfigMap>(controller, context);
+    controller = owned::watch::<Secret>(controller, context);
+    controller = owned::watch::<PodDisruptionBudget>(controller, context);
     context.fleet.watch_objects(controller.store(), experiments.clone());
     let shared = Shared { context: Arc::clone(context), experiments };
     reconciler::run("testnet", controller, shared, reconcile).await;
