@@ -89,7 +89,8 @@ mod tests {
         let with_file = |text: &str| {
             let files = json!({ "big": { "text": text.repeat(800 << 10) } });
             let nodes = json!([{ "name": "v", "role": "validator", "count": 1, "files": files }]);
-            let object = json!({ "metadata": { "name": "net" }, "spec": { "nodes": nodes } });
+            let spec = json!({ "blockTime": "1s", "nodes": nodes });
+            let object = json!({ "metadata": { "name": "net" }, "spec": spec });
             check(&serde_json::from_value::<crd::Testnet>(object).unwrap().read().unwrap())
         };
         assert_eq!(with_file("x"), Ok(()));
