@@ -37,8 +37,9 @@ use crate::{
     launch_error::LaunchError,
     member::{Member, say, send},
     processes::{self, Process},
-    reaper, redirection,
+    reaper,
     relays::{self, Channel, Readers},
+    tails,
 };
 
 /// The interval at which the launcher reads the suspensions of single processes, repeats SIGKILL, and
@@ -119,7 +120,7 @@ pub(crate) fn run(
         phase: Phase::Running,
         is_overdue: false,
         has_no_children: false,
-        is_tailed: redirection::take_tail_marker(),
+        is_tailed: tails::take_marker(),
         readers: Readers::default(),
         postponed: Vec::new(),
         reported: Vec::new(),

@@ -39,6 +39,7 @@ mod records;
 pub mod redirection;
 mod relays;
 mod shutdown_evidence;
+mod tails;
 pub mod upgrade;
 mod watched_log;
 

@@ -124,7 +124,7 @@ impl Member {
 
     /// Returns whether `tail` is known to relay the output of the latest process.
     pub fn is_tailed(&self) -> bool {
-        self.redirection.as_ref().is_some_and(RedirectionCheck::has_found_tail)
+        self.redirection.as_ref().is_some_and(|check| check.has_found_tail)
     }
 
     /// Copies what the process has written to the node's log.

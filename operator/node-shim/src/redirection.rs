@@ -1,8 +1,8 @@
 //! Detects whether a start script loses, delays or repeats a server's output on its way to the node's log.
 //!
 //! A search of that log could then miss a line or find an old one, so the launcher writes a notice into the
-//! log. Only processes that listen on a TCP port are checked. Scripts also redirect the output of their setup
-//! steps and of small tools, but those are not the node.
+//! log. Apart from [`tails`], only processes that listen on a TCP port are checked. Scripts also redirect the
+//! output of their setup steps and of small tools, but those are not the node.
 
 use std::{
     fs,
@@ -14,10 +14,8 @@ use nix::unistd::{Pid, getpid};
 
 use crate::{
     kernel,
-    launch::RECORDS,
-    member::say,
-    processes,
     relays::{self, Channel, output_descriptors},
+    tails::{self, FileFollower},
 };
 
 /// The beginning of the notice that lines may be missing from the node's log.
@@ -29,10 +27,11 @@ pub const TAIL_RESTARTS: &str = "a process starts, and `tail` may print old line
 /// The end of each repetition of a notice. A log whose first notice is a repetition has lost its beginning.
 pub const REMINDER: &str = " (as noted earlier)";
 
-/// The file in [`RECORDS`] that tells the node's next launcher that `tail` relays the output.
-const TAIL_MARKER: &str = "tailed";
+const STALE_TAIL: &str = "`tail` follows a file that has been rotated";
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
+/// The interval between inspections for as long as a `tail` runs, because its file may be rotated at any time.
+const TAIL_PAUSE: Duration = Duration::from_secs(1);
 /// The time to wait for a relay to appear. A relay may start after the server, and `tail -F` looks for a new
 /// file only once a second.
 const RELAY_WITHIN: Duration = Duration::from_millis(1_250);
@@ -43,26 +42,14 @@ const REPEAT_AFTER_BYTES: usize = 32 << 10;
 /// The maximum number of relays that are followed, in case relays feed each other in a circle.
 const MAX_RELAYS: usize = 8;
 
-/// Returns whether the node's previous launcher found a `tail`, and forgets it, since the script may have
-/// changed. An inspection would come too late, because `tail` prints the old lines as soon as it starts.
-pub(crate) fn take_tail_marker() -> bool {
-    fs::remove_file(Path::new(RECORDS).join(TAIL_MARKER)).is_ok()
-}
-
-fn leave_tail_marker() {
-    let folder = Path::new(RECORDS);
-    let written = fs::create_dir_all(folder).and_then(|()| processes::replace(folder, TAIL_MARKER, "\n"));
-    if let Err(error) = written {
-        say(&format!("cannot record that `tail` relays the output: {error}"));
-    }
-}
-
-/// Inspects a process and its children repeatedly after it has started, until it finds a flaw.
+/// Inspects a process and its children repeatedly after it has started, until it finds that lines are lost.
 pub(crate) struct RedirectionCheck {
     started_at: Instant,
     lost_since: Option<Instant>,
-    notice: Option<String>,
+    /// The repetitions of all notices so far.
+    reminders: String,
     bytes_since_notice: usize,
+    pub has_found_tail: bool,
     /// The time of the next inspection, or `None` once the check is over.
     pub due_at: Option<Instant>,
 }
@@ -72,51 +59,52 @@ impl RedirectionCheck {
         Self {
             started_at: now,
             lost_since: None,
-            notice: None,
+            reminders: String::new(),
             bytes_since_notice: 0,
+            has_found_tail: false,
             due_at: Some(now + SHORTEST_PAUSE),
         }
     }
 
-    pub fn has_found_tail(&self) -> bool {
-        self.notice.as_ref().is_some_and(|notice| notice.starts_with(REPEATING_LOG))
-    }
-
-    /// Runs an inspection if one is due. If it finds a flaw, it returns the notice and ends the check.
-    /// `captured` lists the pipes that the launcher reads.
+    /// Runs an inspection if one is due, and returns a notice if it finds something new. `captured` lists the
+    /// pipes that the launcher reads.
     pub fn run(&mut self, now: Instant, pid: Pid, captured: &[Channel]) -> Option<String> {
         self.due_at.take_if(|due_at| *due_at <= now)?;
         // An inspection may read all of `/proc`, so the interval grows with the age of the process.
         let age = now.duration_since(self.started_at);
         self.due_at = (age < INSPECTED_FOR).then(|| now + SHORTEST_PAUSE.max(age / 8));
-        let Some((flaw, server)) = worst_flaw(pid, captured) else {
+        let family = kernel::family_of(pid);
+        let followers: Vec<_> = family.iter().copied().filter_map(FileFollower::of).collect();
+        if !followers.is_empty() {
+            self.due_at = Some(now + TAIL_PAUSE);
+            if !std::mem::replace(&mut self.has_found_tail, true) {
+                tails::leave_marker();
+                return Some(self.notice(&format!("{REPEATING_LOG}the output passes through `tail`")));
+            }
+        }
+        let is_stale = followers.iter().any(|follower| follower.is_stale);
+        let Some(loss) = lost_output(family, captured).or_else(|| is_stale.then(|| STALE_TAIL.to_owned()))
+        else {
             self.lost_since = None;
             return None;
         };
-        let output = format!("the output of `{}`", kernel::name_of_running(server)?);
-        let notice = match flaw {
-            Flaw::Tailed => {
-                leave_tail_marker();
-                format!("{REPEATING_LOG}{output} passes through `tail`")
-            }
-            _ if now < *self.lost_since.get_or_insert(now) + RELAY_WITHIN => {
-                self.due_at = Some(now + SHORTEST_PAUSE);
-                return None;
-            }
-            Flaw::EndsIn(file) => format!("{INCOMPLETE_LOG}{output} goes to {}", file.display()),
-            Flaw::Filtered(relay) => {
-                format!("{INCOMPLETE_LOG}{output} passes through {relay}, which may buffer lines")
-            }
-        };
+        if now < *self.lost_since.get_or_insert(now) + RELAY_WITHIN {
+            self.due_at = Some(now + SHORTEST_PAUSE);
+            return None;
+        }
         self.due_at = None;
-        self.notice = Some(format!("{notice}{REMINDER}\n"));
-        Some(format!("{notice}\n"))
+        Some(self.notice(&format!("{INCOMPLETE_LOG}{loss}")))
+    }
+
+    fn notice(&mut self, text: &str) -> String {
+        self.reminders.extend([text, REMINDER, "\n"]);
+        format!("{text}\n")
     }
 
     /// Returns the notice again from time to time, because a long log is rotated and a run reads only its
     /// beginning. Call this with all output.
     pub fn repeat_after(&mut self, output: &[u8]) -> Option<&str> {
-        let notice = self.notice.as_deref()?;
+        let notice = Some(self.reminders.as_str()).filter(|text| !text.is_empty())?;
         self.bytes_since_notice += output.len();
         let is_due = self.bytes_since_notice >= REPEAT_AFTER_BYTES && output.ends_with(b"\n");
         is_due.then(|| {
@@ -126,9 +114,9 @@ impl RedirectionCheck {
     }
 }
 
-/// Returns the worst flaw among the servers that descend from this process, and the server that has it.
-fn worst_flaw(pid: Pid, captured: &[Channel]) -> Option<(Flaw, Pid)> {
-    let mut redirected = kernel::family_of(pid);
+/// Describes the worst flaw in the outputs of the servers among these processes.
+fn lost_output(family: Vec<Pid>, captured: &[Channel]) -> Option<String> {
+    let mut redirected = family;
     redirected
         .retain(|process| !output_descriptors(*process).iter().all(|output| is_among(output, captured)));
     if redirected.is_empty() {
@@ -141,7 +129,12 @@ fn worst_flaw(pid: Pid, captured: &[Channel]) -> Option<(Flaw, Pid)> {
     let flaws = servers.flat_map(|server| {
         output_descriptors(server).map(|output| Some((flaw_of(&output, captured, &processes)?, server)))
     });
-    flaws.flatten().min()
+    let (flaw, server) = flaws.flatten().min()?;
+    let output = format!("the output of `{}`", kernel::name_of_running(server)?);
+    Some(match flaw {
+        Flaw::EndsIn(file) => format!("{output} goes to {}", file.display()),
+        Flaw::Filtered(relay) => format!("{output} passes through {relay}, which may buffer lines"),
+    })
 }
 
 fn is_among(descriptor: &Path, channels: &[Channel]) -> bool {
@@ -155,14 +148,11 @@ enum Flaw {
     EndsIn(PathBuf),
     /// The output passes through this program. Most filters buffer their output unless it is a terminal.
     Filtered(String),
-    /// The output passes through `tail`, which starts with the last lines that the file already has.
-    Tailed,
 }
 
 /// Follows an output through its relays, which are among `processes`.
 fn flaw_of(descriptor: &Path, captured: &[Channel], processes: &[Pid]) -> Option<Flaw> {
     let mut descriptor = descriptor.to_owned();
-    let mut flaw = None;
     for _ in 0..MAX_RELAYS {
         if is_among(&descriptor, captured) {
             break;
@@ -178,14 +168,14 @@ fn flaw_of(descriptor: &Path, captured: &[Channel], processes: &[Pid]) -> Option
         };
         match name.as_str() {
             "cat" | "tee" => {}
-            "tail" => flaw = Some(Flaw::Tailed),
+            "tail" if channel.is_file => {}
             "sed" if has_argument(relay, &["-u", "--unbuffered"]) => {}
             "grep" if has_argument(relay, &["--line-buffered"]) => {}
             _ => return Some(Flaw::Filtered(format!("`{name}`"))),
         }
         [descriptor, _] = output_descriptors(relay);
     }
-    flaw
+    None
 }
 
 fn has_argument(pid: Pid, wanted: &[&str]) -> bool {

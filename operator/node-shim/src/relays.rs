@@ -111,7 +111,7 @@ pub(crate) fn has_socket(pid: Pid, inodes: &[u64]) -> bool {
 
 /// Returns a process's standard input, and the named files that it has opened for reading. Its other pipes
 /// are left out, because a node reads from its own helpers that way, and must not have to wait for them.
-fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
+pub(crate) fn inputs(pid: Pid) -> impl Iterator<Item = (Channel, PathBuf)> {
     let is_input =
         |path: &PathBuf| path.ends_with("0") || fs::read_link(path).is_ok_and(|name| name.is_absolute());
     let read_only = descriptors(pid).filter_map(|(path, is_writable)| (!is_writable).then_some(path));

@@ -33,6 +33,7 @@ static COLOURS: LazyLock<Regex> =
 
 const REPEATED: &str =
     "a matching line may be an old one that `tail` has printed again: use `2>&1 | tee FILE`";
+const SKIPPED: &str = "`tail` was restarted, and may have skipped lines: use `2>&1 | tee FILE`";
 /// How many matching lines of one pattern are remembered, to recognize those that are printed again.
 const MAX_KNOWN_LINES: usize = 1 << 16;
 
@@ -83,8 +84,10 @@ struct Pattern {
     /// The hashes of the lines that have matched, including those at the beginning of the log, before the
     /// run.
     known_lines: HashSet<u64>,
-    /// Whether `known_lines` has every matching line that the node has ever logged.
-    knows_all_lines: bool,
+    /// Whether a line that is not in `known_lines` counts even after a restart of `tail`. It does not if the
+    /// run has missed earlier lines, or if the line has to be from after a fault: `tail` may have been stopped
+    /// before it had printed the previous process's last lines.
+    can_date_lines: bool,
     /// Whether a matching line was ignored because it may have been an old one.
     has_doubtful_line: bool,
 }
@@ -96,8 +99,10 @@ impl Logs {
             let ValidCheck::Log(wanted) = wanted else { continue };
             let regex =
                 Regex::new(&wanted.pattern).context("a `log` pattern is not a valid regular expression")?;
+            let can_date_lines = wanted.seen.is_none_or(|seen| seen.after.is_none());
             for node in &wanted.of {
-                nodes.entry(*node).or_default().0.lock().patterns.push(Pattern::new(check, regex.clone()));
+                let pattern = Pattern { can_date_lines, ..Pattern::new(check, regex.clone()) };
+                nodes.entry(*node).or_default().0.lock().patterns.push(pattern);
             }
         }
         let flush_request = watch::Sender::new(0);
@@ -148,7 +153,7 @@ impl Logs {
             let is_whole = self.flush_id_by_check.get(&check).is_some_and(|id| scan.flushed_up_to >= *id);
             // A node that writes its log to a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
-            let doubt = is_mute.then_some(MUTE).or(pattern.has_doubtful_line.then_some(REPEATED));
+            let doubt = is_mute.then_some(MUTE).or(pattern.doubt(scan.replay));
             Some(Checked::Log(LogRead {
                 node: *node,
                 first: pattern.first.clone(),
@@ -216,7 +221,7 @@ impl Scan {
     /// Records that the node has logged lines which this run has not read.
     fn note_unread_lines(&mut self) {
         for pattern in &mut self.patterns {
-            pattern.knows_all_lines = false;
+            pattern.can_date_lines = false;
         }
     }
 
@@ -258,7 +263,7 @@ impl Pattern {
             first: None,
             last: None,
             known_lines: HashSet::new(),
-            knows_all_lines: true,
+            can_date_lines: true,
             has_doubtful_line: false,
         }
     }
@@ -274,7 +279,7 @@ impl Pattern {
             let is_new = match replay {
                 Replay::Never => true,
                 Replay::Possible => is_unknown,
-                Replay::Announced => is_unknown && self.knows_all_lines,
+                Replay::Announced => is_unknown && self.can_date_lines,
             };
             if is_new {
                 self.first.get_or_insert_with(|| timed(line));
@@ -288,11 +293,16 @@ impl Pattern {
         }
     }
 
+    /// Returns why `tail` keeps the absence of a matching line from proving anything, if it does.
+    fn doubt(&self, replay: Replay) -> Option<&'static str> {
+        self.has_doubtful_line.then_some(REPEATED).or((replay == Replay::Announced).then_some(SKIPPED))
+    }
+
     /// Remembers a line, and returns whether it was unknown.
     fn remember(&mut self, line: &str) -> bool {
         if self.known_lines.len() >= MAX_KNOWN_LINES {
             self.known_lines.clear();
-            self.knows_all_lines = false;
+            self.can_date_lines = false;
         }
         let hash = self.known_lines.hasher().hash_one(line);
         self.known_lines.insert(hash)
@@ -378,6 +388,20 @@ mod tests {
         for rotated in [reminder.as_str(), restart.as_str(), ""] {
             assert!(!counts(rotated, false, &restart), "{rotated}");
         }
+    }
+
+    #[test]
+    fn a_log_is_incomplete_if_tail_restarts_during_the_run() {
+        let restart = format!("{REPEATING_LOG}{TAIL_RESTARTS}\n");
+        let log = scanned("ERROR", &[]);
+        let doubt = || {
+            let scan = log.0.lock();
+            scan.patterns[0].doubt(scan.replay)
+        };
+        log.opened(Some(restart.as_bytes()), false);
+        assert_eq!(doubt(), None);
+        log.text(restart.as_bytes());
+        assert_eq!(doubt(), Some(SKIPPED));
     }
 
     #[test]

@@ -203,7 +203,7 @@ const SERVER: &str = "python3 -c 'import socket, signal; s = socket.create_serve
 
 #[test]
 fn the_log_announces_a_restart_of_tail_before_the_old_lines() {
-    let script = format!("echo node runs >>own; tail -f own & exec {SERVER} >>own 2>&1");
+    let script = format!("echo node runs >>own; tail -f own & exec {SERVER}");
     let mut node = Node::start(&launch(&script, &[]), &["node"]);
     node.until_logged(redirection::REPEATING_LOG);
     node.stop();
@@ -225,7 +225,7 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
     let complete = [
         "SERVER 2>&1 | tee own | sed -u s/^/n/",
         ": >own; tail -f own & exec SERVER >>own 2>&1",
-        "sleep 60 >own & exec SERVER",
+        "sleep 60 >own & tail -f /dev/null & exec SERVER",
     ];
     let complete = complete.map(start);
     // These nodes start later. By the time that they have their notices, any notice for the first group would
@@ -233,6 +233,7 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
     let incomplete = [
         "SERVER & sleep 1; exec SERVER >own",
         "SERVER 2>/dev/null; :",
+        "echo a >own; tail -f own & until grep -q repeat log; do sleep 0.1; done; mv own old; exec SERVER",
         "SERVER 2>&1 | cat >own",
         "SERVER 2>&1 | sed s/^/n/",
     ]
@@ -242,6 +243,7 @@ fn the_log_says_if_the_output_of_a_server_does_not_reach_it() {
         node.stop();
     }
     complete[1].until_logged(redirection::REPEATING_LOG);
+    assert!(!complete[2].log().contains(redirection::REPEATING_LOG), "{}", complete[2].log());
     for mut node in complete {
         node.stop();
         assert!(!node.log().contains(redirection::INCOMPLETE_LOG), "{}", node.log());
