@@ -7,19 +7,18 @@ use netsplit_plan::TestnetPlan;
 use crate::{Declared, launch::sample_hosts};
 
 impl Declared {
-    /// Fails if the topology leaves out some connections, but the nodes would start exactly as in a mesh.
+    /// Fails if the topology leaves out a connection, but neither of its two nodes learns about that.
     pub(crate) fn validate_topology(&self) -> Result<(), ArtifactsError> {
         let plan = &self.0.plan;
         let is_mesh = plan.nodes.iter().all(|node| node.peers.len() + 1 == plan.nodes.len());
         if is_mesh || self.has_hook_for_peers() {
             return Ok(());
         }
-        let hosts = sample_hosts(plan);
-        let render = |plan: &TestnetPlan| -> Result<_, ArtifactsError> {
-            Ok((self.build(plan, &hosts)?, self.ceremony(plan, &hosts)?))
+        let unaware = self.nodes_that_ignore_their_peers()?;
+        let is_connected_to_the_others = |node: &usize| {
+            unaware.iter().all(|other| other == node || plan.nodes[*node].peers.contains(other))
         };
-        // A template that fails only for a mesh, for example by its size, also depends on the topology.
-        if Some(render(plan)?) != render(&as_mesh(plan)).ok() {
+        if unaware.iter().all(is_connected_to_the_others) {
             return Ok(());
         }
         Err(ArtifactsError::Declared {
@@ -32,6 +31,27 @@ impl Declared {
         })
     }
 
+    /// Returns the nodes that would start in exactly the same way in a mesh, and without any connection.
+    fn nodes_that_ignore_their_peers(&self) -> Result<Vec<usize>, ArtifactsError> {
+        let plan = &self.0.plan;
+        let hosts = sample_hosts(plan);
+        let nodes = self.build(plan, &hosts)?;
+        let ceremony = self.ceremony(plan, &hosts)?;
+        let mut unaware: Vec<usize> = (0..nodes.len()).collect();
+        for are_connected in [false, true] {
+            let other = with_uniform_links(plan, are_connected);
+            match (self.build(&other, &hosts), self.ceremony(&other, &hosts)) {
+                (Ok(built), Ok(steps)) if steps == ceremony => unaware.retain(|n| built[*n] == nodes[*n]),
+                // A ceremony can tell every node. A template that fails now also depends on the topology.
+                _ => unaware.clear(),
+            }
+            if unaware.len() < 2 {
+                break;
+            }
+        }
+        Ok(unaware)
+    }
+
     /// Returns whether a hook may tell running nodes about their peers. Hooks cannot be evaluated without a
     /// node, so this looks at their text.
     fn has_hook_for_peers(&self) -> bool {
@@ -41,10 +61,10 @@ impl Declared {
     }
 }
 
-fn as_mesh(plan: &TestnetPlan) -> TestnetPlan {
-    let mut mesh = plan.clone();
-    for node in &mut mesh.nodes {
-        node.peers = (0..plan.nodes.len()).filter(|peer| *peer != node.index).collect();
+fn with_uniform_links(plan: &TestnetPlan, are_connected: bool) -> TestnetPlan {
+    let mut changed = plan.clone();
+    for node in &mut changed.nodes {
+        node.peers = (0..plan.nodes.len()).filter(|peer| are_connected && *peer != node.index).collect();
     }
-    mesh
+    changed
 }

@@ -165,7 +165,9 @@ fn a_topology_is_refused_if_the_chain_would_ignore_it() {
         assert_eq!(check(chain, "ring", ""), Ok(()), "{chain}");
     }
     assert_eq!(check("etcd", "ring", ", env: {PEERS: '{{ node.dials | length }}'}"), Ok(()));
-    for unused in ["it dials its neighbours", "{# node.dials #}", "{{ node.dials if false }}"] {
+    for unused in
+        ["it dials its neighbours", "{# node.dials #}", "{{ node.dials | length if node.index == 3 }}"]
+    {
         let error = check("etcd", "ring", &format!(", env: {{NOTE: 'a {unused}'}}")).unwrap_err();
         assert!(error.contains("would ignore"), "{error}");
     }

@@ -97,6 +97,8 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                 let is_for_a_cluster = matches!(place, Place::Kubernetes);
                 let refusal = chain_error(testnet)
                     .or_else(|| is_for_a_cluster.then(|| kubernetes_error(testnet)).flatten());
+                // The problem names its document, and so do some of the errors.
+                let refusal = refusal.map(|why| why.trim_start_matches(&format!("{name}: ")).to_owned());
                 checked
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));

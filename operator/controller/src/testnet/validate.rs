@@ -46,11 +46,12 @@ pub struct Valid {
 }
 
 impl Valid {
-    /// Returns whether no operator has accepted this testnet with this topology yet. Only then is its chain
-    /// validated strictly, so that a testnet that an earlier release has started keeps running.
+    /// Returns whether no operator has accepted this testnet with this topology and these nodes in it. Only
+    /// then is its chain validated strictly, so that a testnet of an earlier release keeps running.
     pub fn is_new_network(&self) -> bool {
         let topology = |accepted: &AcceptedSpec| {
-            serde_json::from_str::<serde_json::Value>(&accepted.spec).ok()?.get("topology").cloned()
+            let spec: serde_json::Value = serde_json::from_str(&accepted.spec).ok()?;
+            Some((spec.get("topology")?.clone(), spec["nodes"].clone()))
         };
         self.status.accepted.as_ref().is_none_or(|before| topology(before) != topology(&self.accepted))
     }
@@ -197,7 +198,8 @@ mod tests {
         let first = valid("ring", 4);
         assert!(first.is_new_network());
         let status = TestnetStatus { accepted: Some((*first.accepted).clone()), ..TestnetStatus::default() };
-        assert!(!Valid { status: status.clone(), ..valid("ring", 5) }.is_new_network());
+        assert!(!Valid { status: status.clone(), ..valid("ring", 4) }.is_new_network());
+        assert!(Valid { status: status.clone(), ..valid("ring", 5) }.is_new_network());
         assert!(Valid { status, ..valid("star", 4) }.is_new_network());
     }
 

@@ -239,9 +239,12 @@ pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
         .map_err(|mistake| Usage(format!("testnet `{}` cannot start: {mistake}", testnet.name)))
 }
 
-/// Checks an edited testnet like a new one if its topology has changed, because its Chain may ignore that.
+/// Checks an edited testnet like a new one if its topology or the nodes in it have changed, because its Chain
+/// may ignore the topology. A ring of three nodes is still a mesh, but a ring of four is not.
 pub fn check_edit(before: &Testnet, wanted: &Testnet) -> Result<(), Usage> {
-    if before.topology == wanted.topology { Ok(()) } else { check_new(wanted) }
+    let is_same = before.topology == wanted.topology
+        && (wanted.topology.is_none() || node_names(before) == node_names(wanted));
+    if is_same { Ok(()) } else { check_new(wanted) }
 }
 
 /// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of

@@ -290,6 +290,7 @@ impl Handle for Supervised {
 
     async fn scale(&self, wanted: &Testnet) -> Result<()> {
         launch::check(wanted).await?;
+        launch::check_edit(&self.current_spec().await?, wanted)?;
         let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
         answered(self.client.clone().scale(ChangeRequest { testnet }).await).map(drop)
     }
