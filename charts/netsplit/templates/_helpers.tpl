@@ -105,13 +105,10 @@ namespace leaves its ClusterRoles behind, so another release counts only if its 
 {{/* The operator's permissions on the objects of a testnet. Server-side apply needs create and patch. */}}
 {{- define "netsplit.rules" -}}
 - apiGroups: [netsplit.dev]
-  resources: [testnets, experiments]
+  resources: [testnets, experiments, chains]
   verbs: [get, list, watch]
 - apiGroups: [netsplit.dev]
-  resources: [chains]
-  verbs: [get]
-- apiGroups: [netsplit.dev]
-  resources: [testnets/status, experiments/status]
+  resources: [testnets/status, experiments/status, chains/status]
   verbs: [patch]
 # create, delete: faults made on the live page. delete: also after `ttlSecondsAfterFinished`.
 - apiGroups: [netsplit.dev]
@@ -142,7 +139,7 @@ namespace leaves its ClusterRoles behind, so another release counts only if its 
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch, create, patch, delete]
-# The expectation `log`, and the output of scripts.
+# The expectation `log`, the output of scripts, and the last lines of a node that crashed.
 - apiGroups: [""]
   resources: [pods/log]
   verbs: [get]

@@ -13,7 +13,7 @@ use kube::{
 use netsplit_backend_kubernetes::KubernetesBackend;
 use netsplit_engine::Session;
 use netsplit_live_view::Monitor;
-use netsplit_spec::crd::{Experiment, Testnet};
+use netsplit_spec::crd::{Chain, Experiment, Testnet};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::MissedTickBehavior};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -86,12 +86,22 @@ struct Inner {
     /// The runs, by the UID of their Experiment.
     runs: HashMap<String, Run>,
     stores: Option<Stores>,
+    chains: Option<Store<Guarded<Chain>>>,
 }
 
 impl Fleet {
     /// Sets the stores that show which objects exist.
     pub fn watch_objects(&self, testnets: Store<Guarded<Testnet>>, experiments: Store<Guarded<Experiment>>) {
         self.inner.lock().stores = Some(Stores { testnets, experiments });
+    }
+
+    pub fn watch_chains(&self, chains: Store<Guarded<Chain>>) {
+        self.inner.lock().chains = Some(chains);
+    }
+
+    /// Returns a Chain as the watch has last reported it.
+    pub fn chain(&self, namespace: &str, name: &str) -> Option<Arc<Guarded<Chain>>> {
+        self.inner.lock().chains.as_ref()?.get(&ObjectRef::new(name).within(namespace))
     }
 
     pub fn testnet(&self, key: &Key) -> Option<Followed> {

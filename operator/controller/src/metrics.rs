@@ -56,7 +56,7 @@ impl Metrics {
             registry: all,
         };
         // `rate` misses the first increase of a series that did not exist before.
-        for kind in ["testnet", "experiment"] {
+        for kind in ["testnet", "experiment", "chain"] {
             metrics.reconciles.with_label_values(&[kind, "error"]);
         }
         Ok(metrics)

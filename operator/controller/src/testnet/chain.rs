@@ -14,7 +14,8 @@ use super::{
 };
 use crate::context::Context;
 
-/// The interval at which a missing or invalid Chain is read again. Chain objects are not watched.
+/// The interval at which a missing or invalid Chain is read again. The watch of Chains is not used,
+/// because it may lag behind, and the testnet would then keep an outdated copy.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
 /// Adds the declaration of its Chain to the testnet, or returns a refusal. `before` is the testnet with the

@@ -10,6 +10,8 @@
 mod apply;
 mod build;
 mod chain;
+mod chain_copy;
+mod chain_status;
 mod conditions;
 mod facts;
 mod load;
@@ -67,7 +69,7 @@ pub enum Error {
     Status(#[source] kube::Error),
 }
 
-/// Runs the testnet controller until the future is dropped.
+/// Runs the controllers of testnets and of their chains until the future is dropped.
 pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Experiment>>) {
     let mut controller = Controller::new(context.watched::<Guarded<Testnet>>(), watching());
     controller = owned::watch::<StatefulSet>(controller, context);
@@ -76,8 +78,11 @@ pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Exper
     controller = owned::watch::<Secret>(controller, context);
     controller = owned::watch::<PodDisruptionBudget>(controller, context);
     context.fleet.watch_objects(controller.store(), experiments.clone());
-    let shared = Shared { context: Arc::clone(context), experiments };
-    reconciler::run("testnet", controller, shared, reconcile).await;
+    let shared = || Shared { context: Arc::clone(context), experiments: experiments.clone() };
+    tokio::select! {
+        () = reconciler::run("testnet", controller, shared(), reconcile) => {}
+        () = chain_status::controller(shared()) => {}
+    }
 }
 
 async fn reconcile(object: Arc<Guarded<Testnet>>, shared: Arc<Shared>) -> Result<Action, Error> {

@@ -22,6 +22,7 @@ use tokio::{
 };
 
 use super::{
+    chain_copy::ChainCopy,
     conditions,
     facts::Facts,
     nodes::{History, Seen},
@@ -86,6 +87,7 @@ pub async fn publish(
     let mut links = Links { status: last.links.clone(), looked: None };
     let mut history = History::new(session.spec.consensus.block_time());
     let mut compared = Arc::clone(&facts.borrow().stored);
+    let mut chain_copy = ChainCopy::new(session.spec.declaration.clone());
     loop {
         tokio::select! {
             _ = tick.tick() => {}
@@ -104,6 +106,8 @@ pub async fn publish(
         } else {
             status.conditions.retain(|condition| condition.type_ != LOAD_MADE_WAY);
         }
+        let chain = context.fleet.chain(&namespace, session.spec.chain.as_str());
+        chain_copy.report(chain, &mut status.conditions, known.newest_generation);
         let figures_alone = same_counts(&status, &last);
         let no_news = TestnetStatus {
             final_height: last.final_height,

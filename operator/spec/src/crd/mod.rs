@@ -5,6 +5,7 @@
 //! parses both (see [`Testnet::read`] and [`Experiment::read`]). The schema lets the API server reject errors
 //! at admission if they do not depend on other objects.
 
+#[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod chain;
 #[allow(clippy::duplicated_attributes, reason = "two columns of a table may be of one type")]
 mod experiment;
@@ -16,7 +17,7 @@ mod status;
 mod testnet;
 mod testnet_status;
 
-pub use chain::{Chain, ChainSpec};
+pub use chain::{Chain, ChainSpec, ChainStatus};
 pub use experiment::{ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus, FaultStatus};
 pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

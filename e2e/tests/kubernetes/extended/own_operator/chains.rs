@@ -20,6 +20,14 @@ fn a_testnet_waits_for_its_chain_and_keeps_it() {
     let chain = with_image(&place, "cometbft", &cometbft(), "");
     here.namespace.apply(&chain.edited("{name: cometbft}", "{name: mine}"));
     here.wait_for("testnet/cometbft", "condition=Ready");
+    here.wait_for("chain/mine", "condition=Ready");
+    here.wait_for("testnet/cometbft", "condition=ChainUpToDate");
+    let reserved_port = r#"--patch={"spec":{"ports":{"api":26603}}}"#;
+    here.namespace.ok(&["patch", "chain/mine", "--type=merge", reserved_port]);
+    here.wait_for("chain/mine", "condition=Stalled");
+    let table = here.namespace.ok(&["get", "chain/mine"]);
+    assert!(table.contains(" false ") && table.contains("spec.ports.api"), "{table}");
+    here.wait_for("testnet/cometbft", "condition=ChainUpToDate=false");
     here.namespace.ok(&["delete", "chains.netsplit.dev/mine"]);
     here.replace_operator();
 

@@ -1,0 +1,75 @@
+//! Reports whether a testnet's copy of its Chain still matches the Chain object.
+
+use std::sync::Arc;
+
+use netsplit_spec::{
+    Declaration,
+    crd::{Chain, Condition, set_condition},
+};
+
+use crate::{context::condition, fleet::Guarded};
+
+const UP_TO_DATE: &str = "ChainUpToDate";
+
+pub struct ChainCopy {
+    /// The declaration that the testnet runs, or `None` for the built-in chain.
+    copy: Option<Arc<Declaration>>,
+    /// The object that was compared last, and whether it matched. A Chain is too large to parse at each call.
+    compared: Option<(Arc<Guarded<Chain>>, bool)>,
+}
+
+impl ChainCopy {
+    pub fn new(copy: Option<Arc<Declaration>>) -> Self {
+        Self { copy, compared: None }
+    }
+
+    /// Sets the condition `ChainUpToDate`, or removes it if there is no Chain object to compare with.
+    pub fn report(
+        &mut self,
+        object: Option<Arc<Guarded<Chain>>>,
+        conditions: &mut Vec<Condition>,
+        generation: Option<i64>,
+    ) {
+        let (Some(copy), Some(object)) = (&self.copy, object) else {
+            conditions.retain(|condition| condition.type_ != UP_TO_DATE);
+            return;
+        };
+        let is_same = match &self.compared {
+            Some((known, is_same)) if Arc::ptr_eq(known, &object) => *is_same,
+            _ => object.0.as_ref().is_ok_and(|chain| chain.read().is_ok_and(|current| current == *copy)),
+        };
+        self.compared = Some((object, is_same));
+        let name = &copy.name;
+        let (reason, message) = if is_same {
+            ("Unchanged", format!("the testnet runs the current spec of the Chain `{name}`"))
+        } else {
+            let message = format!(
+                "the Chain `{name}` has changed, and the testnet still runs its older copy: delete the \
+                 testnet and create it again to use the new spec"
+            );
+            ("ChainChanged", message)
+        };
+        set_condition(conditions, condition(UP_TO_DATE, is_same, reason, message, generation));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kube::core::DeserializeGuard;
+
+    use super::{super::chain_status::tests::with_api_port, *};
+
+    #[test]
+    fn the_condition_follows_the_edits_and_the_deletion_of_the_chain() {
+        // A new leader reads the copy from the status.
+        let stored = serde_json::to_string(&with_api_port(80).read().unwrap()).unwrap();
+        let mut copy = ChainCopy::new(Some(serde_json::from_str(&stored).unwrap()));
+        let mut conditions = Vec::new();
+        let reasons = [Some(80), Some(81), Some(80), Some(26_603), None].map(|port| {
+            let object = port.map(|port| Arc::new(DeserializeGuard(Ok(with_api_port(port)))));
+            copy.report(object, &mut conditions, None);
+            conditions.iter().map(|condition| condition.reason.as_str()).collect::<String>()
+        });
+        assert_eq!(reasons, ["Unchanged", "ChainChanged", "Unchanged", "ChainChanged", ""]);
+    }
+}
