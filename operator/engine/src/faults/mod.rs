@@ -210,7 +210,8 @@ impl FaultTable {
         self.send_ends(&entries)
     }
 
-    /// Applies either all of these faults together, or none of them.
+    /// Applies either all of these faults together, or none of them. An upgrade that cannot begin is
+    /// recorded as violated instead.
     async fn apply(&self, entries: &mut Entries, mut faults: Vec<Fault>) -> Result<()> {
         if faults.is_empty() {
             return Ok(());
@@ -228,8 +229,11 @@ impl FaultTable {
         }
         for fault in faults.iter_mut().filter(|fault| fault.effect.upgrade().is_some()) {
             let statuses = self.backend.nodes().await?;
-            fault.ran = upgrades::software_before(fault.nodes(), statuses)?;
+            upgrades::prepare(fault, statuses);
         }
+        entries.healed.extend(faults.extract_if(.., |fault| fault.is_open()));
+        let excess = entries.healed.len().saturating_sub(MAX_HEALED);
+        entries.healed.drain(..excess);
         entries.active.extend(faults);
         if let Err(error) = self.apply_all(entries).await {
             entries.active.truncate(before);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{BackendError, CutState, ExitCause, NodeState, NodeStatus, Proof, Runs, Upgrade};
+use netsplit_backend::{CutState, ExitCause, NodeState, NodeStatus, Proof, Runs, Upgrade};
 use netsplit_observe::NodeView;
 
 use super::{Fault, evidence::evidence};
@@ -22,21 +22,19 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     })
 }
 
-/// Returns what each of these nodes runs before an upgrade. Fails if one has exited by itself, because the
-/// upgrade would then depend on when a kubelet happens to restart it.
-pub(super) fn software_before(
-    nodes: &[String],
-    statuses: Vec<NodeStatus>,
-) -> Result<BTreeMap<String, Runs>, BackendError> {
-    let software = |NodeStatus { name, state, suspension, runs, .. }| {
+/// Records what the nodes run before their upgrade. If one has exited by itself, the upgrade ends as violated
+/// without being applied, because it would depend on when a kubelet happens to restart that node.
+pub(super) fn prepare(fault: &mut Fault, mut statuses: Vec<NodeStatus>) {
+    statuses.retain(|status| fault.nodes().contains(&status.name));
+    for NodeStatus { name, state, suspension, runs, .. } in statuses {
         let is_down = matches!(state, NodeState::Exited { .. }) && suspension.is_none();
         if is_down && runs.exits.iter().any(|exit| exit.cause == ExitCause::ByItself) {
             let why = format!("{name} was not running when its upgrade began: its state was `{state}`");
-            return Err(BackendError::Invalid(why));
+            fault.healed_at_ms = Some(unix_ms());
+            fault.take(evidence(fault, CutState::Open, Proof::Violated(why)));
         }
-        Ok((name, runs))
-    };
-    statuses.into_iter().filter(|status| nodes.contains(&status.name)).map(software).collect()
+        fault.ran.insert(name, runs);
+    }
 }
 
 /// Returns the version that a node has reported in answer to a request sent after `since_ms`.
@@ -308,10 +306,13 @@ mod tests {
 
     #[test]
     fn a_node_that_has_exited_by_itself_is_not_upgraded() {
-        let refusal = |upgraded: &str, state, exits: &str| {
+        let refusal = |name: &str, state, exits: &str| {
             let runs = Runs { exits: netsplit_backend::decode_exits(exits), ..runs("old", 0) };
-            let statuses = vec![NodeStatus { state, ..running(runs) }];
-            software_before(&[upgraded.to_owned()], statuses).err().map(|error| error.to_string())
+            let mut fault = Fault::new("e", "up", released().0.effect, None);
+            prepare(&mut fault, vec![NodeStatus { name: name.to_owned(), state, ..running(runs) }]);
+            let violation = fault.observed().violations.pop();
+            assert_eq!(fault.is_open(), violation.is_some());
+            violation
         };
         let exited = || NodeState::Exited { code: Some(1), signal: None };
         let by_itself = "exit 20\n7 256 by-itself node";
