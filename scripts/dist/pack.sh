@@ -2,6 +2,7 @@
 # Packs built programs: the archive, the .deb, the chart, the images, and their checksums. The folder is made anew.
 # Usage: pack.sh FOLDER_OF_BINARIES FOLDER
 # NETSPLIT_GZIP=1 compresses quickly, for tests.
+# NETSPLIT_MAINTAINER='NAME <ADDRESS>' sets the maintainer of the .deb. Debian requires an address; the default gets no mail.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(realpath "$here/../..")
@@ -14,7 +15,8 @@ umask 022
 
 # Each file gets the time of the commit, so that the same programs give the same bytes.
 if [ -z "${SOURCE_DATE_EPOCH-}" ]; then
-    SOURCE_DATE_EPOCH=$(git -C "$root" log -1 --format=%ct 2>/dev/null || stat -c %Y "$root/Cargo.toml")
+    # In a CI job's container the checkout belongs to another user. It is trusted, since this script is part of it.
+    SOURCE_DATE_EPOCH=$(git -c safe.directory="$root" -C "$root" log -1 --format=%ct 2>/dev/null || stat -c %Y "$root/Cargo.toml")
 fi
 export SOURCE_DATE_EPOCH
 
@@ -38,7 +40,8 @@ pack_deb() {
     architecture=$(dpkg --print-architecture)
     mkdir -p "$package/DEBIAN"
     cp -al "$work/$name" "$package/usr"
-    cp "$root/LICENSE" "$package/usr/share/doc/netsplit/copyright"
+    # Minimal systems install only this file of /usr/share/doc.
+    (cd "$package/usr/share/doc/netsplit" && cat LICENSE THIRD-PARTY-NOTICES >copyright)
     mv "$package"/usr/share/zsh/{site-functions,vendor-completions}
     # dpkg-shlibdeps finds the oldest libraries that will do. It wants this file, and reads nothing of it.
     touch "$work/debian/control"
@@ -48,7 +51,7 @@ pack_deb() {
 Package: netsplit
 Version: ${version/-/\~}
 Architecture: $architecture
-Maintainer: The netsplit authors
+Maintainer: ${NETSPLIT_MAINTAINER:-The netsplit authors <noreply@netsplit.invalid>}
 Installed-Size: $(du -sk --apparent-size "$package/usr" | cut -f1)
 Depends: ${depends#shlibs:Depends=}
 Suggests: prometheus

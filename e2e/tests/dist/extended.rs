@@ -5,13 +5,15 @@ use std::path::Path;
 
 use netsplit_e2e::{Lab, Testnet};
 
-use crate::{VERSION, sh};
+use crate::{VERSION, attempt, sh};
 
 #[test]
 fn all_that_is_packed_works_and_has_its_notices() {
     let temporary = tempfile::tempdir().unwrap();
     let folder = temporary.path();
-    sh(folder, r#"NETSPLIT_GZIP=1 "$CHECKOUT/scripts/dist/pack.sh" "$BIN" dist"#);
+    // As in the container of a CI job, git takes the checkout for another user's.
+    let environment = "env -u SOURCE_DATE_EPOCH GIT_TEST_ASSUME_DIFFERENT_OWNER=1 NETSPLIT_GZIP=1";
+    sh(folder, &format!(r#"{environment} "$CHECKOUT/scripts/dist/pack.sh" "$BIN" dist"#));
     let checked = sh(folder, "cd dist; sha256sum --check SHA256SUMS");
     assert_eq!(checked.lines().count(), 5, "{checked}");
     sh(
@@ -19,6 +21,14 @@ fn all_that_is_packed_works_and_has_its_notices() {
         "mkdir archive; tar -xzf dist/netsplit-$VERSION-linux-*.tar.gz -C archive --strip-components=1",
     );
 
+    let commit = attempt(folder, r#"git -C "$CHECKOUT" log --format=%ct"#);
+    if commit.status.success() {
+        let packed_at = sh(folder, "stat -c %Y archive/bin/netsplit");
+        assert!(
+            String::from_utf8_lossy(&commit.stdout).contains(&packed_at),
+            "no commit has the time {packed_at}"
+        );
+    }
     the_deb_holds_the_archive(folder);
     the_chart_is_its_folder(folder);
     assert_notices(&sh(folder, "cat archive/share/doc/netsplit/THIRD-PARTY-NOTICES"));
@@ -48,6 +58,8 @@ fn the_deb_holds_the_archive(folder: &Path) {
     sh(folder, "diff --recursive --exclude=copyright --exclude=zsh archive deb/usr");
     sh(folder, "cd deb/usr/share; grep -q doctor bash-completion/*/netsplit");
     sh(folder, "cd deb/usr/share; grep -q doctor zsh/vendor-completions/_netsplit");
+    assert_notices(&sh(folder, "cat deb/usr/share/doc/netsplit/copyright"));
+    sh(folder, "dpkg-deb --field dist/*.deb Maintainer | grep -E '^.+ <.+@.+>$'");
     let fields = sh(folder, "dpkg-deb --field dist/*.deb");
     for words in [&format!("Version: {VERSION}\n"), "libc6 (>= ", "libstdc++6 (>= "] {
         assert!(fields.contains(words), "{fields}");
