@@ -53,6 +53,7 @@ fn a_scripts_pod_has_the_testnets_labels_and_annotations() {
 kind: Testnet
 metadata: {name: quickstart}
 spec:
+  consensus: {bft: {blockTime: 200ms}}
   labels: {team: all}
   annotations: {note: all}
   resources: {requests: {memory: 77Mi}}
