@@ -61,7 +61,7 @@ spec:
   nodes: [{name: v, role: validator, labels: {team: group}}]
 ",
     );
-    let script = format!("image: {image}, run: \"/bash -c '{WAIT}'\", at: 1s");
+    let script = format!("image: {image}, run: \"/bash -c '{WAIT}'\", at: 5s");
     namespace.apply(&experiment("waits", &format!("expect: [{{script: {{{script}}}}}]")));
     let pod = until_some("the script has a pod", place.limit(), || {
         let pods = namespace.ok(&[
