@@ -25,7 +25,7 @@ fn a_missing_image_is_reported_until_it_is_loaded() {
         &here,
         "net",
         "ImageMissing",
-        &[&late, "load it into the cluster's nodes", "helm upgrade --set image."],
+        &[&late, "load it into the cluster's nodes", "image.pullPolicy=IfNotPresent"],
     );
     here.cluster.tag(&images.node, &late);
     here.wait_for("testnet/net", "condition=Ready");
