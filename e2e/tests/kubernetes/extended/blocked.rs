@@ -1,9 +1,13 @@
 //! A testnet's status says what keeps its pods from running, and what to do about it; once that is fixed, the
 //! testnet starts by itself.
 
-use netsplit_e2e::{Claim, Cluster};
+use netsplit_e2e::{Claim, Cluster, exit};
 
-use crate::installed::{Installed, testnet};
+use crate::{
+    everywhere::Place as _,
+    installed::{Installed, testnet},
+    namespaced::Namespaced,
+};
 
 /// Waits until the `Ready` condition has this reason. Its message must contain the pod's name and each of
 /// `texts`, and an event must have the same message.
@@ -37,6 +41,40 @@ fn an_exceeded_quota_is_reported_until_it_is_raised() {
     );
     here.namespace.ok(&["delete", "quota", "small"]);
     here.wait_for("testnet/net", "condition=Ready");
+}
+
+/// The kubelet keeps the logs of only two containers. The node's file is too large to be copied into the status.
+#[test]
+fn a_run_shows_why_its_node_exits_and_reports_every_start() {
+    let Some(place) = Namespaced::new("exits") else { return };
+    let lab = place.lab();
+    let image = &place.here.cluster.images().node;
+    lab.write("genesis", &"x".repeat(700_000));
+    let spec = format!(
+        r#"apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {{name: ours}}
+spec: {{image: "{image}", command: netsplit-node --wrong, height: "get('/')", block: {{id: "get('/' ~ height)"}}}}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {{name: net}}
+spec:
+  chain: {{name: ours}}
+  consensus: {{bft: {{blockTime: 500ms}}}}
+  nodes: [{{name: v, role: validator, count: 1, files: {{genesis: {{from: genesis}}}}}}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {{name: runs}}
+spec: {{testnet: net, expect: [{{progress: {{}}}}]}}
+"#
+    );
+    let ended = lab.run(&["run", &lab.write("spec.yaml", &spec), "--timeout", "50s", "--report", "out"]);
+    assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
+    assert!(ended.stderr.contains("restarts it. It logged:\n  error: unexpected argument"), "{ended:#?}");
+    let log = std::fs::read_to_string(lab.work().join("out/node-logs/v-0.log")).unwrap();
+    assert!(log.matches("unexpected argument").count() >= 3, "{log}");
 }
 
 /// A guard that leaves the cluster without a default storage class until it is dropped.
