@@ -1,7 +1,7 @@
 //! Detects whether a start script loses, delays or repeats a server's output on its way to the node's log.
 //!
 //! A search of that log could then miss a line or find an old one, so the launcher writes a notice into the
-//! log. Apart from [`tails`], only processes that listen on a TCP port are checked. Scripts also redirect the
+//! log. Apart from `tail`, only processes that listen on a TCP port are checked. Scripts also redirect the
 //! output of their setup steps and of small tools, but those are not the node.
 
 use std::{
