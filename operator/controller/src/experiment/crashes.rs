@@ -152,7 +152,7 @@ mod tests {
     fn api() -> Api<Pod> {
         let answer = |request: Request<Body>| async move {
             let is_previous = request.uri().query().unwrap().contains("previous=true");
-            let line = if is_previous { "05.5Z first" } else { "25.5Z sec\u{7}ond" };
+            let line = if is_previous { "05.5Z first" } else { "25.5Z next\u{7}line" };
             Ok::<_, Infallible>(Response::new(Body::from(format!("2026-01-01T00:00:{line}\n").into_bytes())))
         };
         Api::default_namespaced(Client::new(tower::service_fn(answer), "default"))
@@ -161,7 +161,7 @@ mod tests {
     #[tokio::test]
     async fn the_lines_come_from_the_container_that_ended() {
         let at = |second: u32| format!("2026-01-01T00:00:{second:02}Z");
-        for (start, expected) in [(0, "first"), (10, ""), (20, "sec ond")] {
+        for (start, expected) in [(0, "first"), (10, ""), (20, "next line")] {
             let ended = json!({ "exitCode": 1, "startedAt": at(start), "finishedAt": at(start + 5) });
             let lines = last_lines(&api(), "pod", &serde_json::from_value(ended).unwrap()).await;
             assert_eq!(lines.concat(), expected);
