@@ -262,17 +262,16 @@ fn by_pair(arrivals: &[Arrival], choose: fn(f64, f64) -> f64) -> BTreeMap<(u8, u
 }
 
 /// Counts the nf_tables chains, sets and rules in these pods.
+///
+/// This reads nft's text, because the JSON of nft 1.0.6 can be wrong or empty for a table with an owner.
 fn objects_in(ends: &[(String, NodeLocation)]) -> Result<usize> {
     let mut count = 0;
     for (name, end) in ends {
         let mut nft = Command::new("nsenter");
-        nft.arg(format!("--net=/proc/{}/ns/net", end.pid)).args(["nft", "--json", "list", "ruleset"]);
+        nft.arg(format!("--net=/proc/{}/ns/net", end.pid)).args(["nft", "--handle", "list", "ruleset"]);
         let printed = checked_output(nft, None).with_context(|| format!("the rules of {name}"))?;
-        let all: serde_json::Value =
-            serde_json::from_str(&printed).context("cannot parse the output of nft")?;
-        let kinds = ["chain", "set", "rule"];
-        let objects = all["nftables"].as_array().context("nft listed no objects")?;
-        count += objects.iter().filter(|object| kinds.iter().any(|kind| object.get(kind).is_some())).count();
+        let is_object = |line: &&str| line.contains("# handle ") && !line.starts_with("table ");
+        count += printed.lines().filter(is_object).count();
     }
     Ok(count)
 }
