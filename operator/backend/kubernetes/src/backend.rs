@@ -34,8 +34,9 @@ use parking_lot::Mutex;
 use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
 
 pub use self::{
+    logs::LogLine,
     machines::LostMachine,
-    pods::{Pods, address, restarts, state},
+    pods::{Pods, address, container, last_exit, restarts, state},
     trouble::Trouble,
 };
 use self::{missing::Missing, trouble::Debounce, upgrades::Upgrades};

@@ -33,8 +33,8 @@ mod versions;
 
 pub use apply::{Applied, Names, apply, delete_earlier, names, recorded_rules};
 pub use backend::{
-    KubernetesBackend, LostMachine, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
-    restarts as pod_restarts, state as pod_state,
+    KubernetesBackend, LogLine, LostMachine, Pods, Trouble, Troubles, WATCH_SECONDS, address as pod_address,
+    container as node_container, last_exit, restarts as pod_restarts, state as pod_state,
 };
 pub use config::{
     AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, INSTALL_COMMAND, Images,

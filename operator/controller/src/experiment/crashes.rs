@@ -4,12 +4,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use k8s_openapi::{
-    api::core::v1::{ContainerStateTerminated, Pod},
-    jiff::Timestamp,
-};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::{Api, api::LogParams};
-use netsplit_backend_kubernetes::{NODE_CONTAINER, Pods};
+use netsplit_backend_kubernetes::{LogLine, NODE_CONTAINER, Pods};
 use netsplit_engine::outcome::{NodeLog, RunOutcome};
 use netsplit_plan::experiment::{ExitCause, ExitEvent, Reason};
 use tokio::{sync::watch, time::timeout};
@@ -118,11 +115,11 @@ async fn last_lines(api: &Api<Pod>, pod: &str, ended: &ContainerStateTerminated)
 /// Returns the lines whose timestamps are within this container's lifetime, without control characters.
 fn lines_of(ended: &ContainerStateTerminated, log: &str) -> Vec<String> {
     let line = |line: &str| {
-        let (at, text) = line.split_once(' ')?;
+        let LogLine { stamp, text } = LogLine::of(line.as_bytes())?;
         let lifetime = ended.started_at.as_ref()?.0.as_second()..=ended.finished_at.as_ref()?.0.as_second();
-        let mut text = text.replace(char::is_control, " ");
+        let mut text = String::from_utf8_lossy(text).replace(char::is_control, " ");
         shorten(&mut text, MAX_LINE_BYTES);
-        lifetime.contains(&at.parse::<Timestamp>().ok()?.as_second()).then_some(text)
+        lifetime.contains(&stamp.as_second()).then_some(text)
     };
     log.lines().filter_map(line).collect()
 }

@@ -69,7 +69,7 @@ pub(super) async fn follow(
 
 /// Returns the lines up to the time `last`, without their timestamps. Later lines arrive through the stream.
 fn text_until(log: &[u8], last: Option<Timestamp>) -> Vec<u8> {
-    let lines = log.split_inclusive(|byte| *byte == b'\n').filter_map(Line::of);
+    let lines = log.split_inclusive(|byte| *byte == b'\n').filter_map(LogLine::of);
     lines.filter(|line| Some(line.stamp) <= last).flat_map(|line| line.text).copied().collect()
 }
 
@@ -171,7 +171,7 @@ impl Follower<'_> {
             let mut stamp = None;
             if std::mem::replace(&mut begins_line, piece.ends_with(b"\n")) {
                 // The kubelet writes its own errors into the stream.
-                let line = Line::of(text).ok_or_else(|| kubelet_error(text))?;
+                let line = LogLine::of(text).ok_or_else(|| kubelet_error(text))?;
                 known = known.filter(|known| line.stamp <= *known);
                 text = line.text;
                 stamp = Some(line.stamp);
@@ -193,7 +193,7 @@ impl Follower<'_> {
     async fn stamp(&self, tail_lines: Option<i64>) -> Result<Option<Timestamp>, String> {
         let bytes = self.read(tail_lines, STAMP_BYTES).await?;
         let said = || kubelet_error(&bytes);
-        (!bytes.is_empty()).then(|| Line::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
+        (!bytes.is_empty()).then(|| LogLine::of(&bytes).map(|line| line.stamp).ok_or_else(said)).transpose()
     }
 
     /// Returns up to `limit_bytes` from the beginning of the log, or of its last `tail_lines` lines.
@@ -276,13 +276,16 @@ fn unread(error: &dyn std::error::Error) -> String {
     format!("its log could not be read: {}", error_chain(error))
 }
 
-struct Line<'a> {
-    stamp: Timestamp,
-    text: &'a [u8],
+/// A line of a pod's log that was requested with timestamps.
+#[derive(Debug)]
+pub struct LogLine<'a> {
+    pub stamp: Timestamp,
+    pub text: &'a [u8],
 }
 
-impl<'a> Line<'a> {
-    fn of(line: &'a [u8]) -> Option<Self> {
+impl<'a> LogLine<'a> {
+    /// Returns `None` for a line without a timestamp, which is an error message of the kubelet.
+    pub fn of(line: &'a [u8]) -> Option<Self> {
         let end = line.iter().position(|byte| *byte == b' ')?;
         Some(Self { stamp: std::str::from_utf8(&line[..end]).ok()?.parse().ok()?, text: &line[end + 1..] })
     }

@@ -135,8 +135,7 @@ impl Pods {
 
     /// Returns the kubelet's report of how the node's container in this pod last ended.
     pub fn last_termination(&self, pod: &str) -> Option<&ContainerStateTerminated> {
-        let status = container(self.get(pod)?)?;
-        status.state.iter().chain(&status.last_state).find_map(|state| state.terminated.as_ref())
+        last_exit(container(self.get(pod)?)?)
     }
 
     /// Returns the address of a pod's ports, which is also the source address of its node's packets.
@@ -244,7 +243,13 @@ fn runs(pod: &Pod) -> Runs {
     Runs { image: image.unwrap_or_default(), digest, ..Runs::default() }
 }
 
-pub(super) fn container(pod: &Pod) -> Option<&ContainerStatus> {
+/// Returns the most recent exit of a container, even if it has been restarted since.
+pub fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    status.state.iter().chain(&status.last_state).find_map(|state| state.terminated.as_ref())
+}
+
+/// Returns the status of the node's container.
+pub fn container(pod: &Pod) -> Option<&ContainerStatus> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
     statuses.iter().find(|status| status.name == NODE_CONTAINER)
 }

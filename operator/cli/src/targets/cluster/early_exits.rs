@@ -6,13 +6,14 @@ use std::{collections::BTreeMap, time::Duration};
 use anyhow::Result;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
+use netsplit_backend_kubernetes::{last_exit, node_container};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_report::logs::{Log, summarize};
 use tokio::time::Instant;
 
 use super::{
     api::{Cluster, pod_name},
-    log_history::{Container, last_exit, node_container},
+    log_history::Container,
 };
 
 /// The start fails if a node exits again this long after its first exit.

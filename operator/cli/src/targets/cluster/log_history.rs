@@ -14,13 +14,13 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use futures::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _, Stream, StreamExt as _, future::ready};
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use kube::{
     ResourceExt as _,
     api::LogParams,
     runtime::{WatchStreamExt as _, watcher},
 };
-use netsplit_backend_kubernetes::{NODE_CONTAINER, TESTNET_LABEL};
+use netsplit_backend_kubernetes::{LogLine, NODE_CONTAINER, TESTNET_LABEL, last_exit, node_container};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
@@ -43,16 +43,6 @@ pub enum Container {
     Previous,
     /// The current container, which is followed until it exits.
     Stopping,
-}
-
-/// Returns the status of the node's container.
-pub fn node_container(pod: &Pod) -> Option<&ContainerStatus> {
-    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|status| status.name == NODE_CONTAINER)
-}
-
-/// Returns the most recent exit of a container, even if it has been restarted since.
-pub fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> {
-    [&status.state, &status.last_state].into_iter().find_map(|state| state.as_ref()?.terminated.as_ref())
 }
 
 /// The end of one container's log.
@@ -80,7 +70,7 @@ impl Excerpt {
             let mut text = piece.as_slice();
             if std::mem::replace(&mut begins_line, piece.ends_with(b"\n")) {
                 // The kubelet writes its own errors into the stream, without a timestamp.
-                let Some((at, rest)) = split_timestamp(text) else {
+                let Some(LogLine { stamp: at, text: rest }) = LogLine::of(text) else {
                     bail!("cannot read the log: {}", String::from_utf8_lossy(text).trim());
                 };
                 self.span = Some(self.span.map_or((at, at), |(first, last)| (first.min(at), last.max(at))));
@@ -105,11 +95,6 @@ impl Excerpt {
     fn completeness(&self) -> (Option<Timestamp>, usize) {
         (self.span.map(|(_, last)| last), self.text.len())
     }
-}
-
-fn split_timestamp(line: &[u8]) -> Option<(Timestamp, &[u8])> {
-    let space = line.iter().position(|byte| *byte == b' ')?;
-    Some((str::from_utf8(&line[..space]).ok()?.parse().ok()?, &line[space + 1..]))
 }
 
 /// One excerpt for each container of a node, oldest first.
