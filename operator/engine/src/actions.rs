@@ -1,9 +1,13 @@
 //! Applies and heals an experiment's faults in a background task, so that a hung link agent does not delay
 //! the experiment's steps.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use netsplit_plan::{Effect, PlannedFault};
+use netsplit_plan::{
+    Effect, PlannedFault,
+    experiment::{Reason, Verdict},
+};
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::{Session, faults::Wanted};
@@ -16,6 +20,8 @@ pub(crate) struct ActionRunner {
     /// The faults to apply in the next change. Each fault appears at most once in this list and `to_heal`.
     to_apply: Vec<PlannedFault>,
     to_heal: Vec<String>,
+    /// The error of each fault that could not be applied at its last attempt.
+    errors: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 impl ActionRunner {
@@ -32,7 +38,7 @@ impl ActionRunner {
         }
     }
 
-    /// Starts the next change unless one is in progress. An error is only logged, because the faults then
+    /// Starts the next change unless one is in progress. An error does not end the run: the faults
     /// remain unproven or unhealed, and the state machine judges that.
     pub fn start(&mut self, session: &Arc<Session>, owner: &str) {
         let is_busy = self.running.as_ref().is_some_and(|running| !running.is_finished());
@@ -48,6 +54,7 @@ impl ActionRunner {
         let to_heal = std::mem::take(&mut self.to_heal);
         let session = Arc::clone(session);
         let owner = owner.to_owned();
+        let errors = Arc::clone(&self.errors);
         self.running = Some(tokio::spawn(async move {
             let faults = &session.faults;
             if let Err(error) =
@@ -55,10 +62,26 @@ impl ActionRunner {
             {
                 tracing::error!("cannot heal faults of the experiment: {error:#}");
             }
-            if let Err(error) = faults.ensure(&owner, to_apply).await {
-                tracing::error!("cannot apply faults of the experiment: {error:#}");
+            let ids: Vec<String> = to_apply.iter().map(|wanted| wanted.name.clone()).collect();
+            match faults.ensure(&owner, to_apply).await {
+                Ok(()) => errors.lock().retain(|id, _| !ids.contains(id)),
+                Err(error) => {
+                    tracing::error!("cannot apply faults of the experiment: {error:#}");
+                    errors.lock().extend(ids.into_iter().map(|id| (id, format!("{error:#}"))));
+                }
             }
         }));
+    }
+
+    /// Adds the error to each reason which says that a fault was not applied.
+    pub fn explain(&self, verdict: &mut Verdict) {
+        let errors = self.errors.lock();
+        let reasons = verdict.reasons.iter_mut().zip(&verdict.reason_codes);
+        for (text, _) in reasons.filter(|(_, code)| **code == Reason::FaultNotApplied) {
+            if let Some((_, error)) = errors.iter().find(|(id, _)| text.contains(&format!("`{id}`"))) {
+                *text = format!("{text}: {error}");
+            }
+        }
     }
 
     /// Waits for the change that is in progress, so that nothing is applied after the run has ended.
@@ -75,4 +98,21 @@ impl ActionRunner {
 pub(crate) fn by_name(session: &Session, fault: &PlannedFault) -> Effect<String> {
     let name = |index: &usize| Some(session.plan.nodes.get(*index)?.name.clone());
     fault.effect.rename(|nodes| nodes.iter().filter_map(name).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::outcome::sample;
+
+    #[test]
+    fn a_fault_that_was_not_applied_gets_its_own_error() {
+        let runner = ActionRunner::default();
+        runner.errors.lock().insert("a".to_owned(), "no agent".to_owned());
+        let mut verdict = sample::failed().verdict;
+        verdict.reasons = ["fault `a`", "fault `ab`", "fault `a`"].map(str::to_owned).into();
+        verdict.reason_codes = vec![Reason::FaultNotApplied, Reason::FaultNotApplied, Reason::FaultNotHealed];
+        runner.explain(&mut verdict);
+        assert_eq!(verdict.reasons, ["fault `a`: no agent", "fault `ab`", "fault `a`"]);
+    }
 }

@@ -163,7 +163,8 @@ async fn drive(
                 Action::Note(event) => {
                     events.send(Progress::Event(since(event, started_ms))).await.ok();
                 }
-                Action::Finish(verdict) => {
+                Action::Finish(mut verdict) => {
+                    runner.explain(&mut verdict);
                     // A user who aborts a run does not want to wait for measurements.
                     if verdict.phase != Phase::Aborted {
                         record_final_links(session, &valid.name, &mut recorder, started_ms, events).await;
