@@ -171,6 +171,13 @@ fn text(field: &str, value: &Value) -> String {
     }
 }
 
+/// Returns whether an edit changes the topology or the nodes in it. A ring of three nodes is still a mesh, but
+/// a ring of four is not.
+pub fn affects_topology(before: &Testnet, after: &Testnet) -> bool {
+    before.topology != after.topology
+        || (after.topology.is_some() && netsplit_spec::node_names(before) != netsplit_spec::node_names(after))
+}
+
 #[cfg(test)]
 mod tests {
     use netsplit_spec::Document;

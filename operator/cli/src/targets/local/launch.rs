@@ -240,11 +240,9 @@ pub fn check_new(testnet: &Testnet) -> Result<(), Usage> {
 }
 
 /// Checks an edited testnet like a new one if its topology or the nodes in it have changed, because its Chain
-/// may ignore the topology. A ring of three nodes is still a mesh, but a ring of four is not.
+/// may ignore the topology.
 pub fn check_edit(before: &Testnet, wanted: &Testnet) -> Result<(), Usage> {
-    let is_same = before.topology == wanted.topology
-        && (wanted.topology.is_none() || node_names(before) == node_names(wanted));
-    if is_same { Ok(()) } else { check_new(wanted) }
+    if changes::affects_topology(before, wanted) { check_new(wanted) } else { Ok(()) }
 }
 
 /// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of
