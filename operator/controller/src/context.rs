@@ -27,6 +27,7 @@ use super::{
     events::Events,
     fleet::{Fleet, Guarded},
     metrics::Metrics,
+    testnet::FailedBuilds,
     time,
 };
 
@@ -42,6 +43,7 @@ pub struct Context {
     pub tables: TablesAddress,
     pub metrics: Metrics,
     pub fleet: Fleet,
+    pub failed_builds: FailedBuilds,
     events: Events,
     /// The number of consecutive failed reconciliations of each object.
     failures: Mutex<HashMap<String, u32>>,
@@ -65,6 +67,7 @@ impl Context {
             tables,
             metrics,
             fleet: Fleet::default(),
+            failed_builds: FailedBuilds::default(),
             failures: Mutex::default(),
         })
     }

@@ -1,12 +1,14 @@
 //! Decides what fits into a Testnet object, whose status contains copies of its spec and of its Chain.
 
+use std::collections::BTreeMap;
+
 use netsplit_spec::{
     Testnet,
     crd::{self, AcceptedSpec},
 };
 
-/// The bytes that are available for the spec and the copies. etcd accepts 1.5 MiB for an object, which also
-/// has to contain the metadata and the rest of the status.
+/// The bytes that are available for the spec, the annotations and the copies. etcd accepts 1.5 MiB for an
+/// object, which also has to contain the rest of the metadata and of the status.
 const ROOM: usize = (1536 - 64) << 10;
 /// The size of the largest spec that is copied into the status.
 const MAX_COPIED_SPEC: usize = 512 << 10;
@@ -30,12 +32,17 @@ fn required(spec: &str, chain: Option<&str>) -> usize {
     stored(spec) + chain.map_or(0, quoted)
 }
 
+/// Returns the stored size of annotations. A client-side `kubectl apply` copies the whole spec into one.
+pub(crate) fn of_annotations(annotations: &BTreeMap<String, String>) -> usize {
+    annotations.iter().map(|(key, value)| key.len() + quoted(value)).sum()
+}
+
 /// Returns as much of an accepted spec as fits into the status. The Chain takes priority, because neither the
 /// command line nor the next operator can interpret the testnet without it.
-pub(crate) fn for_status(accepted: &AcceptedSpec) -> Option<AcceptedSpec> {
+pub(crate) fn for_status(accepted: &AcceptedSpec, annotation_bytes: usize) -> Option<AcceptedSpec> {
     let AcceptedSpec { generation, spec, chain } = accepted;
     let left = ROOM.checked_sub(required(spec, chain.as_deref()))?;
-    if spec.len() <= MAX_COPIED_SPEC && quoted(spec) <= left {
+    if spec.len() <= MAX_COPIED_SPEC && quoted(spec) + annotation_bytes <= left {
         return Some(accepted.clone());
     }
     chain.is_some().then(|| AcceptedSpec {
@@ -52,7 +59,12 @@ pub fn check(testnet: &Testnet) -> Result<(), String> {
     let spec =
         crd::Testnet::of(testnet).and_then(|it| serde_json::to_string(&it.spec)).map_err(unwritable)?;
     let chain = testnet.declaration.as_ref().map(serde_json::to_string).transpose().map_err(unwritable)?;
-    let bytes = required(&spec, chain.as_deref());
+    check_json(&spec, chain.as_deref(), 0)
+}
+
+/// Works like [`check`], but for the parts of an object that already exists.
+pub(crate) fn check_json(spec: &str, chain: Option<&str>, annotation_bytes: usize) -> Result<(), String> {
+    let bytes = required(spec, chain) + annotation_bytes;
     if bytes <= ROOM {
         return Ok(());
     }
@@ -74,7 +86,8 @@ mod tests {
     fn the_chain_stays_in_the_status_when_the_spec_does_not_fit() {
         let kept = |spec: usize, chain: Option<usize>| {
             let text = |kib: usize| "x".repeat(kib << 10);
-            let kept = for_status(&AcceptedSpec { generation: 1, spec: text(spec), chain: chain.map(text) })?;
+            let kept =
+                for_status(&AcceptedSpec { generation: 1, spec: text(spec), chain: chain.map(text) }, 0)?;
             Some((kept.spec.len() >> 10, kept.chain.unwrap_or_default().len() >> 10))
         };
         assert_eq!(kept(400, Some(1)), Some((400, 1)));
@@ -82,6 +95,17 @@ mod tests {
         assert_eq!(kept(400, Some(900)), Some((0, 900)));
         assert_eq!(kept(700, Some(900)), None);
         assert_eq!(kept(700, None), None, "an empty spec would stand for the first rules");
+    }
+
+    #[test]
+    fn the_copy_in_kubectls_annotation_counts() {
+        let text = |kib: usize| "x".repeat(kib << 10);
+        let annotations = of_annotations(&[("last-applied".to_owned(), text(250))].into());
+        let accepted = AcceptedSpec { generation: 1, spec: text(250), chain: Some(text(900)) };
+        let copied = [0, annotations].map(|bytes| for_status(&accepted, bytes).unwrap().spec.len() >> 10);
+        assert_eq!(copied, [250, 0]);
+        let fits = [0, annotations].map(|bytes| check_json(&text(250), Some(&text(1_000)), bytes).is_ok());
+        assert_eq!(fits, [true, false]);
     }
 
     #[test]

@@ -194,6 +194,12 @@ impl Session {
         views.iter().filter_map(|view| view.unusable.clone()).chain(of_hooks).collect()
     }
 
+    /// Returns the most recent error in evaluating an expression of a declared chain, regardless of its age.
+    pub fn last_unusable(&self) -> Option<Complaint> {
+        let all = self.complaints(&self.views()).into_iter();
+        all.filter(|complaint| complaint.is_unusable).max_by_key(|complaint| complaint.at_ms)
+    }
+
     /// Returns why a node of a declared chain has no final block yet, if a failed call reveals the reason.
     pub fn obstacle(&self) -> Option<String> {
         self.extras.hooks.as_ref()?;

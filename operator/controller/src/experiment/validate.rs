@@ -115,7 +115,10 @@ fn errors_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<
         )),
         Expectation::Query(query) => {
             let expression = query.holds.as_ref().or(query.equal.as_ref())?;
-            let checked = inspector.as_ref().map_err(ToString::to_string).and_then(|it| it.check(expression));
+            let check =
+                || inspector.as_ref().map_err(ToString::to_string).and_then(|it| it.check(expression));
+            // An expression may take seconds to reach its limits.
+            let checked = tokio::task::block_in_place(check);
             Some(format!("spec.expect[{index}].query: {}", checked.err()?))
         }
         _ => None,

@@ -17,7 +17,14 @@ use netsplit_spec::crd::Experiment;
 use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{APPLY_AGAIN, Error, build::Built, facts::Facts, load, status, validate::Valid};
+use super::{
+    APPLY_AGAIN, Error,
+    build::{Built, build},
+    facts::Facts,
+    failed_builds::FIRST_BACKOFF,
+    load, status,
+    validate::Valid,
+};
 use crate::{
     context::Context,
     fleet::{Followed, Guarded},
@@ -34,13 +41,31 @@ const HEIGHTS_BACK: u64 = 1_000;
 /// lease.
 const AGENTS_WITHIN: Duration = Duration::from_secs(15);
 
-/// Returns whether the testnet already has a session that needs no replacement, because the session has the
-/// current spec or the testnet is paused.
-pub fn is_current(context: &Context, valid: &Valid) -> bool {
+/// Returns the followed testnet if its session needs no replacement, because the session has the current spec
+/// or the testnet is paused.
+pub fn current(context: &Context, valid: &Valid) -> Option<Followed> {
     let followed = context.fleet.testnet(&valid.key).filter(|followed| followed.uid == valid.uid);
-    followed.is_some_and(|followed| valid.is_paused || followed.session.spec == valid.spec)
+    followed.filter(|followed| valid.is_paused || followed.session.spec == valid.spec)
 }
 
+/// Keeps the objects of a [`current`] testnet applied. Each write of its status leads here, so the objects are
+/// built only if they have to be applied again.
+pub async fn maintain(context: &Context, valid: &Valid, followed: &Followed) -> Result<Action, Error> {
+    followed.facts.send_if_modified(|facts| facts.update(valid));
+    if valid.is_paused {
+        return Ok(Action::await_change());
+    }
+    let facts = followed.facts.borrow().clone();
+    let is_applied =
+        facts.applied.is_some() && facts.generation == valid.generation && facts.unapplied.is_none();
+    if is_applied {
+        Box::pin(revert_drift(context, valid, followed, &facts)).await
+    } else {
+        put_again(context, valid, followed).await
+    }
+}
+
+/// Starts a session in place of any earlier one, and applies the objects.
 pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<Action, Error> {
     let followed = context.fleet.testnet(&valid.key);
     if let Some(earlier) = followed.as_ref().filter(|followed| followed.uid != valid.uid) {
@@ -49,20 +74,6 @@ pub async fn apply(context: &Arc<Context>, valid: &Valid, built: &Built) -> Resu
         context.fleet.remove_testnet(&valid.key);
     }
     if let Some(followed) = followed.filter(|followed| followed.uid == valid.uid) {
-        if valid.is_paused || followed.session.spec == valid.spec {
-            followed.facts.send_if_modified(|facts| facts.update(valid));
-            if valid.is_paused {
-                return Ok(Action::await_change());
-            }
-            let facts = followed.facts.borrow().clone();
-            let is_applied =
-                facts.applied.is_some() && facts.generation == valid.generation && facts.unapplied.is_none();
-            return if is_applied {
-                Box::pin(revert_drift(context, valid, &followed, &facts, built)).await
-            } else {
-                put(context, valid, &followed, built).await
-            };
-        }
         // A changed spec needs a new session. The experiments on the old session end with this reason, and
         // heal their faults.
         let changed = changes::list(&changes::between(&followed.session.spec, &valid.spec));
@@ -96,13 +107,23 @@ async fn put(context: &Context, valid: &Valid, followed: &Followed, built: &Buil
     Ok(Action::requeue(if applied?.rolling { CHECK_PAUSE } else { APPLY_AGAIN }))
 }
 
+/// Builds and applies the objects of a running testnet. If the build fails, its nodes and session continue.
+async fn put_again(context: &Context, valid: &Valid, followed: &Followed) -> Result<Action, Error> {
+    match build(valid, context) {
+        Ok(built) => Box::pin(put(context, valid, followed, &built)).await,
+        Err(problem) => {
+            followed.facts.send_modify(|facts| facts.unapplied = Some(problem));
+            Ok(Action::requeue(FIRST_BACKOFF))
+        }
+    }
+}
+
 /// Reverts changes that others make to the applied objects.
 async fn revert_drift(
     context: &Context,
     valid: &Valid,
     followed: &Followed,
     facts: &Facts,
-    built: &Built,
 ) -> Result<Action, Error> {
     let since = |at: Option<Instant>| at.map(|at| at.elapsed()).unwrap_or_default();
     if since(facts.looked) < CHECK_PAUSE {
@@ -121,9 +142,12 @@ async fn revert_drift(
     if !is_due && is_untouched(&facts.versions, &found) {
         return Ok(when_due);
     }
-    let action = put(context, valid, followed, built).await?;
+    let action = put_again(context, valid, followed).await?;
     let (after, rolls) = {
         let now = followed.facts.borrow();
+        if now.unapplied.is_some() {
+            return Ok(action);
+        }
         (now.versions.clone(), now.rolling)
     };
     for PutBack { object, what } in put_back(&facts.versions, &found, &after, facts.rolling || rolls) {
@@ -142,13 +166,16 @@ async fn revert_drift(
 async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<Followed, Error> {
     let backend = KubernetesBackend::new(context.client.clone(), built.config.clone(), &context.hub)?;
     let backend = Arc::new(backend);
-    let session = Session::new(
-        valid.spec.clone(),
-        built.plan.clone(),
-        Arc::clone(&built.chain),
-        Arc::clone(&backend) as Arc<dyn Backend>,
-        context.args.fault_lease,
-    )?;
+    // This evaluates the Chain's `senders`, which may take seconds.
+    let session = tokio::task::block_in_place(|| {
+        Session::new(
+            valid.spec.clone(),
+            built.plan.clone(),
+            Arc::clone(&built.chain),
+            Arc::clone(&backend) as Arc<dyn Backend>,
+            context.args.fault_lease,
+        )
+    })?;
     let seen = u64::try_from(valid.status.final_height).unwrap_or_default();
     session.follow(seen.saturating_sub(HEIGHTS_BACK).max(1))?;
     session.start_hooks(seen == 0);

@@ -41,6 +41,12 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
 /// Builds a testnet's objects. Even a valid spec fails, with a message for the user, if its chain cannot run
 /// in pods, or if the objects' names or files exceed the API's limits.
 pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
+    // Templates and the keys of many accounts take seconds, and the Lease has to be renewed in the meantime.
+    let build = || tokio::task::block_in_place(|| build_now(valid, context));
+    context.failed_builds.with_backoff(&valid.uid, &valid.accepted, build)
+}
+
+fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     let sentences = |problems| super::validate::sentences(&problems).join("; ");
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
     let plan = plan_testnet(&valid.spec).in_pods();

@@ -19,6 +19,8 @@ pub struct Facts {
     pub refused: Option<Refusal>,
     /// The spec that the session follows.
     pub accepted: Arc<AcceptedSpec>,
+    /// The stored size of the object's annotations.
+    pub annotation_bytes: usize,
     /// The status that the object had when it was read last.
     pub stored: Arc<TestnetStatus>,
     /// The reason why the testnet's objects could not be applied.
@@ -54,6 +56,7 @@ impl Facts {
             refused: valid.refused.clone(),
             accepted: Arc::clone(&valid.accepted),
             stored: Arc::new(valid.status.clone()),
+            annotation_bytes: valid.annotation_bytes,
             faults: valid.spec.faults,
             paused: valid.is_paused,
             mark: valid.mark.clone().map(|mark| (mark, Instant::now())),
@@ -70,6 +73,7 @@ impl Facts {
     /// Copies the object's generation, refusal, status, pause flag and mark. Returns whether any of them
     /// changed.
     pub fn update(&mut self, valid: &Valid) -> bool {
+        self.annotation_bytes = valid.annotation_bytes;
         let refused_before = std::mem::replace(&mut self.refused, valid.refused.clone());
         let generation_before = std::mem::replace(&mut self.newest_generation, valid.newest_generation);
         let was_paused = std::mem::replace(&mut self.paused, valid.is_paused);

@@ -13,7 +13,9 @@ mod chain;
 mod chain_copy;
 mod chain_status;
 mod conditions;
+mod expressions;
 mod facts;
+mod failed_builds;
 mod load;
 mod nodes;
 mod owned;
@@ -37,7 +39,7 @@ use netsplit_backend::BackendError;
 use netsplit_backend_kubernetes::{Names, delete_earlier, names};
 use netsplit_spec::crd::{Experiment, Testnet};
 
-pub use self::facts::Facts;
+pub use self::{facts::Facts, failed_builds::FailedBuilds};
 use self::{refusal::Refusal, validate::Valid};
 use super::{
     context::{Context, known_status, watching},
@@ -130,37 +132,46 @@ enum Attempt {
     Refused(Refusal),
 }
 
-/// Builds a spec, and applies it if its names are free.
+/// Builds a spec that is not running yet, and applies it if its names are free.
 async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Valid) -> Result<Attempt, Error> {
-    // Deriving the keys of many accounts takes seconds, and the Lease has to be renewed in the meantime.
-    let built = match tokio::task::block_in_place(|| build::build(valid, context)) {
+    if let Some(followed) = apply::current(context, valid) {
+        return apply::maintain(context, valid, &followed).await.map(Attempt::Applied);
+    }
+    let built = match valid.check_size().and_then(|()| build::build(valid, context)) {
         Ok(built) => built,
-        Err(problem) if valid.spec.declaration.is_some() => {
-            return Ok(Attempt::Refused(chain::until_chain_is_fixed(vec![problem])));
-        }
-        Err(problem) => return Ok(Attempt::Refused(Refusal::invalid(vec![problem]))),
+        Err(problem) => return Ok(Attempt::Refused(not_built(valid, problem))),
     };
     // The names are checked before the nodes are followed, because the nodes of an earlier testnet have the
     // same names.
-    if !apply::is_current(context, valid) {
-        let refusal = match names(&context.client, &built.config, &built.objects).await {
-            Ok(Names::Free) => None,
-            Ok(Names::Awaited(why)) => {
-                if exists_now(context, object).await {
-                    delete_earlier(&context.client, &built.config).await?;
-                }
-                Some(Refusal::temporary("EarlierTestnet", why, CHECK_EARLIER))
+    let refusal = match names(&context.client, &built.config, &built.objects).await {
+        Ok(Names::Free) => None,
+        Ok(Names::Awaited(why)) => {
+            if exists_now(context, object).await {
+                delete_earlier(&context.client, &built.config).await?;
             }
-            Ok(Names::Taken(why)) => Some(Refusal::taken(why, CHECK_TAKEN)),
-            Err(BackendError::Refused(why)) => Some(Refusal::temporary("NotApplied", why, CHECK_TAKEN)),
-            // A brief outage of the API server is no reason to refuse a running testnet.
-            Err(error) => return Err(error.into()),
-        };
-        if let Some(refusal) = refusal {
-            return Ok(Attempt::Refused(refusal));
+            Some(Refusal::temporary("EarlierTestnet", why, CHECK_EARLIER))
         }
+        Ok(Names::Taken(why)) => Some(Refusal::taken(why, CHECK_TAKEN)),
+        Err(BackendError::Refused(why)) => Some(Refusal::temporary("NotApplied", why, CHECK_TAKEN)),
+        // A brief outage of the API server is no reason to refuse a running testnet.
+        Err(error) => return Err(error.into()),
+    };
+    if let Some(refusal) = refusal {
+        return Ok(Attempt::Refused(refusal));
     }
     apply::apply(context, valid, &built).await.map(Attempt::Applied)
+}
+
+/// Returns the refusal of a spec that cannot be built.
+fn not_built(valid: &Valid, problem: String) -> Refusal {
+    if valid.spec.declaration.is_none() {
+        Refusal::invalid(vec![problem])
+    } else if valid.was_accepted() {
+        // An earlier leader has built this spec, and its nodes are running, so it is not called invalid.
+        Refusal::temporary("NotApplied", problem, failed_builds::FIRST_BACKOFF)
+    } else {
+        chain::until_chain_is_fixed(vec![problem])
+    }
 }
 
 /// Returns the followed testnet that has this object's name and UID, if there is one.

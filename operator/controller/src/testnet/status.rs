@@ -10,6 +10,7 @@ use netsplit_engine::software::Ran;
 use netsplit_engine::{
     Session,
     links::{LinkSummary, SeenLink},
+    unix_ms,
 };
 use netsplit_observe::NodeView;
 use netsplit_spec::crd::SoftwareStatus;
@@ -24,6 +25,7 @@ use tokio::{
 use super::{
     chain_copy::ChainCopy,
     conditions,
+    expressions::ExpressionErrors,
     facts::Facts,
     nodes::{History, Seen},
     refusal::{self, Refusal},
@@ -88,6 +90,7 @@ pub async fn publish(
     let mut history = History::new(session.spec.consensus.block_time());
     let mut compared = Arc::clone(&facts.borrow().stored);
     let mut chain_copy = ChainCopy::new(session.spec.declaration.clone());
+    let mut expressions = ExpressionErrors::default();
     loop {
         tokio::select! {
             _ = tick.tick() => {}
@@ -108,6 +111,9 @@ pub async fn publish(
         }
         let chain = context.fleet.chain(&namespace, session.spec.chain.as_str());
         chain_copy.report(chain, &mut status.conditions, known.newest_generation);
+        if session.spec.declaration.is_some() {
+            expressions.report(session.last_unusable(), unix_ms(), &mut status.conditions, known.generation);
+        }
         let figures_alone = same_counts(&status, &last);
         let no_news = TestnetStatus {
             final_height: last.final_height,
@@ -299,6 +305,6 @@ async fn look(
         links: None,
         software: session.software(u64::MAX).into_iter().map(software_status).collect(),
         conditions: updated,
-        accepted: object_size::for_status(&facts.accepted),
+        accepted: object_size::for_status(&facts.accepted, facts.annotation_bytes),
     }
 }

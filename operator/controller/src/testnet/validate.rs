@@ -7,15 +7,17 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
 use kube::{Resource as _, ResourceExt as _};
+use netsplit_engine::changes;
 use netsplit_spec::{
     Declaration, Problems,
     crd::{AcceptedSpec, Testnet, TestnetStatus},
 };
 
-use super::refusal::Refusal;
+use super::{conditions, refusal::Refusal};
 use crate::{
     by_hand::MARK,
     fleet::{Guarded, Key},
+    object_size,
 };
 
 /// The annotation that pauses a testnet. While it is `true`, the operator changes none of the testnet's
@@ -41,6 +43,8 @@ pub struct Valid {
     pub is_paused: bool,
     /// The mark of a manual load, if there is one.
     pub mark: Option<String>,
+    /// The stored size of the object's annotations.
+    pub annotation_bytes: usize,
     /// The status that was written last.
     pub status: TestnetStatus,
 }
@@ -49,11 +53,31 @@ impl Valid {
     /// Returns whether no operator has accepted this testnet with this topology and these nodes in it. Only
     /// then is its chain validated strictly, so that a testnet of an earlier release keeps running.
     pub fn is_new_network(&self) -> bool {
-        let topology = |accepted: &AcceptedSpec| {
-            let spec: serde_json::Value = serde_json::from_str(&accepted.spec).ok()?;
-            Some((spec.get("topology")?.clone(), spec["nodes"].clone()))
-        };
-        self.status.accepted.as_ref().is_none_or(|before| topology(before) != topology(&self.accepted))
+        let Some(accepted) = &self.status.accepted else { return true };
+        let spec = serde_json::from_str(&accepted.spec).ok();
+        match spec.and_then(|spec| Testnet::new(&self.key.1, spec).read().ok()) {
+            Some(before) => changes::affects_topology(&before, &self.spec),
+            // The spec was too large for the status.
+            None => self.spec.topology.is_some() && !self.was_accepted(),
+        }
+    }
+
+    /// Returns whether the status shows that an operator has already accepted this generation.
+    pub fn was_accepted(&self) -> bool {
+        let accepted = self.status.accepted.as_ref().map(|accepted| accepted.generation);
+        let accepted = accepted.or_else(|| conditions::applied_before(&self.status.conditions));
+        accepted.is_some() && accepted == self.generation
+    }
+
+    /// Fails if the object has no room for its status. A testnet that an earlier release has accepted keeps
+    /// running.
+    pub fn check_size(&self) -> Result<(), String> {
+        if self.was_accepted() {
+            return Ok(());
+        }
+        let AcceptedSpec { spec, chain, .. } = &*self.accepted;
+        object_size::check_json(spec, chain.as_deref(), self.annotation_bytes)
+            .map_err(|why| format!("spec: {why}"))
     }
 
     /// Sets the testnet's rules, and records them in the accepted spec that is copied into the status. Fails
@@ -128,6 +152,7 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
         accepted: Arc::new(accepted),
         is_paused: testnet.annotations().get(PAUSED).is_some_and(|value| value == "true"),
         mark: testnet.annotations().get(MARK).cloned(),
+        annotation_bytes: object_size::of_annotations(testnet.annotations()),
         status: testnet.status.clone().unwrap_or_default(),
     };
     if let Some(declaration) = valid.spec.declaration.clone() {

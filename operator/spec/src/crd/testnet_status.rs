@@ -37,8 +37,8 @@ pub struct TestnetStatus {
     /// The software that the nodes run. Nodes that run the same software share an entry.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub software: Vec<SoftwareStatus>,
-    /// The conditions Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay and
-    /// ChainUpToDate.
+    /// The conditions Accepted, Ready, Reconciling, Stalled, LinksSupported, Paused, LoadMadeWay,
+    /// ChainUpToDate and ExpressionsUsable.
     #[serde(default)]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
