@@ -10,13 +10,37 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_spec::{
-    Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Overrides, Testnet, text::decode,
+    Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Overrides, Problem, Problems,
+    Testnet, text::decode,
 };
 
-use crate::problem::Usage;
+use crate::{
+    problem::Usage,
+    targets::{AppliedChains, ChainLookup},
+};
 
 /// The path that stands for standard input.
 const STANDARD_INPUT: &str = "-";
+
+/// The place to look for a Chain that is in no file. It is set only with `--on kubernetes`.
+static APPLIED_CHAINS: OnceLock<AppliedChains> = OnceLock::new();
+
+/// Lets all files that this process reads refer to these Chains. Only the first call has an effect.
+pub fn use_applied_chains(chains: AppliedChains) {
+    APPLIED_CHAINS.get_or_init(|| chains);
+}
+
+/// Returns a problem of a whole file.
+pub fn of_file(path: &Path, message: String) -> Problem {
+    Problem {
+        file: name(path),
+        line: None,
+        column: None,
+        document: String::new(),
+        path: String::new(),
+        message,
+    }
+}
 
 /// Returns the name of a file for use in messages.
 pub fn name(path: &Path) -> String {
@@ -69,13 +93,14 @@ fn standard_input() -> Result<String> {
 /// Parses all documents in a file's text, and loads the files that they refer to. The error lists all
 /// problems.
 pub fn parse_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>> {
-    check_at(text, path, set).map_err(|problems| Usage(problems.to_string()).into())
+    check_at(text, path, set).map_err(|problems| {
+        Usage(problems.iter().map(Problem::to_string).collect::<Vec<_>>().join("\n")).into()
+    })
 }
 
 /// Does the same as [`parse_at`], but returns the problems individually.
-pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, netsplit_spec::Problems> {
-    let mut documents =
-        set.parse(text, &name(path), &named_files(text, path, set), &chains_beside(text, path, set)?)?;
+pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, Vec<Problem>> {
+    let mut documents = parse_with_chains(text, path, set)?;
     let declarations = documents.iter_mut().filter_map(|document| match document {
         Document::Chain(declaration) => Some(declaration),
         Document::Testnet(testnet) => testnet.declaration.as_mut(),
@@ -96,14 +121,39 @@ pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document
     Ok(documents)
 }
 
+/// Parses a text with the Chains that it refers to. They come from sibling files, or else from the cluster,
+/// whose Chains take precedence over the bundled ones as they do for the operator.
+fn parse_with_chains(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, Vec<Problem>> {
+    let list = |problems: Problems| problems.iter().cloned().collect::<Vec<_>>();
+    let mut chains = chains_beside(text, path, set).map_err(list)?;
+    let mut unavailable = Vec::new();
+    if let Some(applied) = APPLIED_CHAINS.get() {
+        let mut missing = set.named_chains(text);
+        missing.retain(|wanted| chains.iter().all(|chain| chain.name != *wanted));
+        for wanted in missing {
+            match applied.find(&wanted) {
+                Some(ChainLookup::Found(chain)) => chains.push(chain),
+                Some(ChainLookup::Invalid(why)) => return Err(vec![of_file(path, why)]),
+                Some(ChainLookup::Unavailable(why)) => unavailable.push((format!("chain `{wanted}`"), why)),
+                None => {}
+            }
+        }
+    }
+    set.parse(text, &name(path), &named_files(text, path, set), &chains).map_err(|problems| {
+        let mut problems = list(problems);
+        for problem in problems.iter_mut().filter(|problem| problem.path.ends_with("spec.chain.name")) {
+            if let Some((_, why)) = unavailable.iter().find(|(chain, _)| problem.message.contains(chain)) {
+                problem.message = format!("{}; {why}", problem.message);
+            }
+        }
+        problems
+    })
+}
+
 /// Loads from sibling files the Chains that the text refers to but does not define. They take precedence over
 /// the bundled chains. If the file that defines such a Chain has errors, they are reported, because skipping
 /// the file would run a different chain.
-fn chains_beside(
-    text: &str,
-    file: &Path,
-    set: &Overrides,
-) -> Result<Vec<Arc<Declaration>>, netsplit_spec::Problems> {
+fn chains_beside(text: &str, file: &Path, set: &Overrides) -> Result<Vec<Arc<Declaration>>, Problems> {
     let mut found = Vec::new();
     for wanted in set.named_chains(text) {
         // If the directory cannot be listed, no Chain is found, and the parser reports the chain as unknown.

@@ -51,7 +51,7 @@ use tracing_subscriber::EnvFilter;
 use crate::{
     cli::{ChainCommand, Cli, Command, Place, PlaceArgs},
     problem::Usage,
-    targets::{Kubernetes, Local, Target},
+    targets::{AppliedChains, Kubernetes, Local, Target},
 };
 
 fn main() -> ExitCode {
@@ -124,6 +124,14 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
 fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     report_folder::withdraw(&command)?;
     shutdown::listen_as_first_process()?;
+    if place.on == Place::Kubernetes {
+        let is_dry_run = match &command {
+            Command::Run(args) => args.dry_run,
+            Command::Explore(args) => args.dry_run.is_some(),
+            _ => false,
+        };
+        documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), is_dry_run));
+    }
     match command {
         // These commands need no target.
         Command::Init(args) if args.contract => commands::init_contract::run(&args)?,
@@ -138,7 +146,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Schema => println!("{:#}", netsplit_spec::crd::json_schema()),
         Command::Completions(args) => commands::completions::run(&args),
         Command::Run(args) if args.dry_run => {
-            // A dry run does not need a cluster, so it does not contact one.
+            // A dry run must work without a cluster, so it does not look for a running testnet there.
             let target = matches!(place.on, Place::Machine).then_some(&Local as &dyn Target);
             runtime()?.block_on(commands::dry_run::run(target, &args))?;
         }

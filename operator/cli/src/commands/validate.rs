@@ -9,7 +9,8 @@ use serde_json::json;
 
 use crate::{
     cli::{Place, ValidateArgs},
-    documents, folders, overrides,
+    documents::{self, of_file},
+    folders, overrides,
     problem::Usage,
 };
 
@@ -81,7 +82,7 @@ fn origins(files: &[PathBuf], read: &[Read], set: &Overrides) -> Vec<Origin> {
 
 fn read(path: &Path, set: &Overrides) -> Read {
     let text = documents::text(path).map_err(|error| vec![of_file(path, format!("{error:#}"))])?;
-    documents::check_at(&text, path, set).map_err(|problems| problems.iter().cloned().collect())
+    documents::check_at(&text, path, set)
 }
 
 fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Overrides) -> Checked {
@@ -181,9 +182,4 @@ fn against_its_testnet<'a>(
         Err(error) => format!("{error:#}"),
     };
     vec![of_file(path, format!("Experiment/{} needs testnet `{name}`, but {why}", experiment.name))]
-}
-
-fn of_file(path: &Path, message: String) -> Problem {
-    let file = documents::name(path);
-    Problem { file, line: None, column: None, document: String::new(), path: String::new(), message }
 }

@@ -26,7 +26,10 @@ use serde::Serialize;
 
 use crate::{problem::Usage, shutdown::Interrupt};
 
-pub use self::{cluster::Kubernetes, local::Local};
+pub use self::{
+    cluster::{AppliedChains, ChainLookup, Kubernetes},
+    local::Local,
+};
 
 /// A stream of states or events. Dropping the stream stops the activity that it reports on, if only the
 /// caller needed that activity.

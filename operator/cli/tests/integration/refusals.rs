@@ -73,3 +73,26 @@ fn an_error_names_the_option_or_the_line_that_a_value_comes_from() {
         assert!(errors.contains(expected), "{command}: {errors}");
     }
 }
+
+#[test]
+fn only_a_chain_that_is_in_no_file_needs_the_cluster() {
+    let folder = Folder::new();
+    let write = |kind: &str, spec: &str| {
+        let text = format!(
+            "apiVersion: netsplit.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: mine}}\nspec: {spec}"
+        );
+        fs::write(folder.path().join(format!("{kind}.yaml")), text).unwrap();
+    };
+    write("Testnet", "{chain: {name: mine}, blockTime: 1s, nodes: [{name: v, count: 2}]}");
+    write("Experiment", "{testnet: mine, expect: [{agreement: {}}]}");
+    let lines = ["--on kubernetes validate Testnet.yaml", "--on kubernetes run Experiment.yaml --dry-run"];
+    for line in lines {
+        let errors = refused(&folder, line);
+        assert!(errors.contains("Testnet.yaml:4") && errors.contains("no cluster is configured"), "{errors}");
+    }
+    assert!(!refused(&folder, "validate Testnet.yaml").contains("cluster"));
+    write("Chain", "{image: 'mine:1', command: node, height: get('/'), block: {id: get('/' ~ height)}}");
+    for line in lines {
+        folder.ok(line.split(' '));
+    }
+}

@@ -34,7 +34,7 @@ fn drop_expired_reservations(chain: &mut crd::Chain) {
 }
 
 impl Cluster {
-    fn chains(&self) -> Api<crd::Chain> {
+    pub fn chains(&self) -> Api<crd::Chain> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 

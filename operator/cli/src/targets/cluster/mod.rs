@@ -2,6 +2,7 @@
 //! them.
 
 mod api;
+mod applied_chains;
 mod chain;
 mod crash;
 mod doctor;
@@ -43,6 +44,7 @@ use netsplit_spec::{Problems, Testnet, crd};
 use netsplit_supervisor::options::Observe;
 use parking_lot::Mutex;
 
+pub use self::applied_chains::{AppliedChains, ChainLookup};
 use self::{api::Cluster, early_exits::EarlyExits, log_history::Recorder, operator::FirstReconcile};
 use super::{
     Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
