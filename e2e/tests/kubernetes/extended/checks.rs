@@ -44,18 +44,24 @@ fn each_check_gets_its_result() {
 }
 
 #[test]
-fn a_scripts_pod_has_the_testnets_labels_and_annotations() {
+fn a_scripts_pod_has_the_testnets_labels_annotations_and_priority_class() {
     let Some(place) = Namespaced::new("script-pod") else { return };
     let namespace = &place.here.namespace;
     let image = place.here.cluster.image_of(Path::new("/bin/bash"), "1234:1234");
     namespace.apply(
-        "apiVersion: netsplit.dev/v1alpha1
+        "apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata: {name: e2e-scripts}
+value: 0
+---
+apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: quickstart}
 spec:
   consensus: {bft: {blockTime: 200ms}}
   labels: {team: all}
   annotations: {note: all}
+  priorityClassName: e2e-scripts
   resources: {requests: {memory: 77Mi}}
   topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: ScheduleAnyway}]
   nodes: [{name: v, role: validator, labels: {team: group}}]
@@ -74,8 +80,9 @@ spec:
     });
     assert_eq!(pod["metadata"]["labels"]["team"], "all");
     assert_eq!(pod["metadata"]["annotations"]["note"], "all");
+    assert_eq!(pod["spec"]["priorityClassName"], "e2e-scripts");
     assert!(pod["spec"]["topologySpreadConstraints"].is_null(), "{pod}");
     assert_ne!(pod["spec"]["containers"][0]["resources"]["requests"]["memory"], "77Mi");
-    namespace.ok(&["delete", "experiment/waits", "testnet/quickstart"]);
+    namespace.ok(&["delete", "experiment/waits", "testnet/quickstart", "priorityclass/e2e-scripts"]);
     place.here.nothing_is_left();
 }

@@ -4,6 +4,7 @@ pub mod admission;
 mod chains;
 mod images;
 mod leases;
+mod memory;
 mod observe;
 mod refused;
 mod succession;

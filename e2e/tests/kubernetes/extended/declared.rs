@@ -1,0 +1,107 @@
+//! Declared chains in pods: where their Chain comes from, how large it can be, and how their processes end.
+
+use netsplit_e2e::{exit, until};
+use serde_json::json;
+
+use super::mock_chain::{chain, document, testnet, trigger};
+use crate::{everywhere::Place as _, namespaced::Namespaced};
+
+#[test]
+fn a_chain_that_is_only_in_the_cluster_is_used_and_left_alone() {
+    let Some(place) = Namespaced::new("applied-chain") else { return };
+    let (here, lab) = (&place.here, place.lab());
+    let file = lab.write("mock.json", &document("Testnet", &testnet(2)));
+    let is_refused = |why: &str| {
+        let ended = lab.run(&["validate", &file]);
+        assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains(why), "{ended:#?}");
+    };
+    is_refused("has no such Chain");
+    let mut chain = chain(here);
+    chain["ports"] = json!({ "api": 26603 });
+    here.namespace.apply(&document("Chain", &chain));
+    is_refused("spec.ports.api");
+    chain["ports"] = json!({ "api": 26601 });
+    here.namespace.apply(&document("Chain", &chain));
+    here.namespace.ok(&["label", "chain/mock", "netsplit.dev/made-by=run"]);
+    is_refused("temporary copy");
+    here.namespace.ok(&["label", "chain/mock", "netsplit.dev/made-by-"]);
+    here.wait_for("chain/mock", "condition=Ready");
+    let version = here.get("chain/mock", ".metadata.resourceVersion");
+
+    lab.ok(&["validate", &file]);
+    let experiment = json!({ "testnet": "mock", "settle": "1s", "expect": [{ "agreement": {} }] });
+    let experiment = lab.write("experiment.json", &document("Experiment", &experiment));
+    lab.ok(&["run", &experiment, "--dry-run"]);
+    lab.passes(&experiment);
+    place.nothing_left();
+    assert_eq!(here.get("chain/mock", ".metadata.resourceVersion"), version);
+}
+
+#[test]
+fn a_testnet_without_room_for_its_status_is_refused_until_its_chain_shrinks() {
+    let Some(place) = Namespaced::new("oversized") else { return };
+    let (here, lab) = (&place.here, place.lab());
+    let file = |kib: usize| json!({ "text": "x".repeat(kib << 10) });
+    let mut chain = chain(here);
+    let mut apply_chain = |kib| {
+        chain["files"]["genesis"] = file(kib);
+        let path = lab.work().join(lab.write("chain.json", &document("Chain", &chain)));
+        here.namespace.ok(&["apply", "--server-side", "-f", &path.display().to_string()]);
+    };
+    apply_chain(1_020);
+    // This client-side apply copies the spec into an annotation.
+    let mut testnet = testnet(1);
+    testnet["nodes"][0]["files"] = json!({ "accounts": file(240) });
+    here.namespace.apply(&document("Testnet", &testnet));
+    here.wait_for("testnet/mock", "condition=Accepted=false");
+    let why = here.message("testnet/mock", "Accepted");
+    assert!(why.contains("too large for Kubernetes"), "{why}");
+    assert_eq!(here.namespace.ok(&["get", "statefulsets", "--output=name"]), "");
+
+    // Now the status has room for the Chain, but not for a third copy of the spec.
+    apply_chain(900);
+    here.wait_for("testnet/mock", "condition=Ready");
+    assert_eq!(lab.status("mock").state, "running");
+}
+
+#[test]
+fn shutdowns_and_exits_in_pods_are_judged_as_on_one_machine() {
+    let Some(place) = Namespaced::new("shutdowns") else { return };
+    let (here, lab) = (&place.here, place.lab());
+    let mut chain = chain(here);
+    let sidecar = |name: &str| json!({ "name": name, "command": format!("/perl node.pl {name}") });
+    chain["sidecars"] = json!([sidecar("signer"), sidecar("store")]);
+    here.namespace.apply(&document("Chain", &chain));
+    lab.ok(&["up", "--detach", "-f", &lab.write("mock.json", &document("Testnet", &testnet(2)))]);
+    let restart = |node: &str, at: &str| {
+        let spec = json!({
+            "testnet": "mock",
+            "settle": "2s",
+            "faults": [{ "at": at, "for": "5s", "restart": [node] }],
+            "expect": [{ "recover": { "within": "1m" } }, { "agreement": {} }],
+        });
+        lab.write("restart.json", &document("Experiment", &spec))
+    };
+    let assert_has = |text: String, parts: &[&str]| {
+        assert!(parts.iter().all(|part| text.contains(part)), "{parts:?} in {text}");
+    };
+
+    // The sidecar `store` starts again only if it got a single SIGTERM, and time to finish.
+    lab.passes(&restart("v-0", "0s"));
+
+    let (code, outcome) = lab.experiment(&restart("v-1", "0s"));
+    assert_eq!(code, exit::FAILED, "{}", outcome.words());
+    assert_has(outcome.words(), &["v-1", "101", "panicked at"]);
+
+    here.namespace.ok(&["delete", "experiment/mock", "--ignore-not-found"]);
+    let run = lab.start(&["run", &restart("v-0", "1m"), "--json", "--report", "report"]);
+    until("the baseline is over", place.limit(), || {
+        here.namespace.ok(&["get", "experiments", "--output=jsonpath={.items[*].status.phase}"]) == "Running"
+    });
+    trigger(here, "signer");
+    let (code, outcome) = run.verdict();
+    assert_eq!(code, exit::FAILED, "{}", outcome.words());
+    assert_has(outcome.words(), &["v-0", "signer", "(7)", "cannot lock the keystore"]);
+    assert_has(lab.report("report.html"), &["signer", "cannot lock the keystore"]);
+    assert_has(lab.report("node-logs/v-0.log"), &["cannot lock the keystore", "closing table 40"]);
+}
