@@ -117,6 +117,9 @@ pub const REFUSAL_GRACE_MS: u64 = 5_000;
 /// `latency` is measured for at least this long after a node has come back. If the node refuses transactions
 /// during [`REFUSAL_GRACE_MS`], this time starts at the end of that period.
 pub const AFTER_REFUSAL_GRACE_MS: u64 = 2_000;
+/// The factor by which the number of refusals that the load causes may differ by chance, between two nodes or
+/// between the baseline and the rest of a run.
+pub const OWN_REFUSALS_SPREAD: u64 = 2;
 /// How long the measurement of `latency` waits for a node to answer again after a fault.
 pub const RESTART_AWAITED_MS: u64 = 60_000;
 

@@ -125,6 +125,8 @@ pub(crate) struct Window {
     /// Transfers that nodes without a fault refused with an error that blames the load, such as a wrong
     /// nonce.
     pub blamed_on_load: u64,
+    /// See [`SendErrorsSeen::doubtful`].
+    pub doubtful: u64,
     most_frequent_error: Option<String>,
     /// Transfers that were not sent because too many earlier ones were not final.
     throttled: u64,
@@ -296,6 +298,7 @@ impl LoadSeen {
             unread_at_end_ms: if in_made_blocks.is_some() { 0 } else { last.unread_ms },
             unread_ms: self.stragglers.as_ref().map_or(last.unread_ms, |left| left.unread_ms),
             blamed_on_load: self.send_errors.unexplained.blamed_on_load,
+            doubtful: self.send_errors.doubtful(first, last),
             most_frequent_error: last.most_frequent_error.clone(),
             throttled: last.throttled.saturating_sub(first.throttled),
             unsent: self.unsent.by_pause(),

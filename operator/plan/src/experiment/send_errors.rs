@@ -6,7 +6,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    limits::{AFTER_REFUSAL_GRACE_MS, REFUSAL_GRACE_MS, RESTART_AWAITED_MS},
+    limits::{AFTER_REFUSAL_GRACE_MS, OWN_REFUSALS_SPREAD, REFUSAL_GRACE_MS, RESTART_AWAITED_MS},
     nodes::Nodes,
     observed::{LoadObserved, SendErrors},
 };
@@ -29,6 +29,12 @@ pub(super) struct SendErrorsSeen {
     silent_since_ms: BTreeMap<NodeIndex, u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     after_faults: BTreeMap<NodeIndex, RefusalsAfterFault>,
+    /// Each node's part of `unexplained.blamed_on_load`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    blamed_on_load: BTreeMap<NodeIndex, u64>,
+    /// The lowest number of such refusals at any honest node, since the load began.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    fewest_blamed_on_load: u64,
 }
 
 /// The refusals of one node since the end of its last fault. The fault explains them only if they end in
@@ -36,6 +42,8 @@ pub(super) struct SendErrorsSeen {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct RefusalsAfterFault {
     count: u64,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    blamed_on_load: u64,
     last_at_ms: u64,
 }
 
@@ -75,6 +83,7 @@ impl SendErrorsSeen {
             let earlier = before.send_errors.get(&node.name).copied().unwrap_or_default();
             let refused = errors.refused.saturating_sub(earlier.refused);
             let unusable = errors.unusable.saturating_sub(earlier.unusable);
+            let blamed = errors.blamed_on_load.saturating_sub(earlier.blamed_on_load);
             let is_recovering =
                 |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || node.last_final_at_ms < Some(*at_ms);
             if !node.is_honest() {
@@ -83,39 +92,69 @@ impl SendErrorsSeen {
             } else if let Some(at_ms) = self.affected_at_ms.get(&index).copied().filter(is_recovering) {
                 explained += refused;
                 // The port that accepts transfers may open later than the one that reports blocks.
-                if refused + unusable > 0 && at_ms < now_ms {
+                if refused + unusable + blamed > 0 && at_ms < now_ms {
                     // The exemption lasts longer for a node that has no new block yet.
                     let exempt_until_ms = now_ms.clamp(at_ms + REFUSAL_GRACE_MS, at_ms + RESTART_AWAITED_MS);
                     let until_ms = exempt_until_ms + AFTER_REFUSAL_GRACE_MS;
                     self.measure_until_ms = self.measure_until_ms.max(until_ms);
                 }
-                if refused > 0 && at_ms < now_ms {
+                if refused + blamed > 0 && at_ms < now_ms {
                     let after_fault = self.after_faults.entry(index).or_default();
                     after_fault.count += refused;
+                    after_fault.blamed_on_load += blamed;
                     after_fault.last_at_ms = now_ms;
                 }
             } else {
-                if refused > 0 {
-                    self.count_refusals_after_fault(now_ms, index);
+                if refused + blamed > 0 {
+                    self.count_refusals_after_fault(now_ms, index, refused > 0);
                 }
                 self.unexplained.refused += refused;
                 self.unexplained.unusable += unusable;
-                self.unexplained.blamed_on_load +=
-                    errors.blamed_on_load.saturating_sub(earlier.blamed_on_load);
+                self.blame_load(index, blamed);
             }
         }
+        let of_honest =
+            nodes.list.iter().filter(|node| node.is_honest()).map(|node| seen.send_errors.get(&node.name));
+        self.fewest_blamed_on_load =
+            of_honest.map(|errors| errors.map_or(0, |errors| errors.blamed_on_load)).min().unwrap_or(0);
         self.explained_refusals += explained;
         explained
     }
 
+    fn blame_load(&mut self, node: NodeIndex, count: u64) {
+        if count > 0 {
+            self.unexplained.blamed_on_load += count;
+            *self.blamed_on_load.entry(node).or_default() += count;
+        }
+    }
+
+    /// Counts the refusals that blame the load, but that the chain may have caused.
+    ///
+    /// A node that has lost its state also reports a wrong nonce or missing funds. The load treats all nodes
+    /// alike and does not change during a run, so its own mistakes appear at every node, and already in the
+    /// baseline. `first` and `last` are the observations at the end of the baseline and of the run.
+    pub fn doubtful(&self, first: &LoadObserved, last: &LoadObserved) -> u64 {
+        let usual = OWN_REFUSALS_SPREAD * self.fewest_blamed_on_load;
+        let at_some_nodes =
+            self.blamed_on_load.values().map(|count| count.saturating_sub(usual)).sum::<u64>();
+        let in_baseline = first.send_errors.values().map(|errors| errors.blamed_on_load).sum::<u64>();
+        let expected =
+            in_baseline.saturating_mul(last.offered.saturating_sub(first.offered)) / first.offered.max(1);
+        self.unexplained.blamed_on_load.saturating_sub(OWN_REFUSALS_SPREAD * expected).max(at_some_nodes)
+    }
+
     /// Handles a node that refuses a transfer although it should have recovered. If it has been refusing ever
     /// since its fault, the earlier refusals were not a temporary effect of the fault either, and become
-    /// unexplained.
-    fn count_refusals_after_fault(&mut self, now_ms: u64, node: NodeIndex) {
-        let is_continued = |earlier: &RefusalsAfterFault| now_ms <= earlier.last_at_ms + REFUSAL_GRACE_MS;
-        if let Some(earlier) = self.after_faults.remove(&node).filter(is_continued) {
-            self.explained_refusals -= earlier.count;
-            self.unexplained.refused += earlier.count;
+    /// unexplained. A refusal that blames the load does this only for others of its kind.
+    fn count_refusals_after_fault(&mut self, now_ms: u64, node: NodeIndex, is_by_chain: bool) {
+        let Some(earlier) = self.after_faults.get_mut(&node) else { return };
+        if now_ms > earlier.last_at_ms + REFUSAL_GRACE_MS {
+            return;
         }
+        let refused = if is_by_chain { std::mem::take(&mut earlier.count) } else { 0 };
+        let blamed = std::mem::take(&mut earlier.blamed_on_load);
+        self.explained_refusals -= refused;
+        self.unexplained.refused += refused;
+        self.blame_load(node, blamed);
     }
 }

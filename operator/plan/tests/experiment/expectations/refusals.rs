@@ -85,19 +85,40 @@ fn latency_does_not_pass_if_too_many_calls_gave_no_id() {
     assert!(said(world, LATENCY).starts_with("Invalid LoadNotSent"));
 }
 
+const ALL_NODES: [&str; 6] = ["validator-0", "validator-1", "validator-2", "validator-3", "full-0", "full-1"];
+
+/// Between these times, each of the nodes answers `per_second` transfers with an error that blames the load.
+fn blaming(nodes: &'static [&str], per_second: u64, from_ms: u64, to_ms: u64) -> World {
+    loaded(move |now, _, load| {
+        let blamed_on_load = (now.clamp(from_ms, to_ms) - from_ms) * per_second / 1_000;
+        for node in nodes {
+            load.send_errors
+                .insert((*node).to_owned(), SendErrors { blamed_on_load, ..SendErrors::default() });
+        }
+        load.most_frequent_error = Some("nonce too high".to_owned());
+    })
+}
+
+#[test]
+fn the_load_is_not_blamed_for_refusals_that_are_new_or_come_from_one_node() {
+    for world in [blaming(&["full-0"], 6, 0, 60_000), blaming(&ALL_NODES, 1, 6_000, 60_000)] {
+        let ruling = said(world, LATENCY);
+        assert!(ruling.starts_with("Invalid LoadNotSent") && ruling.contains("lost its state"), "{ruling}");
+    }
+}
+
+#[test]
+fn a_restarted_node_that_keeps_blaming_the_load_does_not_pass() {
+    // The run must go on after `settle`, and the refusals after the exemption alone would be few enough.
+    let valid = experiment("faults: [{at: 25s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p90: 1s}}]");
+    let until = |to_ms| said_with(blaming(&["full-0"], 10, 26_000, to_ms), &valid, 0);
+    assert!(until(60_000).starts_with("Invalid LoadNotSent"), "{}", until(60_000));
+    assert!(until(30_000).starts_with("Passed"), "{}", until(30_000));
+}
+
 #[test]
 fn refusals_that_blame_the_load_are_shown_and_excuse_less_than_half_of_it() {
-    let with = |per_transfer: f64| {
-        let world = loaded(move |_, due, load| {
-            let blamed_on_load = (due as f64 * per_transfer) as u64;
-            load.send_errors
-                .insert("full-0".to_owned(), SendErrors { blamed_on_load, ..SendErrors::default() });
-            load.most_frequent_error = Some("nonce too high".to_owned());
-        });
-        said(world, LATENCY)
-    };
-    let some = with(0.5);
-    let most = with(2.0);
+    let [some, most] = [2, 7].map(|per_second| said(blaming(&ALL_NODES, per_second, 0, 60_000), LATENCY));
     assert!(
         some.starts_with("Passed") && some.ends_with("funds; most frequent error: nonce too high"),
         "{some}"
