@@ -218,6 +218,9 @@ pub enum Command {
     /// Resume paused nodes if the sandbox hangs (started by `__inner`)
     #[command(name = netsplit_backend_local::WATCHDOG_COMMAND, hide = true)]
     Watchdog,
+    /// Evaluate templates and expressions with limited memory (started by any command that reads a Chain)
+    #[command(name = netsplit_declared::WORKER_COMMAND, hide = true)]
+    Evaluator,
     /// Kill the processes that nodes leave behind when the sandbox exits (started by `__inner`)
     #[command(name = netsplit_backend_local::ORPHAN_KILLER_COMMAND, hide = true)]
     OrphanKiller,

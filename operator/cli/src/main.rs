@@ -56,6 +56,7 @@ use crate::{
 
 fn main() -> ExitCode {
     netsplit_backend_local::raise_open_files();
+    netsplit_declared::use_workers();
     let ended = match Cli::try_parse() {
         Ok(cli) => dispatch(cli),
         Err(answer) => Ok(print_answer(&answer)),
@@ -92,6 +93,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::Sandbox => netsplit_backend_local::run_sandbox().context("the sandbox failed")?,
         Command::Agent => netsplit_backend_local::run_agent().context("the link agent failed")?,
         Command::Watchdog => netsplit_backend_local::run_watchdog().context("the watchdog failed")?,
+        Command::Evaluator => netsplit_declared::run_worker().context("the evaluator failed")?,
         Command::OrphanKiller => {
             netsplit_backend_local::run_orphan_killer().context("the orphan killer failed")?;
         }
@@ -101,6 +103,9 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {
             log_to_stderr();
+            if let Some(bytes) = args.memory_limit {
+                netsplit_declared::fit_into_memory(bytes);
+            }
             runtime()?.block_on(netsplit_controller::run(args, chains::of))?;
         }
         Command::Supervisor { dir } => {
@@ -222,6 +227,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Supervisor { .. }
         | Command::Sandbox
         | Command::Agent
+        | Command::Evaluator
         | Command::Watchdog => {
             unreachable!("dispatched before the runtime starts")
         }

@@ -108,6 +108,9 @@ pub struct OperatorArgs {
     /// specifies another
     #[arg(long, value_name = "ADDRESS", env = "POD_IP", default_value_t = IpAddr::V4(Ipv4Addr::LOCALHOST))]
     pub pod_ip: IpAddr,
+    /// The memory limit of this container, from which the limits of templates and expressions are derived
+    #[arg(long, value_name = "BYTES", env = "POD_MEMORY_LIMIT")]
+    pub memory_limit: Option<usize>,
 }
 
 fn request(text: &str) -> Result<(String, String), String> {

@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
-use minijinja::Value;
 use netsplit_chain_api::{
     Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
     Port, Ports, Program, Protocol, Sidecar, Start,
@@ -14,7 +13,11 @@ use netsplit_spec::{
     declaration::{self, ChainFile, PeerPort, SetupCommand},
 };
 
-use crate::{Declared, language::Templates, variables::Variables};
+use crate::{
+    Declared,
+    language::Templates,
+    variables::{Scope, Variables},
+};
 
 impl Launch for Declared {
     /// Renders all templates to find the programs, so this also reports errors in the templates.
@@ -110,10 +113,12 @@ impl Declared {
         let variables = Variables::of(chain, plan, Some(hosts));
         // Files that are the same for all nodes, such as the genesis, are rendered once and share one buffer.
         let mut common = BTreeMap::new();
-        for (path, file) in
-            chain.files.iter().filter(|(_, file)| file.template.as_deref().is_none_or(Templates::is_common))
-        {
-            common.insert(path, render_file(templates, path, file, &variables.scope(None, &[]))?);
+        let without_node = variables.scope(None, &[]);
+        for (path, file) in &chain.files {
+            let template = file.template.as_deref().unwrap_or_default();
+            if templates.is_common(&format!("files.{path}"), template, &without_node)? {
+                common.insert(path, render_file(templates, path, file, &without_node)?);
+            }
         }
         let of = |node: &PlannedNode| {
             let scope = variables.scope(Some(node.index), &[]);
@@ -201,7 +206,7 @@ pub(crate) fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
     plan.nodes.iter().map(host).collect()
 }
 
-fn additions(own: &Software, templates: &Templates<'_>, scope: &Value) -> Result<Additions, ArtifactsError> {
+fn additions(own: &Software, templates: &Templates<'_>, scope: &Scope) -> Result<Additions, ArtifactsError> {
     let argument = |(n, word): (usize, &String)| templates.text(&format!("args[{n}]"), word, scope);
     let file = |(path, file): (&String, &ChainFile)| render_file(templates, path, file, scope);
     Ok(Additions {
@@ -216,7 +221,7 @@ fn additions(own: &Software, templates: &Templates<'_>, scope: &Value) -> Result
 fn sidecars(
     written: &[netsplit_spec::Sidecar],
     templates: &Templates<'_>,
-    scope: &Value,
+    scope: &Scope,
 ) -> Result<Vec<Sidecar>, ArtifactsError> {
     let sidecar = |(n, sidecar): (usize, &netsplit_spec::Sidecar)| {
         let command = templates.command(&format!("sidecars[{n}].command"), &sidecar.command, scope)?;
@@ -228,7 +233,7 @@ fn sidecars(
 fn environment(
     written: &BTreeMap<String, String>,
     templates: &Templates<'_>,
-    scope: &Value,
+    scope: &Scope,
 ) -> Result<Vec<(String, String)>, ArtifactsError> {
     let variable = |(name, value): (&String, &String)| {
         Ok((name.clone(), templates.text(&format!("env.{name}"), value, scope)?))
@@ -240,7 +245,7 @@ fn render_file(
     templates: &Templates<'_>,
     path: &str,
     file: &ChainFile,
-    scope: &Value,
+    scope: &Scope,
 ) -> Result<ArtifactFile, ArtifactsError> {
     let field = format!("files.{path}");
     let text = match (&file.template, &file.text) {

@@ -9,6 +9,7 @@
 //! * `variables.rs` and `language/` define what templates and expressions can use.
 //! * `language/rewrite.rs`, `language/fields.rs`, `language/signatures.rs` and `language/numbers.rs` handle
 //!   missing fields, known names and exact numbers in expressions.
+//! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
 //! * `node/client.rs` polls the nodes.
 //! * `node/history.rs` reads blocks again for the final audit.
 //!
@@ -19,6 +20,7 @@ mod hooks;
 mod keys;
 mod language;
 mod launch;
+mod memory;
 mod node;
 mod topology;
 mod variables;
@@ -32,12 +34,16 @@ use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
 use parking_lot::Mutex;
 
-pub use self::node::{Exchange, Rpc, Step, Trace};
 use self::{
     hooks::Hooks,
-    language::Expressions,
+    language::{Evaluator, Expressions, Templates},
     node::{Client, Node, Nodes},
     variables::Variables,
+};
+pub use self::{
+    language::worker::{WORKER_COMMAND, run_worker, use_workers},
+    memory::fit_into_memory,
+    node::{Exchange, Rpc, Step, Trace},
 };
 
 /// A declared chain, for one testnet.
@@ -48,6 +54,8 @@ struct Shared {
     declaration: Arc<Declaration>,
     plan: TestnetPlan,
     expressions: Expressions,
+    evaluator: Evaluator,
+    memory: memory::Account,
     /// The testnet's variables, without the nodes' addresses, which are not known yet.
     variables: Variables,
     /// The value that `identity` must have, for each node.
@@ -75,9 +83,10 @@ impl Declared {
         let declaration = plan.declaration.clone().ok_or_else(unknown)?;
         let expressions = Expressions::of(&declaration)?;
         let variables = Variables::of(&declaration, plan, None);
+        let templates = Templates::new(&declaration);
         let expected = |node: &PlannedNode| {
             let Some(expression) = &expressions.expected_identity else { return Ok(None) };
-            Ok(Some(expression.without_calls(&variables, node.index)?.to_string()))
+            Ok(Some(templates.value(expression, &variables.scope(Some(node.index), &[]))?.to_string()))
         };
         let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
         let names = Mutex::default();
@@ -85,6 +94,8 @@ impl Declared {
             declaration,
             plan: plan.clone(),
             expressions,
+            evaluator: Evaluator::default(),
+            memory: memory::Account::default(),
             variables,
             expected,
             names,
@@ -112,8 +123,12 @@ impl Declared {
         }
         let nodes: Vec<_> = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
         let mut senders: Vec<Arc<dyn Sender>> = Vec::new();
+        let templates = Templates::new(declaration);
         for (index, node) in nodes.iter().enumerate() {
-            let chosen = expressions.senders.as_ref().map(|chosen| chosen.without_calls(variables, index));
+            let chosen = expressions
+                .senders
+                .as_ref()
+                .map(|chosen| templates.value(chosen, &variables.scope(Some(index), &[])));
             if chosen.transpose()?.is_none_or(|chosen| chosen.is_true()) {
                 senders.push(Arc::clone(node) as _);
             }
@@ -132,7 +147,7 @@ impl Chain for Declared {
     /// the testnet's groups, for a missing field in what can be evaluated without a node, and for a topology
     /// that the Chain would ignore.
     fn validate(&self) -> Result<(), ArtifactsError> {
-        self.0.expressions.validate(&self.0.variables, self.0.plan.nodes.len())?;
+        self.0.expressions.validate(&self.0.declaration, &self.0.variables, self.0.plan.nodes.len())?;
         self.validate_templates()?;
         self.validate_topology()
     }

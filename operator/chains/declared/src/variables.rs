@@ -1,13 +1,14 @@
 //! The variables that describe a testnet to templates and expressions. `docs/reference/chain.md` lists them.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Value, value::Object};
 use netsplit_chain_api::NodeHost;
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
 
-use crate::keys;
+use crate::{keys, language::worker::Data};
 
 type Map = BTreeMap<String, Value>;
 
@@ -15,27 +16,65 @@ type Map = BTreeMap<String, Value>;
 pub(crate) const GLOBALS: [&str; 9] =
     ["testnet", "seed", "nodes", "validators", "ports", "blockMs", "blockSeconds", "timeouts", "farthestMs"];
 
-#[derive(Clone, Debug)]
-pub(crate) struct Variables {
-    globals: Arc<Map>,
-    nodes: Arc<[Value]>,
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Variables(Arc<Linked>);
+
+/// The variables in the form that is sent to a worker. Nodes refer to each other by index here, because
+/// encoding a copy of each neighbour would take quadratic space.
+#[derive(Debug, Default, BorshSerialize, BorshDeserialize)]
+pub(crate) struct Source {
+    /// The global variables, except for the lists of nodes.
+    globals: Vec<(String, Data)>,
+    nodes: Vec<NodeSource>,
+    validators: Vec<usize>,
+}
+
+#[derive(Debug, BorshSerialize, BorshDeserialize)]
+struct NodeSource {
+    fields: Vec<(String, Data)>,
+    peers: Vec<usize>,
+}
+
+#[derive(Debug, Default)]
+struct Linked {
+    source: Source,
+    globals: Map,
+    nodes: Vec<Value>,
+}
+
+impl From<Source> for Variables {
+    fn from(source: Source) -> Self {
+        let map = |pairs: &[(String, Data)]| -> Map {
+            pairs.iter().map(|(name, value)| (name.clone(), value.0.clone())).collect()
+        };
+        // A neighbour does not list its own neighbours, because values cannot form a cycle.
+        let peers: Vec<Value> =
+            source.nodes.iter().map(|node| Value::from_object(map(&node.fields))).collect();
+        let with_peers = |(index, node): (usize, &NodeSource)| {
+            let of = |peer: &usize| peers[*peer].clone();
+            let earlier = node.peers.iter().filter(|peer| **peer < index);
+            let mut fields = map(&node.fields);
+            fields.insert("dials".to_owned(), earlier.map(of).collect::<Vec<_>>().into());
+            fields.insert("neighbours".to_owned(), node.peers.iter().map(of).collect::<Vec<_>>().into());
+            Value::from_object(fields)
+        };
+        let nodes: Vec<Value> = source.nodes.iter().enumerate().map(with_peers).collect();
+        let validators: Vec<Value> = source.validators.iter().map(|index| nodes[*index].clone()).collect();
+        let mut globals = map(&source.globals);
+        globals.insert("nodes".to_owned(), nodes.clone().into());
+        globals.insert("validators".to_owned(), validators.into());
+        Self(Arc::new(Linked { source, globals, nodes }))
+    }
 }
 
 impl Variables {
     /// Builds the variables of a testnet. `hosts` has one entry per node.
     pub fn of(chain: &Declaration, plan: &TestnetPlan, hosts: Option<&[NodeHost]>) -> Self {
-        let own = |node: &PlannedNode| fields(chain, plan, node, hosts.map(|hosts| &hosts[node.index]));
-        let own: Vec<Map> = plan.nodes.iter().map(own).collect();
-        // A neighbour does not list its own neighbours, because values cannot form a cycle.
-        let peers: Vec<Value> = own.iter().cloned().map(Value::from_object).collect();
-        let with_peers = |(node, mut fields): (&PlannedNode, Map)| {
-            let of = |index: &usize| peers[*index].clone();
-            let earlier = node.peers.iter().filter(|peer| **peer < node.index);
-            fields.insert("dials".to_owned(), earlier.map(of).collect::<Vec<_>>().into());
-            fields.insert("neighbours".to_owned(), node.peers.iter().map(of).collect::<Vec<_>>().into());
-            Value::from_object(fields)
+        let node = |node: &PlannedNode| {
+            let fields = fields(chain, plan, node, hosts.map(|hosts| &hosts[node.index]));
+            let fields = fields.into_iter().map(|(name, value)| (name, Data(value))).collect();
+            NodeSource { fields, peers: node.peers.clone() }
         };
-        let nodes: Vec<Value> = plan.nodes.iter().zip(own).map(with_peers).collect();
         let millis = |time: Duration| time.as_millis() as u64;
         let timeouts = [
             ("proposeMs", plan.timeouts.propose),
@@ -47,31 +86,35 @@ impl Variables {
             ("api", chain.ports.api.into()),
             ("metrics", chain.ports.metrics.into()),
         ];
-        let values: [Value; GLOBALS.len()] = [
-            plan.name.as_str().into(),
-            plan.seed.into(),
-            nodes.clone().into(),
-            plan.validators().map(|node| nodes[node.index].clone()).collect::<Vec<_>>().into(),
-            Value::from_pairs(ports),
-            millis(plan.block_time).into(),
-            millis(plan.block_time).div_ceil(1_000).into(),
-            Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis)))),
-            millis(plan.farthest()).into(),
+        let globals: [(&str, Value); GLOBALS.len() - 2] = [
+            ("testnet", plan.name.as_str().into()),
+            ("seed", plan.seed.into()),
+            ("ports", Value::from_pairs(ports)),
+            ("blockMs", millis(plan.block_time).into()),
+            ("blockSeconds", millis(plan.block_time).div_ceil(1_000).into()),
+            ("timeouts", Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis))))),
+            ("farthestMs", millis(plan.farthest()).into()),
         ];
-        let globals = GLOBALS.map(str::to_owned).into_iter().zip(values).collect();
-        Self { globals: Arc::new(globals), nodes: nodes.into() }
+        Self::from(Source {
+            globals: globals.map(|(name, value)| (name.to_owned(), Data(value))).into(),
+            nodes: plan.nodes.iter().map(node).collect(),
+            validators: plan.validators().map(|node| node.index).collect(),
+        })
+    }
+
+    pub fn source(&self) -> &Source {
+        &self.0.source
     }
 
     pub fn node(&self, index: usize) -> Value {
-        self.nodes[index].clone()
+        self.0.nodes[index].clone()
     }
 
     /// Returns the scope of one evaluation. It contains the global variables, `further`, and `node` if a node
     /// is given.
-    pub fn scope(&self, node: Option<usize>, further: &[(&'static str, Value)]) -> Value {
-        let mut own = further.to_vec();
-        own.extend(node.map(|index| ("node", self.node(index))));
-        Value::from_object(Scope { globals: Arc::clone(&self.globals), own })
+    pub fn scope(&self, node: Option<usize>, further: &[(&'static str, Value)]) -> Scope {
+        let own = further.iter().map(|(name, value)| (Cow::Borrowed(*name), value.clone())).collect();
+        Scope { variables: self.clone(), node, own }
     }
 }
 
@@ -101,16 +144,20 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
 
 /// The variables of one evaluation. A scope is created for every evaluation, so it shares the map of globals
 /// instead of copying it.
-#[derive(Debug)]
-struct Scope {
-    globals: Arc<Map>,
-    own: Vec<(&'static str, Value)>,
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Scope {
+    pub variables: Variables,
+    pub node: Option<usize>,
+    pub own: Vec<(Cow<'static, str>, Value)>,
 }
 
 impl Object for Scope {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let name = key.as_str()?;
+        if name == "node" {
+            return self.node.map(|index| self.variables.node(index));
+        }
         let own = self.own.iter().find(|(one, _)| *one == name).map(|(_, value)| value);
-        own.or_else(|| self.globals.get(name)).cloned()
+        own.or_else(|| self.variables.0.globals.get(name)).cloned()
     }
 }

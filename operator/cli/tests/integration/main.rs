@@ -8,3 +8,4 @@ mod limits;
 mod output;
 mod refusals;
 mod terminal;
+mod workers;

@@ -42,36 +42,44 @@ impl std::fmt::Display for Request {
     }
 }
 
-/// The answers that one expression has received so far, in the order of its calls.
-#[derive(Debug, Default)]
-pub(crate) struct Answers(Mutex<Replay>);
+impl Request {
+    /// Estimates the memory that the request takes.
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Rpc { method: text, params: json } | Self::Write { path: text, body: json, .. } => {
+                text.len() + super::size::of_json(json)
+            }
+            Self::Get { path: text } | Self::Metric { name: text } => text.len(),
+        }
+    }
+}
 
-#[derive(Debug, Default)]
+/// The answers that one expression has received so far, in the order of its calls. One evaluation consumes
+/// them.
+#[derive(Debug)]
+pub(super) struct Answers(Mutex<Replay>);
+
+#[derive(Debug)]
 struct Replay {
-    known: Vec<Value>,
-    /// The number of known answers that the current evaluation has consumed.
-    taken: usize,
+    known: std::vec::IntoIter<Value>,
     wanted: Option<Request>,
 }
 
 impl Object for Answers {}
 
 impl Answers {
-    /// Returns the variable that must be added to the scope of an evaluation.
+    pub fn new(known: Vec<Value>) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Replay { known: known.into_iter(), wanted: None })))
+    }
+
+    /// Returns the variable that must be added to the scope of the evaluation.
     pub fn variable(self: &Arc<Self>) -> (&'static str, Value) {
         (ANSWERS, Value::from_dyn_object(Arc::clone(self)))
     }
 
-    /// Returns the request at which the last evaluation was aborted, if it was.
+    /// Returns the request at which the evaluation was aborted, if it was.
     pub fn wanted(&self) -> Option<Request> {
         self.0.lock().wanted.take()
-    }
-
-    /// Adds the answer to the [wanted](Self::wanted) request, for the next evaluation.
-    pub fn add(&self, answer: Value) {
-        let mut replay = self.0.lock();
-        replay.known.push(answer);
-        replay.taken = 0;
     }
 }
 
@@ -83,23 +91,33 @@ fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>)
     let answers = state.lookup(ANSWERS).and_then(|answers| answers.downcast_object::<Answers>());
     let answers = answers.ok_or_else(|| refused("cannot call a node here, because no node runs yet"))?;
     let mut replay = answers.0.lock();
-    if let Some(known) = replay.known.get(replay.taken).cloned() {
-        replay.taken += 1;
+    if let Some(known) = replay.known.next() {
         return Ok(known);
     }
-    replay.wanted = Some(request()?);
+    let request = request()?;
+    if request.size() > super::MAX_CREATED {
+        return Err(refused(super::too_large("the request")));
+    }
+    replay.wanted = Some(request);
     Err(refused("it waits for an answer"))
 }
 
 /// Converts a value to JSON. Refuses undefined values, which would be sent as `null`.
 fn json(value: &Value) -> Result<Json, Error> {
+    if super::size::expanded(value, super::MAX_CREATED).is_none() {
+        return Err(refused(super::too_large("an argument of the call")));
+    }
+    convert(value)
+}
+
+fn convert(value: &Value) -> Result<Json, Error> {
     match value.kind() {
         ValueKind::Undefined => {
             Err(Error::new(ErrorKind::UndefinedError, "an argument of the call has no value"))
         }
-        ValueKind::Seq | ValueKind::Iterable => value.try_iter()?.map(|item| json(&item)).collect(),
+        ValueKind::Seq | ValueKind::Iterable => value.try_iter()?.map(|item| convert(&item)).collect(),
         ValueKind::Map => {
-            let field = |key: Value| Ok((key.to_string(), json(&value.get_item(&key)?)?));
+            let field = |key: Value| Ok((key.to_string(), convert(&value.get_item(&key)?)?));
             value.try_iter()?.map(field).collect::<Result<Map<_, _>, Error>>().map(Json::Object)
         }
         _ => serde_json::to_value(value).map_err(|error| refused(error.to_string())),

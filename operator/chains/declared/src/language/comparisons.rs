@@ -26,7 +26,7 @@ const DIVISION: &str = "exact division";
 
 type Guard = fn(&Value, &Value) -> Result<(), Error>;
 
-static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
+pub(super) static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = super::strict_environment();
     for (name, guard) in [
         (GUARD_OF_ORDER, can_order as Guard),
@@ -93,8 +93,9 @@ static GUARDED: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment
 });
 
-/// Evaluates an expression with a guard before each comparison and calculation.
-pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
+/// Evaluates an expression with a guard before each comparison and calculation. `environment` is [`GUARDED`],
+/// or derived from it.
+pub(super) fn evaluate(environment: &Environment<'_>, text: &str, scope: Value) -> Result<Value, Error> {
     let mut generator = CodeGenerator::new("query", text);
     generator.compile_expr(&machinery::parse_expr(text)?);
     let (mut instructions, _) = generator.finish();
@@ -102,7 +103,8 @@ pub(super) fn evaluate(text: &str, scope: Value) -> Result<Value, Error> {
     let blocks = BTreeMap::new();
     let mut printed = String::new();
     let mut output = machinery::make_string_output(&mut printed);
-    let (value, _) = machinery::eval(&GUARDED, &instructions, scope, &blocks, &mut output, AutoEscape::None)?;
+    let (value, _) =
+        machinery::eval(environment, &instructions, scope, &blocks, &mut output, AutoEscape::None)?;
     Ok(value.unwrap_or_default())
 }
 
@@ -231,7 +233,7 @@ mod tests {
 
     fn of(text: &str) -> Option<bool> {
         let answer = br#"{"one": 1, "nine": "9", "ten": "10", "null": null, "list": ["1"], "map": {}}"#;
-        evaluate(&rewrite::expression(text).unwrap().source, json::parse(answer).unwrap())
+        evaluate(&GUARDED, &rewrite::expression(text).unwrap().source, json::parse(answer).unwrap())
             .ok()
             .map(|value| value.is_true())
     }

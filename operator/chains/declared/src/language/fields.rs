@@ -112,7 +112,7 @@ mod tests {
         [QUERY, "height"].map(|field| {
             let expression = Expression::compile(field, text, &["it"]).unwrap();
             expression.validate().unwrap();
-            expression.evaluate(json::parse(answer).unwrap()).map(|value| value.is_true())
+            expression.evaluate(&json::parse(answer).unwrap()).map(|value| value.is_true())
         })
     }
 

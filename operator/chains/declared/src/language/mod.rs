@@ -1,34 +1,44 @@
-//! Configures MiniJinja for Chains, with strict handling of undefined values and with limited fuel.
+//! Configures MiniJinja for Chains, with strict handling of undefined values and with limited fuel and memory.
 
 mod calls;
 mod comparisons;
+mod evaluation;
+mod expression;
 mod fields;
 mod filters;
+mod inline;
 pub(crate) mod json;
 mod numbers;
+mod render;
 mod rewrite;
 mod signatures;
+pub(crate) mod size;
 mod templates;
+pub(crate) mod worker;
 
 pub(crate) use self::numbers::number;
 use std::sync::LazyLock;
 
-use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, Value, syntax::SyntaxConfig};
+use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, syntax::SyntaxConfig};
 use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::Declaration;
 
 pub(crate) use self::{
-    calls::{Answers, Request},
+    calls::Request,
+    evaluation::{Evaluator, Outcome, Received},
+    expression::Expression,
     templates::Templates,
 };
-use crate::variables::{GLOBALS, Variables};
+use crate::variables::Variables;
 
 /// The maximum number of instructions in one evaluation, which take about 20 ms. This allows a template 1,000
 /// instructions for each of 1,000 nodes.
 const FUEL: u64 = 1_000_000;
 
-/// The fields whose values a verdict compares, and the field that provides `it` to them.
-const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
+/// The maximum size of a request, and the size by which a result may exceed the answers that it was made from.
+const MAX_CREATED: usize = 32 << 20;
+/// The maximum length of an error from MiniJinja, which can quote a value.
+const MAX_ERROR_CHARS: usize = 1_000;
 
 /// The [`Expression::field`] of an experiment's `query`.
 const QUERY: &str = "the query";
@@ -65,119 +75,18 @@ fn environment() -> Environment<'static> {
 /// Formats an error without MiniJinja's name for its location, which would mean nothing to a user.
 fn explain(error: &Error) -> String {
     match error.detail() {
-        Some(detail) => format!("{}: {detail}", error.kind()),
+        Some(detail) => format!("{}: {detail:.MAX_ERROR_CHARS$}", error.kind()),
         None => error.kind().to_string(),
     }
+}
+
+fn too_large(what: &str) -> String {
+    format!("{what} needs more than {} MiB of memory, or is nested too deeply", MAX_CREATED >> 20)
 }
 
 /// Returns ``, did you mean `length`?`` if a candidate is similar to `word`.
 fn did_you_mean<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Option<String> {
     netsplit_spec::nearest(word, candidates).map(|near| format!(", did you mean `{near}`?"))
-}
-
-/// One field of a Chain that is an expression.
-pub(crate) struct Expression {
-    /// The field's path below `spec`, such as `block.id`.
-    pub field: &'static str,
-    pub text: String,
-    /// The location with which an error message about the expression begins.
-    place: String,
-    strict: rewrite::Rewritten,
-    /// The compiled form of `strict`.
-    compiled: minijinja::Expression<'static, 'static>,
-}
-
-impl Expression {
-    /// Compiles a field of a Chain. `own` lists the variables that it may use in addition to `node` and the
-    /// testnet's variables.
-    fn new(
-        chain: &Declaration,
-        field: &'static str,
-        text: &str,
-        own: &[&str],
-    ) -> Result<Self, ArtifactsError> {
-        let place = chain.place_of(field);
-        let compiled = Self::compile(field, text, own);
-        let compiled =
-            compiled.map_err(|problem| ArtifactsError::Declared { place: place.clone(), problem })?;
-        Ok(Self { place, ..compiled })
-    }
-
-    /// Compiles an experiment's `query`. The error is a message for the user.
-    pub fn of_query(text: &str) -> Result<Self, String> {
-        let expression = Self::compile(QUERY, text, &[])?;
-        let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
-        if !calls::CALLS.iter().any(|call| names.contains(*call)) {
-            return Err(format!("does not query a node: use one of the calls {}", calls::CALLS.join(", ")));
-        }
-        Ok(expression)
-    }
-
-    fn compile(field: &'static str, text: &str, own: &[&str]) -> Result<Self, String> {
-        if text.trim_start().starts_with("{{") {
-            return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
-        }
-        let strict = rewrite::expression(text).map_err(|error| explain(&error))?;
-        let compiled =
-            EXPRESSIONS.compile_expression_owned(strict.source.clone()).map_err(|error| explain(&error))?;
-        let known: Vec<&str> = own.iter().copied().chain(["node"]).chain(GLOBALS).collect();
-        let is_known = |name: &String| {
-            known.contains(&name.as_str()) || EXPRESSIONS.globals().any(|(one, _)| one == name)
-        };
-        if let Some(unknown) =
-            compiled.undeclared_variables(false).into_iter().filter(|name| !is_known(name)).min()
-        {
-            let hint = did_you_mean(&unknown, known.iter().copied().chain(calls::CALLS));
-            let hint = hint.unwrap_or_else(|| {
-                format!(
-                    ": the variables are {}, and the calls are {}",
-                    known.join(", "),
-                    calls::CALLS.join(", ")
-                )
-            });
-            return Err(format!("`{unknown}` is not known here{hint}"));
-        }
-        let asks = |name: &String| name == "it" || calls::CALLS.contains(&name.as_str());
-        let names = rewrite::variables_of_expression(text).map_err(|error| explain(&error))?;
-        if COMPARED.contains(&field) && !names.iter().any(asks) {
-            return Err("uses neither `it` nor a call, so all nodes would seem to agree".to_owned());
-        }
-        Ok(Self { field, text: text.trim().to_owned(), place: String::new(), strict, compiled })
-    }
-
-    /// Checks for an unknown filter, test, function or argument. The error is a message for the user.
-    pub fn validate(&self) -> Result<(), String> {
-        self.strict.wrong_call.as_ref().map_or(Ok(()), |(problem, _)| Err(problem.clone()))
-    }
-
-    /// Evaluates the expression with these variables. The error is a message for the user.
-    pub fn evaluate(&self, scope: Value) -> Result<Value, String> {
-        let value = if self.field == QUERY {
-            comparisons::evaluate(&self.strict.source, scope)
-        } else {
-            self.compiled.eval(scope)
-        };
-        value.map_err(|error| explain(&error))
-    }
-
-    /// Evaluates an expression that is needed before any node runs, as tolerantly as a template.
-    pub fn without_calls(&self, variables: &Variables, node: usize) -> Result<Value, ArtifactsError> {
-        let compiled = TEMPLATES.compile_expression(&self.text);
-        match compiled.and_then(|compiled| compiled.eval(variables.scope(Some(node), &[]))) {
-            Ok(value) if value.is_undefined() => Err(self.error("has no value".to_owned())),
-            Ok(value) => Ok(value),
-            Err(error) => Err(self.error(explain(&error))),
-        }
-    }
-
-    fn error(&self, problem: String) -> ArtifactsError {
-        ArtifactsError::Declared { place: self.place.clone(), problem }
-    }
-
-    /// Returns the location of the expression, such as `chain.yaml:12: Chain/mine: spec.height`.
-    pub fn place(&self) -> &str {
-        &self.place
-    }
 }
 
 /// All expressions of a Chain.
@@ -239,7 +148,12 @@ impl Expressions {
 
     /// Checks the names that each expression calls. Also evaluates the expressions that cannot call a node,
     /// once for each of the `nodes` nodes.
-    pub fn validate(&self, variables: &Variables, nodes: usize) -> Result<(), ArtifactsError> {
+    pub fn validate(
+        &self,
+        chain: &Declaration,
+        variables: &Variables,
+        nodes: usize,
+    ) -> Result<(), ArtifactsError> {
         // Destructure `self`, so that a new field cannot be forgotten.
         let Self {
             height,
@@ -284,12 +198,10 @@ impl Expressions {
         for expression in [height, id].into_iter().chain(optional.into_iter().flatten()) {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
+        let templates = Templates::validating(chain);
         for expression in expected_identity.iter().chain(senders.iter().filter(|_| send.is_some())) {
             for node in 0..nodes {
-                expression
-                    .evaluate(variables.scope(Some(node), &[]))
-                    .map_err(|problem| expression.error(problem))?;
-                expression.without_calls(variables, node)?;
+                templates.value(expression, &variables.scope(Some(node), &[]))?;
             }
         }
         Ok(())

@@ -187,7 +187,7 @@ mod tests {
             "f".repeat(64),
         );
         let scope = json::parse(answer.as_bytes()).unwrap();
-        Expression::compile(QUERY, text, &["it"]).unwrap().evaluate(scope).map(|value| value.is_true())
+        Expression::compile(QUERY, text, &["it"]).unwrap().evaluate(&scope).map(|value| value.is_true())
     }
 
     #[test]

@@ -5,8 +5,10 @@
 //! and adds a guard from [`super::fields`] after everything that can give a missing value. For example,
 //! `a.b is true` becomes ``a.b|__required("the field `b`") is true``. Only the input of `default` and
 //! `defined` gets no guard, so a missing value cannot reach any other filter, test, operator or list.
+//!
+//! The *inline* form of an expression also has the size guards of [`super::inline`].
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use minijinja::{
     Error, Value,
@@ -18,7 +20,9 @@ use minijinja::{
 
 use super::{
     TEMPLATES,
+    calls::CALLS,
     fields::{DEFAULT_FILTERS, DEFINED_TESTS, ITEMS_GUARD, VALUE_GUARD},
+    inline::{self, FILTER_ARGUMENT, Limit, OPERAND},
     signatures::{self, Arguments, Kind},
 };
 
@@ -30,8 +34,14 @@ pub(super) struct Rewritten {
     pub wrong_call: Option<(String, usize)>,
     /// The number of line breaks in `source`.
     lines: usize,
-    /// Whether slices are printed as `a[[start, stop, step]]`. See [`variables_of_expression`].
+    /// Whether slices are printed as `a[[start, stop, step]]`. See [`variables_of_template`].
     has_slices_as_items: bool,
+    /// The variables and functions that are used outside of a sliced value, and those that are used in one.
+    pub names: BTreeSet<String>,
+    pub sliced_names: BTreeSet<String>,
+    has_size_guards: bool,
+    /// Whether the source uses something for which size guards are not enough.
+    needs_worker: bool,
 }
 
 /// The part of a value that may be missing, because its consumer handles that case.
@@ -65,17 +75,17 @@ pub(super) fn template(text: &str) -> Result<Rewritten, Error> {
     Ok(rewritten)
 }
 
-/// Returns the variables and functions that an expression uses.
-///
-/// MiniJinja's own list omits everything that is sliced, such as `a` in `a[1:]`, so this passes it a source
-/// without slices.
-pub(super) fn variables_of_expression(text: &str) -> Result<HashSet<String>, Error> {
-    let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
-    let source = rewritten.print(&machinery::parse_expr(text)?, Optional::Value, Binding::Operator);
-    Ok(TEMPLATES.compile_expression_owned(source)?.undeclared_variables(false))
+/// Returns the inline form of an expression, if it has one.
+pub(super) fn inline(expr: &Expr<'_>) -> Option<String> {
+    let mut rewritten = Rewritten { has_size_guards: true, ..Rewritten::default() };
+    let source = rewritten.print(expr, Optional::Value, Binding::Operator);
+    (!rewritten.needs_worker).then_some(source)
 }
 
 /// Returns the variables and functions that a template uses, except for the variables that it sets itself.
+///
+/// MiniJinja's own list omits everything that is sliced, such as `a` in `a[1:]`, so this passes it a source
+/// without slices.
 pub(super) fn variables_of_template(text: &str) -> Result<HashSet<String>, Error> {
     let mut rewritten = Rewritten { has_slices_as_items: true, ..Rewritten::default() };
     rewritten.statement(&machinery::parse(text, "template", TEMPLATES.syntax().clone())?);
@@ -93,8 +103,16 @@ impl Rewritten {
         if binding < wanted { format!("({text})") } else { text }
     }
 
+    /// Prints the input of a step, with a size guard in the inline form.
+    fn limited(&mut self, expr: &Expr<'_>, optional: Optional, wanted: Binding, limit: Limit) -> String {
+        match limit.guard().filter(|_| self.has_size_guards && !inline::is_small(expr)) {
+            Some(guard) => self.print(expr, optional, Binding::Filter) + &guard,
+            None => self.print(expr, optional, wanted),
+        }
+    }
+
     fn operand(&mut self, expr: &Expr<'_>) -> String {
-        self.print(expr, Optional::Nothing, Binding::Filter)
+        self.limited(expr, Optional::Nothing, Binding::Filter, OPERAND)
     }
 
     /// Prints the `a` in `a.b`. It needs no guard, because MiniJinja itself refuses to read a field of a
@@ -110,12 +128,17 @@ impl Rewritten {
             _ => Binding::Postfix,
         };
         let text = match expr {
-            Expr::Var(variable) => variable.id.to_owned(),
+            Expr::Var(variable) => {
+                self.names.insert(variable.id.to_owned());
+                variable.id.to_owned()
+            }
             Expr::Const(constant) => literal(&constant.value),
             Expr::GetAttr(get) => format!("{}.{}", self.base(&get.expr), get.name),
             Expr::GetItem(get) => format!("{}[{}]", self.base(&get.expr), self.operand(&get.subscript_expr)),
             Expr::Slice(slice) => {
+                let outside = std::mem::take(&mut self.names);
                 let base = self.base(&slice.expr);
+                self.sliced_names.extend(std::mem::replace(&mut self.names, outside));
                 let bounds = [&slice.start, &slice.stop, &slice.step].map(|bound| {
                     bound.as_ref().map_or_else(|| "none".to_owned(), |bound| self.operand(bound))
                 });
@@ -129,7 +152,15 @@ impl Rewritten {
                 let sign = if matches!(unary.op, UnaryOpKind::Not) { "not " } else { "-" };
                 format!("{sign}{}", self.print(&unary.expr, Optional::Nothing, Binding::Postfix))
             }
-            Expr::BinOp(binary) => self.binary(binary, optional),
+            Expr::BinOp(binary) => {
+                let text = self.binary(binary, optional);
+                // A repeated list is lazy, so it costs no fuel however long it is.
+                let may_repeat = self.has_size_guards && matches!(binary.op, BinOpKind::Mul);
+                match OPERAND.guard().filter(|_| may_repeat && !inline::is_small(expr)) {
+                    Some(guard) => format!("({text}){guard}"),
+                    None => text,
+                }
+            }
             Expr::Compare(chain) => {
                 let mut parts = vec![self.operand(&chain.expr)];
                 for step in &chain.ops {
@@ -139,7 +170,8 @@ impl Rewritten {
             }
             Expr::IfExpr(choice) => {
                 let then = self.print(&choice.true_expr, optional, Binding::Filter);
-                let text = format!("{then} if {}", self.operand(&choice.test_expr));
+                let condition = self.print(&choice.test_expr, Optional::Nothing, Binding::Filter);
+                let text = format!("{then} if {condition}");
                 match &choice.false_expr {
                     Some(other) => format!("{text} else {}", self.print(other, optional, Binding::Operator)),
                     None => text,
@@ -149,9 +181,13 @@ impl Rewritten {
             Expr::Test(test) => {
                 let input =
                     if DEFINED_TESTS.contains(&test.name) { Optional::Value } else { Optional::Nothing };
-                let input = self.print(&test.expr, input, Binding::Filter);
+                let input = self.limited(&test.expr, input, Binding::Filter, inline::test_input(test.name));
                 self.check(Kind::Test, test.name, &test.args, test.span());
-                format!("{input} is {}({})", test.name, self.arguments(&test.args, Optional::Nothing))
+                format!(
+                    "{input} is {}({})",
+                    test.name,
+                    self.arguments(&test.args, Optional::Nothing, OPERAND)
+                )
             }
             Expr::Call(call) => self.call(call),
             Expr::List(list) => format!("[{}]", self.items(&list.items, optional)),
@@ -169,14 +205,15 @@ impl Rewritten {
         // Parentheses around each step of a long `a ~ b ~ c` would exceed the parser's limit on nesting.
         let continues = matches!(sign, "~" | "+" | "-" | "*" | "and" | "or")
             && matches!(&binary.left, Expr::BinOp(left) if operator(left.op) == sign);
-        let left = self.print(
-            &binary.left,
-            Optional::Nothing,
-            if continues { Binding::Operator } else { Binding::Filter },
-        );
-        let is_result = matches!(binary.op, BinOpKind::ScAnd | BinOpKind::ScOr);
-        let right =
-            self.print(&binary.right, if is_result { optional } else { Optional::Nothing }, Binding::Filter);
+        let is_choice = matches!(binary.op, BinOpKind::ScAnd | BinOpKind::ScOr);
+        let (of_right, limit) =
+            if is_choice { (optional, Limit::None) } else { (Optional::Nothing, OPERAND) };
+        let left = if continues {
+            self.print(&binary.left, Optional::Nothing, Binding::Operator)
+        } else {
+            self.limited(&binary.left, Optional::Nothing, Binding::Filter, limit)
+        };
+        let right = self.limited(&binary.right, of_right, Binding::Filter, limit);
         format!("{left} {sign} {right}")
     }
 
@@ -189,17 +226,24 @@ impl Rewritten {
             ("list", _) if optional == Optional::Items => Optional::Items,
             _ => Optional::Nothing,
         };
+        let limit = inline::filter_input(filter.name, &filter.args);
+        self.needs_worker |= limit.is_none();
+        let limit = limit.unwrap_or(Limit::None);
         // The first filter of a `{% filter %}` block has no input.
-        let input = filter.expr.as_ref().map(|expr| self.print(expr, input, Binding::Filter) + "|");
+        let input = filter.expr.as_ref().map(|expr| self.limited(expr, input, Binding::Filter, limit) + "|");
         self.check(Kind::Filter, filter.name, &filter.args, filter.span());
         // In `a | default(b)`, `b` matters only if it becomes the result, which has a guard of its own.
-        let arguments =
-            self.arguments(&filter.args, if is_default { Optional::Value } else { Optional::Nothing });
+        let arguments = self.arguments(
+            &filter.args,
+            if is_default { Optional::Value } else { Optional::Nothing },
+            FILTER_ARGUMENT,
+        );
         format!("{}{}({arguments})", input.unwrap_or_default(), filter.name)
     }
 
     fn call(&mut self, call: &ast::Spanned<ast::Call<'_>>) -> String {
         let callee = self.base(&call.expr);
+        self.needs_worker |= !CALLS.contains(&callee.as_str());
         match &call.expr {
             Expr::Var(function) => self.check(Kind::Function, function.id, &call.args, call.span()),
             Expr::GetAttr(method) if !matches!(callee.as_str(), "loop.cycle" | "loop.changed") => {
@@ -208,7 +252,7 @@ impl Rewritten {
             }
             _ => {}
         }
-        format!("{callee}({})", self.arguments(&call.args, Optional::Nothing))
+        format!("{callee}({})", self.arguments(&call.args, Optional::Nothing, OPERAND))
     }
 
     /// Prints the items of a list or tuple. Each item ends with a comma, which a tuple of one item requires.
@@ -217,12 +261,16 @@ impl Rewritten {
         items.iter().map(|item| self.print(item, optional, Binding::Operator) + ",").collect()
     }
 
-    fn arguments(&mut self, arguments: &[CallArg<'_>], optional: Optional) -> String {
-        let print = |argument: &CallArg<'_>| match argument {
-            CallArg::Pos(value) => self.print(value, optional, Binding::Operator),
-            CallArg::Kwarg(name, value) => format!("{name}={}", self.operand(value)),
-            CallArg::PosSplat(list) => format!("*{}", self.operand(list)),
-            CallArg::KwargSplat(map) => format!("**{}", self.operand(map)),
+    fn arguments(&mut self, arguments: &[CallArg<'_>], optional: Optional, limit: Limit) -> String {
+        let print = |argument: &CallArg<'_>| {
+            let (prefix, value) = match argument {
+                CallArg::Pos(value) => return self.limited(value, optional, Binding::Operator, limit),
+                CallArg::Kwarg(name, value) => (format!("{name}="), value),
+                CallArg::PosSplat(list) => ("*".to_owned(), list),
+                CallArg::KwargSplat(map) => ("**".to_owned(), map),
+            };
+            self.needs_worker |= prefix.starts_with('*');
+            prefix + &self.limited(value, Optional::Nothing, Binding::Filter, limit)
         };
         arguments.iter().map(print).collect::<Vec<_>>().join(", ")
     }

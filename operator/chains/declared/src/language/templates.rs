@@ -5,55 +5,26 @@
 
 use std::{
     cell::{Cell, RefCell},
-    io,
-    sync::LazyLock,
     time::{Duration, Instant},
 };
 
-use minijinja::{Environment, ErrorKind, Value};
+use minijinja::Value;
 use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::{Declaration, split_command};
 
-use super::{EXPRESSIONS, TEMPLATES, environment, explain, rewrite};
+use super::{
+    Expression, Outcome,
+    evaluation::Dialect,
+    render::{Render, RenderError, UsesNode, restore},
+    worker::{Job, Worker},
+};
+use crate::variables::Scope;
 
 /// The limits on the total size and time of all templates that are rendered for one testnet.
 const MAX_BYTES: usize = 64 << 20;
 const MAX_TIME: Duration = Duration::from_secs(20);
-
-/// The characters that split or join words. Within a value, each is replaced by a stand-in until the command
-/// has been split.
-const SPECIAL: [char; 8] = [' ', '\t', '\n', '\r', '\'', '"', '\\', '#'];
-/// The stand-ins, which are noncharacters that Unicode reserves for internal use. The last one represents an
-/// empty value.
-const STAND_INS: [char; 9] = [
-    '\u{fdd0}', '\u{fdd1}', '\u{fdd2}', '\u{fdd3}', '\u{fdd4}', '\u{fdd5}', '\u{fdd6}', '\u{fdd7}',
-    '\u{fdd8}',
-];
-const EMPTY: char = STAND_INS[8];
-
-static COMMANDS: LazyLock<Environment<'static>> = LazyLock::new(|| {
-    let mut environment = environment();
-    environment.set_formatter(|out, _, value| {
-        // An `if` without an `else` gives no word.
-        let text = if value.is_undefined() { String::new() } else { protect(&value.to_string()) };
-        Ok(out.write_str(&text)?)
-    });
-    environment
-});
-
-fn protect(value: &str) -> String {
-    let stand_in =
-        |one| SPECIAL.iter().position(|special| *special == one).map_or(one, |place| STAND_INS[place]);
-    if value.is_empty() { EMPTY.to_string() } else { value.chars().map(stand_in).collect() }
-}
-
-fn restore(word: &str) -> String {
-    let original = |one| match STAND_INS.iter().position(|stand_in| *stand_in == one) {
-        Some(place) => SPECIAL.get(place).copied(),
-        None => Some(one),
-    };
-    word.chars().filter_map(original).collect()
-}
+/// The memory that a word of a command takes in addition to its text. It counts against [`MAX_BYTES`].
+const WORD_BYTES: usize = size_of::<String>();
 
 /// Renders the templates of one testnet, and limits their total size and time.
 pub(crate) struct Templates<'a> {
@@ -63,6 +34,7 @@ pub(crate) struct Templates<'a> {
     /// The start of an error's location, while the templates of a group are being rendered.
     group: RefCell<Option<String>>,
     is_validating: bool,
+    worker: RefCell<Worker>,
 }
 
 impl<'a> Templates<'a> {
@@ -73,6 +45,7 @@ impl<'a> Templates<'a> {
             bytes_left: Cell::new(MAX_BYTES),
             group: RefCell::default(),
             is_validating: false,
+            worker: RefCell::default(),
         }
     }
 
@@ -91,20 +64,34 @@ impl<'a> Templates<'a> {
     }
 
     /// Returns whether a template gives the same result for every node.
-    pub fn is_common(template: &str) -> bool {
-        rewrite::variables_of_template(template).is_ok_and(|names| !names.contains("node"))
+    pub fn is_common(&self, field: &str, template: &str, scope: &Scope) -> Result<bool, ArtifactsError> {
+        Ok(!template.contains("node") || !self.run(field, &UsesNode(template.to_owned()), scope)?)
+    }
+
+    /// Evaluates an expression that is needed before any node runs, as tolerantly as a template.
+    pub fn value(&self, expression: &Expression, scope: &Scope) -> Result<Value, ArtifactsError> {
+        self.check_time(expression.field)?;
+        let dialect = if self.is_validating { Dialect::Strict } else { Dialect::Tolerant };
+        match expression.evaluate_with(&mut self.worker.borrow_mut(), dialect, scope, None) {
+            Outcome::Value(value, bytes) if !value.0.is_undefined() => {
+                self.spend(expression.field, bytes).map(|()| value.0)
+            }
+            Outcome::Value(..) | Outcome::Wants(_) => Err(expression.error("has no value".to_owned())),
+            Outcome::Failed(problem) => Err(expression.error(problem)),
+        }
     }
 
     /// Renders a template. `field` is the template's path below `spec`.
-    pub fn text(&self, field: &str, template: &str, scope: &Value) -> Result<String, ArtifactsError> {
-        self.render(&TEMPLATES, field, template, scope)
+    pub fn text(&self, field: &str, template: &str, scope: &Scope) -> Result<String, ArtifactsError> {
+        self.render(field, template, scope, false)
     }
 
     /// Renders a command, and splits it into a program and its arguments.
-    pub fn command(&self, field: &str, template: &str, scope: &Value) -> Result<Vec<String>, ArtifactsError> {
-        let line = self.render(&COMMANDS, field, template, scope)?;
+    pub fn command(&self, field: &str, template: &str, scope: &Scope) -> Result<Vec<String>, ArtifactsError> {
+        let line = self.render(field, template, scope, true)?;
+        self.spend(field, line.split_whitespace().count() * WORD_BYTES)?;
         let words = split_command(&line).map_err(|error| self.error_at(field, error.to_string()))?;
-        let words: Vec<String> = words.iter().map(|word| restore(word)).collect();
+        let words: Vec<String> = words.into_iter().map(|word| restore(&word)).collect();
         if words.first().is_none_or(String::is_empty) {
             return Err(self.error_at(field, "names no program"));
         }
@@ -119,62 +106,50 @@ impl<'a> Templates<'a> {
 
     fn render(
         &self,
-        language: &Environment<'static>,
         field: &str,
         template: &str,
-        scope: &Value,
+        scope: &Scope,
+        is_command: bool,
     ) -> Result<String, ArtifactsError> {
-        if !self.is_validating {
-            return self.render_bounded(language, field, template, scope);
-        }
-        let strict = rewrite::template(template).map_err(|error| self.failure(field, template, &error))?;
-        if let Some((problem, line)) = strict.wrong_call {
-            return Err(self.error_in_line(field, template, &problem, Some(line)));
-        }
-        let text = self.render_bounded(language, field, template, scope)?;
-        let checked = EXPRESSIONS
-            .template_from_str(&strict.source)
-            .and_then(|it| it.render_captured_to(scope.clone(), io::sink()).map(drop));
-        match checked {
-            // Ignore it if only the guarded form runs out of fuel, since the template itself stayed within
-            // the limit.
-            Err(error) if error.kind() != ErrorKind::OutOfFuel => Err(self.failure(field, template, &error)),
-            _ => Ok(text),
+        let max_bytes = self.bytes_left.get();
+        let job =
+            Render { template: template.to_owned(), is_command, is_strict: self.is_validating, max_bytes };
+        match self.run(field, &job, scope)? {
+            Ok(text) => self.spend(field, text.len()).map(|()| text),
+            Err(RenderError::TooLong) => Err(self.too_long(field)),
+            Err(RenderError::Mistake { problem, line }) => {
+                Err(self.error_in_line(field, template, &problem, line))
+            }
         }
     }
 
-    fn render_bounded(
-        &self,
-        language: &Environment<'static>,
-        field: &str,
-        template: &str,
-        scope: &Value,
-    ) -> Result<String, ArtifactsError> {
+    fn run<J: Job>(&self, field: &str, job: &J, scope: &Scope) -> Result<J::Output, ArtifactsError> {
+        self.check_time(field)?;
+        self.worker
+            .borrow_mut()
+            .run(job, scope, MAX_TIME)
+            .map_err(|error| self.error_at(field, error.to_string()))
+    }
+
+    fn check_time(&self, field: &str) -> Result<(), ArtifactsError> {
         // Validation renders each template twice, once with guards. It gets more time, so that it does not
         // refuse a testnet that would start in time.
         let max_time = if self.is_validating { 3 * MAX_TIME } else { MAX_TIME };
-        if self.began.elapsed() > max_time {
+        if self.began.elapsed() > max_time + self.worker.borrow().waited {
             return Err(
                 self.error_at(field, format!("the templates of all nodes take more than {max_time:?}"))
             );
         }
-        let mut out = Bounded { bytes: Vec::new(), left: self.bytes_left.get() };
-        let rendered = language
-            .template_from_str(template)
-            .and_then(|it| it.render_captured_to(scope.clone(), &mut out).map(drop));
-        self.bytes_left.set(out.left);
-        match rendered {
-            Ok(()) => Ok(String::from_utf8_lossy(&out.bytes).into_owned()),
-            Err(_) if out.left == 0 => Err(self.error_at(
-                field,
-                format!("the templates of all nodes produce more than {} MiB", MAX_BYTES >> 20),
-            )),
-            Err(error) => Err(self.failure(field, template, &error)),
-        }
+        Ok(())
     }
 
-    fn failure(&self, field: &str, template: &str, error: &minijinja::Error) -> ArtifactsError {
-        self.error_in_line(field, template, &explain(error), error.line())
+    fn spend(&self, field: &str, bytes: usize) -> Result<(), ArtifactsError> {
+        self.bytes_left.set(self.bytes_left.get().checked_sub(bytes).ok_or_else(|| self.too_long(field))?);
+        Ok(())
+    }
+
+    fn too_long(&self, field: &str) -> ArtifactsError {
+        self.error_at(field, format!("the templates of all nodes produce more than {} MiB", MAX_BYTES >> 20))
     }
 
     fn error_in_line(
@@ -191,23 +166,5 @@ impl<'a> Templates<'a> {
             Some(line) => self.error_at(field, format!("{problem}, in line {line} of the template")),
             None => self.error_at(field, problem),
         }
-    }
-}
-
-struct Bounded {
-    bytes: Vec<u8>,
-    left: usize,
-}
-
-impl io::Write for Bounded {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let taken = bytes.len().min(self.left);
-        self.left -= taken;
-        self.bytes.extend_from_slice(&bytes[..taken]);
-        Ok(taken)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

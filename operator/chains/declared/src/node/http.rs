@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt as _, Full};
 use hyper::{
     Method, Request, StatusCode, Uri, header,
     rt::{Read, ReadBufCursor, Write},
@@ -24,6 +24,8 @@ use hyper_util::{
 };
 use netsplit_chain_api::{Connector, Io};
 use tokio::time::timeout;
+
+use crate::memory::{Account, Exhausted};
 
 /// The time limit for opening a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
@@ -41,6 +43,7 @@ pub(super) enum HttpError {
     /// The path or a header does not form a valid request.
     Malformed(String),
     TooLarge,
+    Memory(Exhausted),
 }
 
 pub(super) struct Answer {
@@ -52,16 +55,17 @@ pub(super) struct Answer {
 pub(super) struct Http {
     client: Client<Connect, Full<Bytes>>,
     authorization: Option<String>,
+    memory: Account,
 }
 
 impl Http {
-    pub fn new(connector: Connector, authorization: Option<String>) -> Self {
+    pub fn new(connector: Connector, authorization: Option<String>, memory: Account) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_LIMIT)
             .pool_max_idle_per_host(IDLE_MOST)
             .build(Connect(connector));
-        Self { client, authorization }
+        Self { client, authorization, memory }
     }
 
     /// Sends a request. The body, if any, must be JSON.
@@ -81,11 +85,19 @@ impl Http {
         let answer =
             self.client.request(request).await.map_err(|error| HttpError::Unreachable(error.into()))?;
         let status = answer.status();
-        match Limited::new(answer.into_body(), MAX_ANSWER_BYTES).collect().await {
-            Ok(body) => Ok(Answer { status, body: body.to_bytes() }),
-            Err(error) if error.is::<LengthLimitError>() => Err(HttpError::TooLarge),
-            Err(error) => Err(HttpError::Unreachable(error)),
+        let mut frames = answer.into_body();
+        let mut body = Vec::new();
+        let mut memory = self.memory.reserve();
+        while let Some(frame) = frames.frame().await {
+            let frame = frame.map_err(|error| HttpError::Unreachable(error.into()))?;
+            let Some(data) = frame.data_ref() else { continue };
+            if body.len() + data.len() > MAX_ANSWER_BYTES {
+                return Err(HttpError::TooLarge);
+            }
+            memory.grow(data.len()).map_err(HttpError::Memory)?;
+            body.extend_from_slice(data);
         }
+        Ok(Answer { status, body: body.into() })
     }
 }
 

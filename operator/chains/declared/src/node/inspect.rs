@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use tokio::time::timeout;
 
 use super::{Failure, Node, READ_LIMIT, With, values};
-use crate::language::{Answers, Expression, Request};
+use crate::language::{Expression, Outcome, Request};
 
 const WANTED: &str = "a value: an empty or missing result does not count as agreement";
 
@@ -71,13 +71,10 @@ impl Inspector for Nodes {
         let expression = Expression::of_query(expression)?;
         expression.validate()?;
         let Some(node) = self.0.first() else { return Ok(()) };
-        // Without any answers, the evaluation stops at the first call.
-        let answers = Arc::new(Answers::default());
-        let ended = expression.evaluate(node.chain.variables.scope(Some(node.index), &[answers.variable()]));
-        match (answers.wanted(), &node.rpc) {
-            (Some(Request::Rpc { method, params }), Some(rpc)) => rpc.check(&method, &params),
-            (Some(_), _) => Ok(()),
-            (None, _) => ended.map(drop),
+        match (expression.begin(&node.chain.variables.scope(Some(node.index), &[])), &node.rpc) {
+            (Outcome::Wants(Request::Rpc { method, params }), Some(rpc)) => rpc.check(&method, &params),
+            (Outcome::Failed(why), _) => Err(why),
+            _ => Ok(()),
         }
     }
 

@@ -31,12 +31,15 @@ pub use self::inspect::Rpc;
 pub(crate) use self::{client::Client, inspect::Nodes};
 use crate::{
     Shared,
-    language::{Answers, Expression, Request},
+    language::{Expression, Outcome, Received, Request, size, worker::Data},
+    memory::{Exhausted, Reservation},
     variables::Variables,
 };
 
 /// The maximum number of calls in one expression.
 const MAX_CALLS: usize = 32;
+/// The number of copies of a request that exist while it is sent.
+const REQUEST_COPIES: usize = 3;
 /// The time limit for an expression that only reads. A slower node counts as unobserved, because its final
 /// blocks would be seen too late.
 const READ_LIMIT: Duration = Duration::from_secs(2);
@@ -79,14 +82,16 @@ fn shorten(text: &str) -> String {
 /// The value of an expression, and the calls that produced it.
 pub(crate) struct Evaluated {
     pub value: Value,
+    /// Each request, and the start of its answer.
     calls: Vec<(Request, Bytes)>,
+    memory: Reservation,
 }
 
 impl Evaluated {
     fn exchanges(&self) -> Vec<Exchange> {
         let exchange = |(request, answer): &(Request, Bytes)| Exchange {
             request: shorten(&request.to_string()),
-            answer: shorten(&String::from_utf8_lossy(&answer[..answer.len().min(4 * SHOWN + 4)])),
+            answer: shorten(&String::from_utf8_lossy(answer)),
         };
         self.calls.iter().map(exchange).collect()
     }
@@ -99,6 +104,12 @@ enum Failure {
     Refused(String),
     /// The expression cannot use the answers.
     Unusable(String),
+}
+
+impl From<Exhausted> for Failure {
+    fn from(error: Exhausted) -> Self {
+        Self::Unusable(error.to_string())
+    }
 }
 
 /// The inputs of an evaluation, in addition to the testnet's variables.
@@ -133,7 +144,7 @@ impl Node {
         let declaration = &chain.declaration;
         let name = &chain.plan.nodes[index].name;
         let authorization = declaration.auth.as_ref().map(|auth| format!("Basic {}", STANDARD.encode(auth)));
-        let at = |port| Http::new(network(name, port), authorization.clone());
+        let at = |port| Http::new(network(name, port), authorization.clone(), chain.memory.clone());
         let api = at(declaration.ports.api);
         let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
         Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default() }
@@ -160,7 +171,8 @@ impl Node {
         with: With<'_>,
         convert: fn(&Value) -> Result<T, &'static str>,
     ) -> Result<(T, Evaluated), ClientError> {
-        let mut evaluated = Evaluated { value: Value::UNDEFINED, calls: Vec::new() };
+        let mut evaluated =
+            Evaluated { value: Value::UNDEFINED, calls: Vec::new(), memory: self.chain.memory.reserve() };
         let ended = timeout(with.limit, self.evaluate(expression, with, &mut evaluated)).await;
         let late = |_| Err(Failure::Unreachable(format!("no answer within {:?}", with.limit).into()));
         let converted = ended.unwrap_or_else(late).and_then(|()| {
@@ -212,24 +224,34 @@ impl Node {
         with: With<'_>,
         evaluated: &mut Evaluated,
     ) -> Result<(), Failure> {
-        let answers = Arc::new(Answers::default());
-        let own = [with.own, &[answers.variable()]].concat();
-        let scope = with.variables.unwrap_or(&self.chain.variables).scope(Some(self.index), &own);
+        let scope = with.variables.unwrap_or(&self.chain.variables).scope(Some(self.index), with.own);
+        let mut received = Received::default();
         for _ in 0..=MAX_CALLS {
-            let result = expression.evaluate(scope.clone());
-            let Some(request) = answers.wanted() else {
-                evaluated.value = result.map_err(Failure::Unusable)?;
-                return Ok(());
+            received.bytes = evaluated.memory.bytes() + with.source.map_or(0, |source| source.memory.bytes());
+            let request = match self.chain.evaluator.evaluate(expression, &scope, &received).await {
+                Outcome::Wants(request) => request,
+                Outcome::Failed(why) => return Err(Failure::Unusable(why)),
+                Outcome::Value(value, bytes) => {
+                    evaluated.value = value.0;
+                    return Ok(evaluated.memory.grow(bytes)?);
+                }
             };
+            evaluated.memory.grow(REQUEST_COPIES * request.size())?;
             let answer = self.send_request(&request).await?;
-            evaluated.calls.push((request.clone(), answer.body.clone()));
+            let start = Bytes::copy_from_slice(&answer.body[..answer.body.len().min(4 * SHOWN + 4)]);
+            evaluated.calls.push((request.clone(), start));
+            if is_json(&answer.body) {
+                evaluated.memory.grow(size::when_parsed(&answer.body))?;
+            } else if !matches!(request, Request::Metric { .. }) {
+                evaluated.memory.grow(answer.body.len())?;
+            }
             let value = if answer.body.len() <= SMALL_ANSWER {
                 interpret(&request, &answer)
             } else {
                 let parsed = tokio::task::spawn_blocking(move || interpret(&request, &answer)).await;
                 parsed.map_err(|error| Failure::Unreachable(error.into()))?
             };
-            answers.add(value?);
+            received.answers.push(Data(value?));
         }
         Err(Failure::Unusable(format!("it makes more than {MAX_CALLS} calls")))
     }
@@ -263,6 +285,7 @@ impl Node {
             HttpError::Malformed(why) => {
                 Failure::Unusable(format!("`{request}` is not a valid request: {why}"))
             }
+            HttpError::Memory(error) => error.into(),
             HttpError::TooLarge => Failure::Unusable(format!(
                 "the answer to `{}` is larger than {} MiB",
                 shorten(&request.to_string()),
@@ -270,6 +293,10 @@ impl Node {
             )),
         })
     }
+}
+
+fn is_json(body: &[u8]) -> bool {
+    matches!(body.trim_ascii_start().first(), Some(b'[' | b'{'))
 }
 
 /// Converts an answer to the value that the expression receives. JSON is parsed, and anything else becomes a

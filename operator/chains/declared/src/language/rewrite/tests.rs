@@ -1,7 +1,7 @@
 //! Tests that rewriting preserves the meaning of expressions and templates.
 
 use super::*;
-use crate::language::{EXPRESSIONS, json};
+use crate::language::{EXPRESSIONS, Expression, json};
 
 fn scope() -> Value {
     json::parse(br#"{"a": 7, "b": 2, "s": "text", "l": [3, 1, 2], "m": {"k": {"n": [4, 5]}, "z": null}}"#)
@@ -28,6 +28,8 @@ fn an_expression_keeps_its_value() {
         let before = TEMPLATES.compile_expression(text).unwrap().eval(scope()).unwrap();
         let after = EXPRESSIONS.compile_expression(&rewritten.source).unwrap().eval(scope()).unwrap();
         assert_eq!(format!("{after:?}"), format!("{before:?}"), "{}", rewritten.source);
+        let expression = Expression::compile("height", text, &["a", "b", "s", "l", "m"]).unwrap();
+        assert_eq!(format!("{:?}", expression.evaluate(&scope()).unwrap()), format!("{before:?}"));
     }
 }
 
@@ -54,11 +56,10 @@ fn a_template_keeps_its_output() {
 
 #[test]
 fn what_is_sliced_counts_as_used() {
-    use crate::language::{Expression, templates::Templates};
-
+    let uses_node = |template| variables_of_template(template).unwrap().contains("node");
     assert!(Expression::of_query("get('/q').a[1:] | length == 1").is_ok());
     assert!(Expression::of_query("node.name[1:]").is_err());
     assert!(Expression::compile("block.id", "it.hash[2:]", &["it"]).is_ok());
-    assert!(!Templates::is_common("{{ node.name[2:] }}"));
-    assert!(Templates::is_common("{% for node in nodes[1:] %}{{ node.name[2:] }}{% endfor %}"));
+    assert!(uses_node("{{ node.name[2:] }}"));
+    assert!(!uses_node("{% for node in nodes[1:] %}{{ node.name[2:] }}{% endfor %}"));
 }

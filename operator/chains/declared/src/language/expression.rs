@@ -1,0 +1,141 @@
+//! Parses one expression, and checks the names that it uses.
+
+use std::collections::BTreeSet;
+
+use borsh::{BorshDeserialize, BorshSerialize};
+use minijinja::machinery;
+use netsplit_chain_api::ArtifactsError;
+use netsplit_spec::Declaration;
+
+use super::{
+    EXPRESSIONS, QUERY,
+    calls::CALLS,
+    did_you_mean,
+    evaluation::{Dialect, Inline, MAX_TIME},
+    explain, inline, rewrite,
+    worker::{Job, JobKind, Worker},
+};
+use crate::variables::{GLOBALS, Scope};
+
+/// The fields whose values a verdict compares, and the field that provides `it` to them.
+const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
+
+/// One field of a Chain that is an expression.
+pub(crate) struct Expression {
+    /// The field's path below `spec`, such as `block.id`.
+    pub field: &'static str,
+    pub text: String,
+    /// The location with which an error message about the expression begins.
+    place: String,
+    analysis: Analysis,
+    pub(super) inline: Option<Inline>,
+}
+
+/// The job that parses the text of an expression.
+#[derive(BorshSerialize, BorshDeserialize)]
+pub(super) struct Analyse(String);
+
+#[derive(BorshSerialize, BorshDeserialize)]
+pub(super) struct Analysis {
+    /// See [`rewrite::Rewritten`].
+    names: BTreeSet<String>,
+    sliced_names: BTreeSet<String>,
+    /// A mistake that validation reports, but that does not stop a stored testnet from starting.
+    mistake: Option<String>,
+}
+
+impl Analysis {
+    fn uses(&self, name: &str) -> bool {
+        self.names.contains(name) || self.sliced_names.contains(name)
+    }
+
+    fn has_call(&self) -> bool {
+        CALLS.iter().any(|call| self.uses(call))
+    }
+}
+
+impl Job for Analyse {
+    const KIND: JobKind = JobKind::Analyse;
+    type Output = Result<Analysis, String>;
+
+    /// This does not compile the expression, because the compiler would evaluate its constant parts.
+    fn run(&self, _: Scope) -> Self::Output {
+        let strict = rewrite::expression(&self.0).map_err(|error| explain(&error))?;
+        machinery::parse_expr(&strict.source).map_err(|error| explain(&error))?;
+        let mistake = strict.wrong_call.map(|(problem, _)| problem);
+        Ok(Analysis { names: strict.names, sliced_names: strict.sliced_names, mistake })
+    }
+}
+
+impl Expression {
+    /// Compiles a field of a Chain. `own` lists the variables that it may use in addition to `node` and the
+    /// testnet's variables.
+    pub(super) fn new(
+        chain: &Declaration,
+        field: &'static str,
+        text: &str,
+        own: &[&str],
+    ) -> Result<Self, ArtifactsError> {
+        let place = chain.place_of(field);
+        let compiled = Self::compile(field, text, own);
+        let compiled =
+            compiled.map_err(|problem| ArtifactsError::Declared { place: place.clone(), problem })?;
+        Ok(Self { place, ..compiled })
+    }
+
+    /// Compiles an experiment's `query`. The error is a message for the user.
+    pub fn of_query(text: &str) -> Result<Self, String> {
+        let expression = Self::compile(QUERY, text, &[])?;
+        if !expression.analysis.has_call() {
+            return Err(format!("does not query a node: use one of the calls {}", CALLS.join(", ")));
+        }
+        Ok(expression)
+    }
+
+    pub(super) fn compile(field: &'static str, text: &str, own: &[&str]) -> Result<Self, String> {
+        let text = text.trim();
+        if text.starts_with("{{") {
+            return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
+        }
+        let job = Analyse(text.to_owned());
+        let mut analysis = if text.len() <= inline::MAX_TEXT {
+            job.run(Scope::default())?
+        } else {
+            Worker::default().run(&job, &Scope::default(), MAX_TIME).map_err(|error| error.to_string())??
+        };
+        check_names(&analysis.names, own)?;
+        analysis.mistake = analysis.mistake.or_else(|| check_names(&analysis.sliced_names, own).err());
+        if COMPARED.contains(&field) && !analysis.uses("it") && !analysis.has_call() {
+            return Err("uses neither `it` nor a call, so all nodes would seem to agree".to_owned());
+        }
+        Ok(Self { field, text: job.0, place: String::new(), analysis, inline: Inline::of(text) })
+    }
+
+    /// Checks for an unknown filter, test, function or argument. The error is a message for the user.
+    pub fn validate(&self) -> Result<(), String> {
+        self.analysis.mistake.clone().map_or(Ok(()), Err)
+    }
+
+    pub(super) fn dialect(&self) -> Dialect {
+        if self.field == QUERY { Dialect::Query } else { Dialect::Strict }
+    }
+
+    pub(super) fn error(&self, problem: String) -> ArtifactsError {
+        ArtifactsError::Declared { place: self.place.clone(), problem }
+    }
+
+    /// Returns the location of the expression, such as `chain.yaml:12: Chain/mine: spec.height`.
+    pub fn place(&self) -> &str {
+        &self.place
+    }
+}
+
+fn check_names(names: &BTreeSet<String>, own: &[&str]) -> Result<(), String> {
+    let known: Vec<&str> = own.iter().copied().chain(["node"]).chain(GLOBALS).collect();
+    let is_known = |name: &str| known.contains(&name) || EXPRESSIONS.globals().any(|(one, _)| one == name);
+    let Some(unknown) = names.iter().find(|name| !is_known(name)) else { return Ok(()) };
+    let hint = did_you_mean(unknown, known.iter().copied().chain(CALLS)).unwrap_or_else(|| {
+        format!(": the variables are {}, and the calls are {}", known.join(", "), CALLS.join(", "))
+    });
+    Err(format!("`{unknown}` is not known here{hint}"))
+}
