@@ -205,6 +205,12 @@ impl Node {
     ) -> ClientError {
         let node = self.name().to_owned();
         let call = expression.field;
+        // Some REST APIs refuse a transaction with status 200, so that `send` merely finds no id.
+        if let (Failure::Unusable(_), "send") = (&failure, call)
+            && let Some(message) = own.calls.last().and_then(|(request, body)| refusal_in(request, body))
+        {
+            return ClientError::Refused { node, call, message };
+        }
         match failure {
             Failure::Unreachable(source) => ClientError::Unreachable { node, call, source },
             Failure::Refused(message) => ClientError::Refused { node, call, message },
@@ -295,6 +301,16 @@ impl Node {
     }
 }
 
+/// Describes the field `error` of an answer, unless it is missing or empty.
+fn refusal_in(request: &Request, body: &[u8]) -> Option<String> {
+    let error = crate::language::json::parse(body).ok()?.get_attr("error").ok().filter(Value::is_true)?;
+    Some(format!(
+        "`{}` was answered with the error {}",
+        shorten(&request.to_string()),
+        shorten(&error.to_string())
+    ))
+}
+
 fn is_json(body: &[u8]) -> bool {
     matches!(body.trim_ascii_start().first(), Some(b'[' | b'{'))
 }
@@ -362,5 +378,19 @@ impl Sender for Node {
             return Err(error);
         }
         Ok(id)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_error_that_is_not_empty_is_a_refusal() {
+        let of = |body: &str| refusal_in(&Request::Get { path: "/send".to_owned() }, body.as_bytes());
+        assert_eq!(of(r#"{"error": "full"}"#).unwrap(), "`GET /send` was answered with the error full");
+        for body in [r#"{"error": null}"#, r#"{"error": ""}"#, r#"{"error": 0}"#, "{}", "error"] {
+            assert_eq!(of(body), None, "{body}");
+        }
     }
 }
