@@ -149,7 +149,8 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         if is_missed_with(avoided + hung + window.unusable + undated + window.doubtful) {
             let why = format!(
                 "{detail}; but the chain may have caused {} of these refusals, because they began after the \
-                 baseline or came from only some nodes: check whether a node has lost its state",
+                 baseline, came from only some nodes or came without a break: check whether a node has \
+                 lost its state",
                 window.doubtful
             );
             return Some(Ruling::invalid(Reason::LoadNotSent, why));

@@ -120,6 +120,8 @@ pub const AFTER_REFUSAL_GRACE_MS: u64 = 2_000;
 /// The factor by which the number of refusals that the load causes may differ by chance, between two nodes or
 /// between the baseline and the rest of a run.
 pub const OWN_REFUSALS_SPREAD: u64 = 2;
+/// The largest number of consecutive refusals by one node that the load may have caused.
+pub const OWN_REFUSALS_IN_A_ROW: u64 = 7;
 /// How long the measurement of `latency` waits for a node to answer again after a fault.
 pub const RESTART_AWAITED_MS: u64 = 60_000;
 

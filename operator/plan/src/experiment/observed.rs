@@ -397,6 +397,9 @@ pub struct SendErrors {
     /// The number of refusals whose error says that the load caused them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub blamed_on_load: u64,
+    /// The largest number of such refusals between which the node accepted no transfer.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub blamed_in_a_row: u64,
 }
 
 /// The observed state of a fault.

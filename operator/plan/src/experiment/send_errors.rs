@@ -6,7 +6,10 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    limits::{AFTER_REFUSAL_GRACE_MS, OWN_REFUSALS_SPREAD, REFUSAL_GRACE_MS, RESTART_AWAITED_MS},
+    limits::{
+        AFTER_REFUSAL_GRACE_MS, OWN_REFUSALS_IN_A_ROW, OWN_REFUSALS_SPREAD, REFUSAL_GRACE_MS,
+        RESTART_AWAITED_MS,
+    },
     nodes::Nodes,
     observed::{LoadObserved, SendErrors},
 };
@@ -132,8 +135,13 @@ impl SendErrorsSeen {
     ///
     /// A node that has lost its state also reports a wrong nonce or missing funds. The load treats all nodes
     /// alike and does not change during a run, so its own mistakes appear at every node, and already in the
-    /// baseline. `first` and `last` are the observations at the end of the baseline and of the run.
+    /// baseline. They also leave transfers that the node accepts in between.
+    ///
+    /// `first` and `last` are the observations at the end of the baseline and of the run.
     pub fn doubtful(&self, first: &LoadObserved, last: &LoadObserved) -> u64 {
+        if last.send_errors.values().any(|errors| errors.blamed_in_a_row > OWN_REFUSALS_IN_A_ROW) {
+            return self.unexplained.blamed_on_load;
+        }
         let usual = OWN_REFUSALS_SPREAD * self.fewest_blamed_on_load;
         let at_some_nodes =
             self.blamed_on_load.values().map(|count| count.saturating_sub(usual)).sum::<u64>();

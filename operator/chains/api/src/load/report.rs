@@ -306,6 +306,12 @@ impl Counters {
         }
     }
 
+    /// Records that a node has blamed the load for this many refusals since it last accepted a transaction.
+    pub fn count_blamed_in_a_row(&mut self, node: &str, count: u64) {
+        let longest = &mut self.send_errors.entry(node.to_owned()).or_default().blamed_in_a_row;
+        *longest = count.max(*longest);
+    }
+
     /// Counts transactions for which the node returned neither an id nor an error, for example because it
     /// closed the connection.
     pub fn count_without_id(&mut self, node: &str, count: u64) {

@@ -61,6 +61,7 @@ impl SenderLane {
         let mut calls = FuturesUnordered::new();
         let mut backoff: Option<Backoff> = None;
         let mut hang = Hang::default();
+        let mut blamed_in_a_row = 0;
         gate.set_ready();
         loop {
             let retry_at = backoff.as_ref().map(|backoff| backoff.until);
@@ -99,12 +100,19 @@ impl SenderLane {
                 Some((call, sent, answer)) = calls.next() => match answer {
                     Ok(id) => {
                         hang.end(sent, true);
+                        blamed_in_a_row = 0;
                         tracker.sent(call, id);
                     }
                     Err(error) => {
                         let is_unanswered = matches!(error, ClientError::Unreachable { .. });
                         hang.end(sent, !is_unanswered);
                         tracker.call_failed(call, |counters| give_up(counters, &error, sent.elapsed()));
+                        if let ClientError::Refused { node, message, .. } = &error
+                            && RefusalKind::of_message(message).is_caused_by_load()
+                        {
+                            blamed_in_a_row += 1;
+                            tracker.count(|counters| counters.count_blamed_in_a_row(node, blamed_in_a_row));
+                        }
                         if let ClientError::Unreachable { node, .. } = error && backoff.is_none() {
                             backoff = Some(Backoff { until: Instant::now() + BACKOFF, node });
                         }
@@ -160,6 +168,7 @@ mod tests {
     enum Broken {
         Hangs,
         Drops,
+        HasNoFunds,
     }
 
     #[async_trait]
@@ -168,6 +177,11 @@ mod tests {
             match self {
                 Self::Hangs => std::future::pending().await,
                 Self::Drops => Err(ClientError::unreachable("n-0", "send", "connection closed")),
+                Self::HasNoFunds => Err(ClientError::Refused {
+                    node: "n-0".to_owned(),
+                    call: "send",
+                    message: "insufficient funds".to_owned(),
+                }),
             }
         }
     }
@@ -206,6 +220,11 @@ mod tests {
         assert_eq!((report.send_errors["n-0"].unusable, report.transactions.pending), (20, 0));
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn consecutive_refusals_that_blame_the_load_are_counted() {
+        assert_eq!(offer_twenty(Broken::HasNoFunds).await.send_errors["n-0"].blamed_in_a_row, 20);
+    }
+
     #[test]
     fn only_a_refusal_that_the_load_did_not_cause_counts_against_its_node() {
         let refused = |request: &str, answer: &str| ClientError::Refused {
@@ -225,7 +244,10 @@ mod tests {
             give_up(&mut counters, &error, Duration::ZERO);
         }
         let report = counters.report(6, Duration::ZERO, false);
-        assert_eq!(report.send_errors["n-0"], SendErrors { refused: 2, unusable: 2, blamed_on_load: 2 });
+        assert_eq!(
+            report.send_errors["n-0"],
+            SendErrors { refused: 2, unusable: 2, blamed_on_load: 2, ..SendErrors::default() }
+        );
         assert_eq!(report.not_sent(), 4);
         assert!(report.most_frequent_error.is_some_and(|error| error.ends_with("mempool is full")));
         let counts = counters.transactions(6, 0);

@@ -69,8 +69,11 @@ fn a_port_that_opens_late_does_not_hide_the_refusals_that_follow() {
     let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
     let world = loaded(|now, _, load| {
         let count = |from_ms: u64, to_ms: u64| (now.clamp(from_ms, to_ms) - from_ms) / 100;
-        let errors =
-            SendErrors { unusable: count(5_000, 10_000), refused: count(10_000, 60_000), blamed_on_load: 0 };
+        let errors = SendErrors {
+            unusable: count(5_000, 10_000),
+            refused: count(10_000, 60_000),
+            ..SendErrors::default()
+        };
         load.send_errors.insert("full-0".to_owned(), errors);
     });
     assert!(said_with(world, &valid, 0).starts_with("Failed LatencyTooHigh"));
@@ -105,6 +108,18 @@ fn the_load_is_not_blamed_for_refusals_that_are_new_or_come_from_one_node() {
         let ruling = said(world, LATENCY);
         assert!(ruling.starts_with("Invalid LoadNotSent") && ruling.contains("lost its state"), "{ruling}");
     }
+}
+
+#[test]
+fn the_usual_refusals_of_the_load_do_not_hide_a_node_that_refuses_everything() {
+    let with = |blamed_in_a_row| {
+        let world = loaded(move |now, _, load| {
+            let errors = SendErrors { blamed_on_load: now / 500, blamed_in_a_row, ..SendErrors::default() };
+            load.send_errors = ALL_NODES.map(|node| (node.to_owned(), errors)).into();
+        });
+        said(world, LATENCY)
+    };
+    assert!(with(2).starts_with("Passed") && with(10).starts_with("Invalid"), "{}", with(10));
 }
 
 #[test]
