@@ -263,7 +263,9 @@ impl Launcher<'_> {
         if self.has_untraced_child(index) {
             self.members[index].evidence.note_lost_status();
         }
-        self.record_postponed(index)
+        self.record_postponed(index)?;
+        self.members[index].finish_line();
+        Ok(())
     }
 
     /// Returns whether a member has an untraced child whose status is still missing.
@@ -416,6 +418,9 @@ impl Launcher<'_> {
 
     fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
         self.members[member].evidence.complete(pid, &mut exit);
+        if exit.child_of.is_none() {
+            self.members[member].finish_line();
+        }
         let Exit { process, status, .. } = &exit;
         // Without sidecars there is no notice, so that the log ends with the node's own last lines.
         match exit.cause {

@@ -50,6 +50,8 @@ pub(crate) struct Member {
     redirection: Option<RedirectionCheck>,
     /// When output was last received.
     pub wrote_at: Instant,
+    /// Whether that output has ended without a line feed.
+    is_within_line: bool,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
     pub pid: Option<Pid>,
     last_pid: Option<Pid>,
@@ -86,6 +88,7 @@ impl Member {
             evidence: ShutdownEvidence::default(),
             redirection: None,
             wrote_at: Instant::now(),
+            is_within_line: false,
             pid: None,
             last_pid: None,
             status: None,
@@ -140,12 +143,21 @@ impl Member {
             relayed += bytes.len();
             self.tail.push(bytes);
             self.wrote_at = Instant::now();
+            self.is_within_line = !bytes.ends_with(b"\n");
             write_to_log(bytes);
             if let Some(notice) = self.redirection.as_mut().and_then(|check| check.repeat_after(bytes)) {
                 write_to_log(notice.as_bytes());
             }
         }
         Ok(())
+    }
+
+    /// Ends the last line of a process that has exited. If the next process continued that line, a pattern
+    /// with `^` or `$` would match neither part.
+    pub fn finish_line(&mut self) {
+        if std::mem::take(&mut self.is_within_line) {
+            write_to_log(b"\n");
+        }
     }
 
     /// Applies the suspension that a fault requests for this process, or ends the current one.

@@ -164,6 +164,10 @@ impl Follower<'_> {
                 .map_err(|error| unread(&error))?
                 == 0
             {
+                // Otherwise the first line of the next container would continue this one.
+                if !begins_line && known.is_none() {
+                    self.sink.text(b"\n");
+                }
                 return Ok(());
             }
             *heard = Instant::now();
