@@ -25,6 +25,7 @@ fn convert(exit: &Exit) -> ProcessExit {
         },
         crashed: exit.is_crash(),
         may_have_crashed: exit.may_be_crash(),
+        out_of_memory_bytes: exit.out_of_memory_bytes,
         panic: exit.panic.clone(),
         lines: exit.lines.clone(),
     }

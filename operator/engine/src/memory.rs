@@ -43,7 +43,10 @@ impl Collector for PeakMemory {
         let Some(peaks) = &self.0 else { return };
         let peaks = peaks.borrow();
         for node in &mut outcome.nodes {
-            node.peak_memory_bytes = peaks.get(&node.name).copied();
+            // A process that runs out of memory often grows too quickly for the samples.
+            let exits = outcome.exits.iter().filter(|event| event.node == node.name);
+            let at_exits = exits.filter_map(|event| event.exit.out_of_memory_bytes);
+            node.peak_memory_bytes = at_exits.chain(peaks.get(&node.name).copied()).max();
         }
     }
 }

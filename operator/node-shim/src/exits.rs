@@ -79,6 +79,8 @@ pub struct Exit {
     /// Whether evidence of a crash may be missing, because a panic message was altered or lost on its way, or
     /// an exit status was lost.
     pub may_hide_panic: bool,
+    /// The peak resident memory in bytes, if the kernel seems to have killed the process for lack of memory.
+    pub out_of_memory_bytes: Option<u64>,
 }
 
 impl Exit {
@@ -87,7 +89,17 @@ impl Exit {
         let Summary { lines, panic, has_suspect } = output.summary();
         let may_hide_panic = has_suspect && is_panic_code(status);
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-        Self { id, process: process.to_owned(), child_of: None, status, cause, lines, panic, may_hide_panic }
+        Self {
+            id,
+            process: process.to_owned(),
+            child_of: None,
+            status,
+            cause,
+            lines,
+            panic,
+            may_hide_panic,
+            out_of_memory_bytes: None,
+        }
     }
 
     /// Returns whether the process crashed. An exit code such as 1 or 2 is not enough for that, because
@@ -101,7 +113,14 @@ impl Exit {
     pub fn may_be_crash(&self) -> bool {
         // An early SIGKILL hides whether the process would have survived its panic.
         let is_cut_short = self.panic.is_some() && self.is_unclean();
-        (self.may_hide_panic || is_cut_short) && !self.is_crash()
+        let has_run_out = self.out_of_memory_bytes.is_some() && self.cause != Cause::ByItself;
+        (self.may_hide_panic || is_cut_short || has_run_out) && !self.is_crash()
+    }
+
+    /// Returns whether the process, or the child of a script, got a SIGKILL that netsplit did not send.
+    pub(crate) fn is_killed_by_others(&self) -> bool {
+        let is_killed = self.status.signal() == Some(SIGKILL) || self.status.code() == Some(128 + SIGKILL);
+        is_killed && !matches!(self.cause, Cause::Killed | Cause::GraceExpired)
     }
 
     pub(crate) fn has_panic_code(&self) -> bool {
@@ -191,7 +210,9 @@ pub fn account_for_launcher(folder: &Path) -> io::Result<()> {
 fn encode(exits: &[Exit]) -> String {
     let mut all = Vec::new();
     let mut record = |word: &str, text: &str| records::push(&mut all, word, text.as_bytes());
-    for Exit { id, process, child_of, status, cause, lines, panic, may_hide_panic } in exits {
+    for Exit { id, process, child_of, status, cause, lines, panic, may_hide_panic, out_of_memory_bytes } in
+        exits
+    {
         record("exit", &format!("{id} {} {} {process}", status.into_raw(), cause.word()));
         if let Some(parent) = child_of {
             record("child-of", parent);
@@ -201,6 +222,9 @@ fn encode(exits: &[Exit]) -> String {
         }
         if *may_hide_panic {
             record("may-hide-panic", "");
+        }
+        if let Some(bytes) = out_of_memory_bytes {
+            record("out-of-memory", &bytes.to_string());
         }
         for line in lines {
             record("line", line);
@@ -225,6 +249,7 @@ pub fn decode(text: &str) -> Option<Vec<Exit>> {
             "child-of" => exits.last_mut()?.child_of = Some(text.to_owned()),
             "panic" => exits.last_mut()?.panic = Some(text.to_owned()),
             "may-hide-panic" => exits.last_mut()?.may_hide_panic = true,
+            "out-of-memory" => exits.last_mut()?.out_of_memory_bytes = Some(text.parse().ok()?),
             "line" => exits.last_mut()?.lines.push(text.to_owned()),
             // A later release may record more.
             _ => {}
@@ -245,6 +270,7 @@ fn decode_head(text: &str) -> Option<Exit> {
         lines: Vec::new(),
         panic: None,
         may_hide_panic: false,
+        out_of_memory_bytes: None,
     })
 }
 
@@ -297,6 +323,15 @@ mod tests {
             Exit::new("node", ExitStatus::from_raw(SIGKILL), Cause::Killed, &tail).may_be_crash()
         };
         assert_eq!(["panic: closed channel\n", "bye\n"].map(may_be_crash), [true, false]);
+    }
+
+    #[test]
+    fn a_process_that_runs_out_of_memory_in_its_shutdown_may_have_crashed() {
+        let killed = in_shutdown(ExitStatus::from_raw(SIGKILL), "bye\n");
+        assert!(killed.is_killed_by_others() && !killed.may_be_crash());
+        assert!(!Exit { cause: Cause::GraceExpired, ..killed.clone() }.is_killed_by_others());
+        let read = decode(&encode(&[Exit { out_of_memory_bytes: Some(7), ..killed }])).unwrap();
+        assert!(read[0].may_be_crash() && read[0].out_of_memory_bytes == Some(7));
     }
 
     #[test]

@@ -9,7 +9,10 @@ use std::{
 use nix::{
     errno::Errno,
     poll::{PollFd, PollTimeout, poll},
-    sys::signal::Signal,
+    sys::{
+        resource::{UsageWho, getrusage},
+        signal::Signal,
+    },
     unistd::Pid,
 };
 
@@ -47,6 +50,17 @@ pub fn resident_bytes(pid: Pid) -> Option<u64> {
     let status = read_lossy(format!("/proc/{pid}/status"))?;
     let value = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// Returns how many processes the kernel has killed for lack of memory, on the whole machine. Unlike the
+/// counter of a control group, this one can be read in every container.
+pub(crate) fn out_of_memory_kills() -> Option<u64> {
+    read_lossy("/proc/vmstat")?.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+}
+
+/// Returns the highest resident memory of any descendant that has been reaped, in bytes.
+pub(crate) fn peak_bytes_of_children() -> Option<u64> {
+    Some(u64::try_from(getrusage(UsageWho::RUSAGE_CHILDREN).ok()?.max_rss()).ok()? << 10)
 }
 
 /// Waits until a descriptor is ready, a signal interrupts the wait, or the deadline has passed. Returns

@@ -85,6 +85,8 @@ struct Launcher<'a> {
     signals: SignalFd,
     journal: Journal,
     phase: Phase,
+    /// [`kernel::out_of_memory_kills`] at the start, and then at the request to shut down.
+    earlier_kills: Option<u64>,
     /// Whether the grace period of the member that is being stopped has expired.
     is_overdue: bool,
     /// Whether the launcher had no descendant when it last reaped. This saves a scan of all processes.
@@ -118,6 +120,7 @@ pub(crate) fn run(
         signals,
         journal: Journal::new(folder),
         phase: Phase::Running,
+        earlier_kills: kernel::out_of_memory_kills(),
         is_overdue: false,
         has_no_children: false,
         is_tailed: tails::take_marker(),
@@ -342,7 +345,10 @@ impl Launcher<'_> {
         {
             match Signal::try_from(info.ssi_signo.cast_signed()) {
                 Ok(KILL_REQUEST) => self.enter(Phase::Killing),
-                Ok(Signal::SIGTERM | Signal::SIGINT) => self.enter(Phase::ShuttingDown),
+                Ok(Signal::SIGTERM | Signal::SIGINT) if self.phase == Phase::Running => {
+                    self.earlier_kills = kernel::out_of_memory_kills();
+                    self.enter(Phase::ShuttingDown);
+                }
                 _ => {}
             }
         }
@@ -418,6 +424,9 @@ impl Launcher<'_> {
 
     fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
         self.members[member].evidence.complete(pid, &mut exit);
+        if exit.is_killed_by_others() && kernel::out_of_memory_kills() > self.earlier_kills {
+            exit.out_of_memory_bytes = kernel::peak_bytes_of_children();
+        }
         if exit.child_of.is_none() {
             self.members[member].finish_line();
         }

@@ -209,6 +209,7 @@ fn observe_exit(id: u64, Exit { process, ending }: Exit) -> ExitObserved {
         cause: ExitCause::Shutdown,
         crashed: ending.is_crash(),
         may_have_crashed: false,
+        out_of_memory_bytes: None,
         panic: ending.panic_message(),
         lines: Vec::new(),
     };

@@ -156,6 +156,9 @@ impl State {
                 "it is not known how the process that logged this would have ended: {message}. Let no fault or script kill the \
                  node during its shutdown, and start it with `exec` if `ptrace` is forbidden"
             ),
+            None if event.exit.out_of_memory_bytes.is_some() => "the kernel has killed a process for lack of memory at that time: \
+                                                 give the node or its machine more memory"
+                .to_owned(),
             None => "its output does not show whether it has panicked. Lines may have been changed, lost or repeated, \
                      there were too many to search, a fault or a script killed it, or `ptrace` was refused: let the \
                      node write its output directly \
@@ -168,7 +171,14 @@ impl State {
             event.exit.name(),
             event.exit.status
         );
-        Some(Problem::new(Reason::LogNotWhole, text))
+        Some(Problem::new(
+            if event.exit.out_of_memory_bytes.is_some() {
+                Reason::HostOutOfMemory
+            } else {
+                Reason::LogNotWhole
+            },
+            text,
+        ))
     }
 
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {

@@ -33,6 +33,9 @@ pub struct ProcessExit {
     /// changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_have_crashed: bool,
+    /// The peak resident memory, if the kernel seems to have killed the process for lack of memory.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub out_of_memory_bytes: Option<u64>,
     /// The first panic message of the shutdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
@@ -175,6 +178,7 @@ mod tests {
             cause: ExitCause::Shutdown,
             crashed,
             may_have_crashed: false,
+            out_of_memory_bytes: None,
             panic: None,
             lines: Vec::new(),
         }

@@ -46,6 +46,7 @@ pub fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
         cause,
         crashed,
         may_have_crashed: false,
+        out_of_memory_bytes: None,
         panic: crashed.then(|| "panic: closed channel".to_owned()),
         lines: vec!["first".to_owned(), "last".to_owned()],
     }

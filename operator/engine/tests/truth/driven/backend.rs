@@ -137,6 +137,7 @@ fn report_exit(id: u64, Exit { process, ending }: Exit) -> netsplit_backend::Exi
         lines: Vec::new(),
         panic: ending.panic_message(),
         may_hide_panic: false,
+        out_of_memory_bytes: None,
     }
 }
 
