@@ -86,7 +86,8 @@ impl Declared {
         let templates = Templates::new(&declaration);
         let expected = |node: &PlannedNode| {
             let Some(expression) = &expressions.expected_identity else { return Ok(None) };
-            Ok(Some(templates.value(expression, &variables.scope(Some(node.index), &[]))?.to_string()))
+            let value = templates.value(expression, &variables.scope(Some(node.index), &[]))?;
+            Ok(Some(node::abbreviate(value.to_string())))
         };
         let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
         let names = Mutex::default();

@@ -84,7 +84,7 @@ impl Node {
         }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
-            seen.state_root = Some(self.read(state, with, values::text).await?.0.into());
+            seen.state_root = Some(self.read(state, with, values::label).await?.0.into());
         }
         let parent = match expressions.parent.as_ref().filter(|_| height > 1) {
             Some(parent) => Some(self.read(parent, with, values::id).await?.0),

@@ -141,13 +141,13 @@ impl Inner {
         let node = &self.node;
         let mut info = NodeInfo::default();
         if let Some(identity) = &node.chain.expressions.identity {
-            info.identity = node.read(identity, With::default(), values::text).await?.0;
+            info.identity = node.read(identity, With::default(), values::label).await?.0;
             let mut names = node.chain.names.lock();
             names.retain(|_, name| name != node.name());
             names.insert(info.identity.clone(), node.name().to_owned());
         }
         if let Some(version) = &node.chain.expressions.version {
-            info.version = node.read(version, With::default(), values::text).await?.0;
+            info.version = node.read(version, With::default(), values::label).await?.0;
         }
         *self.cached_info.lock() = Some(info.clone());
         Ok(info)

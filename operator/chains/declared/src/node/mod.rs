@@ -28,7 +28,7 @@ use tokio::time::timeout;
 
 use self::http::{Answer, Http, HttpError, MAX_ANSWER_BYTES};
 pub use self::inspect::Rpc;
-pub(crate) use self::{client::Client, inspect::Nodes};
+pub(crate) use self::{client::Client, inspect::Nodes, values::abbreviate};
 use crate::{
     Shared,
     language::{Expression, Outcome, Received, Request, size, worker::Data},

@@ -8,6 +8,25 @@ use netsplit_chain_api::Id;
 
 use super::shorten;
 
+/// The length above which a [`label`] is abbreviated.
+const MAX_LABEL_BYTES: usize = 256;
+const MAX_PEERS: usize = 10_000;
+
+/// Returns a text that can be kept for as long as the testnet runs. A long one is replaced by its start and
+/// its hash, so two results are still equal only if their texts are.
+pub(crate) fn abbreviate(text: String) -> String {
+    if text.len() <= MAX_LABEL_BYTES {
+        text
+    } else {
+        format!("{text:.40}...{}", blake3::hash(text.as_bytes()))
+    }
+}
+
+/// Converts a value that is kept and compared, such as a version or a state root.
+pub(super) fn label(value: &Value) -> Result<String, &'static str> {
+    text(value).map(abbreviate)
+}
+
 /// Formats a value for a message.
 pub(super) fn shown(value: &Value) -> String {
     match value.kind() {
@@ -61,6 +80,22 @@ pub(super) fn ids(value: &Value) -> Result<Vec<Id>, &'static str> {
 /// Converts a list of peer names. It skips empty names, which belong to peers that have not introduced
 /// themselves yet.
 pub(super) fn peers(value: &Value) -> Result<Vec<String>, &'static str> {
-    let names = list(value, |one| if one.as_str() == Some("") { Ok(None) } else { text(one).map(Some) });
-    Ok(names.ok_or("a list of names")?.into_iter().flatten().collect())
+    let names = list(value, |one| if one.as_str() == Some("") { Ok(None) } else { label(one).map(Some) });
+    let names = names.ok_or("a list of names")?;
+    if names.len() > MAX_PEERS {
+        return Err("a list of at most 10,000 names");
+    }
+    Ok(names.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_labels_become_short_and_stay_different() {
+        let [one, other] = ["a", "b"].map(|end| label(&("é".repeat(9_000) + end).into()).unwrap());
+        assert!(one != other && one.len() <= MAX_LABEL_BYTES);
+        assert!(peers(&vec![Value::from("a"); MAX_PEERS + 1].into()).is_err());
+    }
 }
