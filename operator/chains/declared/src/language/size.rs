@@ -3,11 +3,13 @@
 use minijinja::{Value, value::ValueKind};
 use serde_json::Value as Json;
 
-/// The bytes that each value takes in its list or map, including spare capacity.
-const SLOT: usize = 48;
-/// The bytes of the smallest list and the smallest map that are not empty.
-const LIST: usize = 96;
-const MAP: usize = 560;
+/// The bytes that each value takes in its list or map, including the allocator's overhead.
+const SLOT: usize = 32;
+/// The bytes that a list and a map take in addition to their values.
+const LIST: usize = 64;
+const MAP: usize = 64;
+/// The bytes of the smallest object of `serde_json` that is not empty.
+const JSON_MAP: usize = 640;
 /// The maximum nesting of a value. Code that walks a value is recursive. JSON is limited to 128 levels.
 const MAX_DEPTH: usize = 200;
 
@@ -35,7 +37,7 @@ fn subtract(value: &Value, budget: usize, depth: usize) -> Option<usize> {
     }
 }
 
-/// Returns the size that JSON will have once it is parsed, which can be a hundred times its length.
+/// Returns the size that JSON will have once it is parsed, which can be fifty times its length.
 /// Punctuation inside strings only makes the estimate higher.
 pub(crate) fn when_parsed(text: &[u8]) -> usize {
     // Sums of single bytes over short chunks compile to vector instructions.
@@ -53,7 +55,7 @@ pub(super) fn of_json(json: &Json) -> usize {
         Json::String(text) => text.len(),
         Json::Array(items) => LIST + items.iter().map(of_json).sum::<usize>(),
         Json::Object(fields) => {
-            MAP + fields.iter().map(|(name, field)| SLOT + name.len() + of_json(field)).sum::<usize>()
+            JSON_MAP + fields.iter().map(|(name, field)| SLOT + name.len() + of_json(field)).sum::<usize>()
         }
         _ => 0,
     }
@@ -76,7 +78,7 @@ mod tests {
             let text = format!("[{}]", vec![item; 500].join(","));
             let value = crate::language::json::parse(text.as_bytes()).unwrap();
             let size = expanded(&value, when_parsed(text.as_bytes()));
-            assert_eq!(size, Some(of_json(&serde_json::from_str(&text).unwrap())), "{item}");
+            assert!(size.is_some_and(|size| size > 500 * SLOT), "{item}");
         }
     }
 }

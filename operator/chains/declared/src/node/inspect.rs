@@ -1,7 +1,7 @@
 //! Implements an experiment's `metric` and `query` checks, which scrape metrics and evaluate expressions that
 //! are not part of the Chain.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
@@ -121,8 +121,9 @@ fn canonical(value: &Value) -> Value {
             Value::from(items().map(|item| canonical(&item)).collect::<Vec<_>>())
         }
         ValueKind::Map => {
-            let field = |key: Value| (key.to_string(), canonical(&value.get_item(&key).unwrap_or_default()));
-            Value::from(items().map(field).collect::<BTreeMap<_, _>>())
+            let field =
+                |key: Value| (key.to_string().into(), canonical(&value.get_item(&key).unwrap_or_default()));
+            crate::language::json::object(items().map(field).collect())
         }
         ValueKind::Number => crate::language::number(value).unwrap_or_else(|_| value.clone()),
         _ => value.clone(),

@@ -7,7 +7,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Value, value::ValueKind};
 use serde_json::Value as Json;
 
-use crate::language::Request;
+use crate::language::{Request, json};
 
 /// A value that can be encoded. Lazy lists and tuples arrive as ordinary lists.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl BorshDeserialize for Data {
             Level::Text(text) => text.into(),
             Level::Bytes(bytes) => Value::from_bytes(bytes),
             Level::List(items) => items.into_iter().map(|item| item.0).collect::<Vec<_>>().into(),
-            Level::Map(pairs) => Value::from_pairs(pairs.into_iter().map(|(key, item)| (key.0, item.0))),
+            Level::Map(pairs) => json::object(pairs.into_iter().map(|(key, item)| (key.0, item.0)).collect()),
         }))
     }
 }
