@@ -44,6 +44,8 @@ pub struct Context {
     pub metrics: Metrics,
     pub fleet: Fleet,
     pub failed_builds: FailedBuilds,
+    /// The lock that is held while a testnet with large files is built and applied.
+    pub large_files: Arc<tokio::sync::Mutex<()>>,
     events: Events,
     /// The number of consecutive failed reconciliations of each object.
     failures: Mutex<HashMap<String, u32>>,
@@ -68,6 +70,7 @@ impl Context {
             metrics,
             fleet: Fleet::default(),
             failed_builds: FailedBuilds::default(),
+            large_files: Arc::default(),
             failures: Mutex::default(),
         })
     }

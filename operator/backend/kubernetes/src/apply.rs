@@ -36,6 +36,9 @@ const NONEXISTENT_VERSION: &str = "1";
 /// write.
 const MAX_ATTEMPTS: u32 = 3;
 
+/// The number of Secrets that are applied at once. Each request holds several copies of up to 1 MB.
+const SECRETS_AT_ONCE: usize = 4;
+
 /// The result of an [`apply`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Applied {
@@ -66,12 +69,11 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &namespace);
 
     // Everything that pods mount must exist before the first pod.
-    let (service, config_map, secrets_now) = tokio::try_join!(
+    let (service, config_map, mut versions) = tokio::try_join!(
         put(&services, owner, &objects.service),
         put(&config_maps, owner, &objects.config_map),
-        try_join_all(objects.secrets.iter().map(|secret| put(&secrets, owner, secret))),
+        put_secrets(&secrets, owner, &objects.secrets),
     )?;
-    let mut versions: Vec<(String, Version)> = secrets_now.iter().map(version_of).collect();
     versions.extend([version_of(&service), version_of(&config_map)]);
     // A StatefulSet replaces its pods one at a time, but independently of other sets. Here the sets wait for
     // each other, so that a testnet with several groups of validators keeps finalizing.
@@ -88,6 +90,19 @@ pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, Backen
     let mut deleted = delete_others(&sets, owner, &objects.stateful_sets).await?;
     deleted.extend(delete_others(&secrets, owner, &objects.secrets).await?);
     Ok(Applied { versions: versions.into_iter().collect(), deleted, rolling })
+}
+
+async fn put_secrets(
+    api: &Api<Secret>,
+    owner: &OwnerReference,
+    secrets: &[Secret],
+) -> Result<Vec<(String, Version)>, BackendError> {
+    let mut versions = Vec::new();
+    for batch in secrets.chunks(SECRETS_AT_ONCE) {
+        let applied = try_join_all(batch.iter().map(|secret| put(api, owner, secret))).await?;
+        versions.extend(applied.iter().map(version_of));
+    }
+    Ok(versions)
 }
 
 /// Returns the StatefulSet to apply. If it `waits` for other sets, it is configured to replace none of its

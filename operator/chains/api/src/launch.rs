@@ -66,6 +66,12 @@ pub trait Launch: Send + Sync {
     /// node, in the same order.
     fn build(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError>;
 
+    /// Returns whether the templates of all nodes produce more than this many bytes. It needs no more memory
+    /// than that, and leaves any other error to [`build`](Self::build).
+    fn renders_more_than(&self, _bytes: usize) -> bool {
+        false
+    }
+
     /// Returns the chain's setup ceremony, if it has one. These commands generate the files of all nodes
     /// together.
     fn ceremony(&self, _plan: &TestnetPlan, _hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {

@@ -83,6 +83,16 @@ impl Launch for Declared {
         self.render_nodes(plan, hosts, &Templates::new(&self.0.declaration))
     }
 
+    fn renders_more_than(&self, bytes: usize) -> bool {
+        let plan = &self.0.plan;
+        let templates = Templates::limited_to(&self.0.declaration, bytes);
+        let hosts = sample_hosts(plan);
+        let rendered = self
+            .render_nodes(plan, &hosts, &templates)
+            .and_then(|_| self.render_ceremony(plan, &hosts, &templates));
+        rendered.is_err() && templates.is_exhausted()
+    }
+
     fn ceremony(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
         self.render_ceremony(plan, hosts, &Templates::new(&self.0.declaration))
     }

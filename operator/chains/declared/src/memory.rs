@@ -16,9 +16,9 @@ static COMPUTATION_LIMIT: AtomicUsize = AtomicUsize::new(512 << 20);
 static PROCESS_POOL: Pool = Pool::new(2 << 30);
 
 /// Lowers the limits, so that they fit into a container with this many bytes of memory. Computing and holding
-/// each get three eighths, which leaves a quarter for everything else.
+/// each get a third, which leaves a third for the nodes' files and everything else.
 pub fn fit_into_memory(bytes: usize) {
-    let share = (bytes / 8 * 3).max(GUARANTEED);
+    let share = (bytes / 3).max(GUARANTEED);
     COMPUTATION_LIMIT.fetch_min(share, Relaxed);
     PROCESS_POOL.limit.store(share, Relaxed);
 }

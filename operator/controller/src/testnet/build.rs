@@ -12,7 +12,7 @@ use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{NodeGroup, Place, Role, Testnet};
 
-use super::validate::Valid;
+use super::{file_budget::FileBudget, validate::Valid};
 use crate::context::Context;
 
 pub struct Built {
@@ -20,8 +20,9 @@ pub struct Built {
     pub chain: Arc<dyn Chain>,
     pub config: KubernetesConfig,
     pub nodes: Vec<NodeArtifacts>,
-    /// The Kubernetes objects that are rendered from `config` and `nodes`.
+    /// The Kubernetes objects that are rendered from `config` and `nodes`, without the Secrets' data.
     pub objects: Objects,
+    _budget: FileBudget,
 }
 
 fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
@@ -51,6 +52,7 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
     let plan = plan_testnet(&valid.spec).in_pods();
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
+    let mut budget = FileBudget::new(&plan, &*chain, context.args.memory_limit, &context.large_files)?;
     if valid.is_new_network() {
         chain.validate().map_err(|error| error.to_string())?;
     }
@@ -103,7 +105,11 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     };
     let hosts: Vec<NodeHost> = config.node_names().map(host).collect();
     let artifacts = chain.build(&plan, &hosts).map_err(|error| error.to_string())?;
+    budget.admit(&artifacts)?;
     let nodes: Vec<NodeArtifacts> = artifacts.into_iter().map(for_backend).collect();
-    let objects = render(&config, &nodes).map_err(|error| error.to_string())?;
-    Ok(Built { plan, chain, config, nodes, objects })
+    let mut objects = render(&config, &nodes).map_err(|error| error.to_string())?;
+    for secret in &mut objects.secrets {
+        secret.data = None;
+    }
+    Ok(Built { plan, chain, config, nodes, objects, _budget: budget })
 }

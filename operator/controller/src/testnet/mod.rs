@@ -16,6 +16,7 @@ mod conditions;
 mod expressions;
 mod facts;
 mod failed_builds;
+mod file_budget;
 mod load;
 mod nodes;
 mod owned;

@@ -55,6 +55,16 @@ impl<'a> Templates<'a> {
         Self { is_validating: true, ..Self::new(chain) }
     }
 
+    /// Creates a renderer with a lower limit for the total size.
+    pub fn limited_to(chain: &'a Declaration, bytes: usize) -> Self {
+        Self { bytes_left: Cell::new(bytes), ..Self::new(chain) }
+    }
+
+    /// Returns whether the limit for the total size has been reached.
+    pub fn is_exhausted(&self) -> bool {
+        self.bytes_left.get() == 0
+    }
+
     /// Calls `render`, and attributes its errors to this group of a testnet instead of to the Chain.
     pub fn of_group<T>(&self, testnet: &str, group: &str, render: impl FnOnce() -> T) -> T {
         self.group.replace(Some(format!("Testnet/{testnet}: group `{group}`")));
@@ -149,6 +159,7 @@ impl<'a> Templates<'a> {
     }
 
     fn too_long(&self, field: &str) -> ArtifactsError {
+        self.bytes_left.set(0);
         self.error_at(field, format!("the templates of all nodes produce more than {} MiB", MAX_BYTES >> 20))
     }
 
