@@ -74,7 +74,8 @@ pub struct Exit {
     pub cause: Cause,
     /// The last lines of the output. A child shares its output, and therefore these lines, with its parent.
     pub lines: Vec<String>,
-    /// The first Rust or Go panic message in that output since the shutdown began.
+    /// The first Rust or Go panic message in that output since the shutdown began, or the one just before
+    /// an exit that netsplit did not request.
     pub panic: Option<String>,
     /// Whether evidence of a crash may be missing, because a panic message was altered or lost on its way, or
     /// an exit status was lost.
@@ -86,7 +87,8 @@ pub struct Exit {
 impl Exit {
     /// Describes an exit that has just happened.
     pub fn new(process: &str, status: ExitStatus, cause: Cause, output: &Tail) -> Self {
-        let Summary { lines, panic, has_suspect } = output.summary();
+        let Summary { lines, panic, recent_panic, has_suspect } = output.summary();
+        let panic = panic.or(recent_panic.filter(|_| cause == Cause::ByItself && !status.success()));
         let may_hide_panic = has_suspect && is_panic_code(status);
         let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         Self {
@@ -332,6 +334,14 @@ mod tests {
         assert!(!Exit { cause: Cause::GraceExpired, ..killed.clone() }.is_killed_by_others());
         let read = decode(&encode(&[Exit { out_of_memory_bytes: Some(7), ..killed }])).unwrap();
         assert!(read[0].may_be_crash() && read[0].out_of_memory_bytes == Some(7));
+    }
+
+    #[test]
+    fn the_stack_trace_does_not_push_out_the_panic_that_ends_a_running_node() {
+        let mut tail = Tail::default();
+        tail.push(format!("panic: torn\n{}", "main.go:1\n".repeat(20)).as_bytes());
+        let panic = |cause| Exit::new("node", code(2), cause, &tail).panic;
+        assert_eq!([Cause::ByItself, Cause::Dependency].map(panic), [Some("panic: torn".to_owned()), None]);
     }
 
     #[test]

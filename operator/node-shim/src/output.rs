@@ -1,6 +1,9 @@
 //! The last lines that a process has written, and the panic message among them.
 
-use std::collections::VecDeque;
+use std::{
+    collections::VecDeque,
+    time::{Duration, Instant},
+};
 
 /// The number of lines that are kept.
 pub(crate) const LAST_LINES: usize = 5;
@@ -18,6 +21,8 @@ const HOOK_PANICS: [&str; 2] = ["The application panicked", "A panic occurred"];
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
 /// The words that remain of a panic message if a relay has quoted it, or has put a prefix before it.
 const PANIC_WORDS: [&str; 3] = ["panic:", "panicked", "fatal error:"];
+/// The time within which a process must exit for a panic message outside of a shutdown to explain that.
+const FATAL_WITHIN: Duration = Duration::from_secs(2);
 const ESCAPE: char = '\u{1b}';
 
 /// The end of a process's output. It takes a bounded amount of memory, however much is written.
@@ -32,6 +37,8 @@ pub struct Tail {
     panic: Option<String>,
     /// The latest line of the shutdown that may be a panic message, starting at the word that suggests so.
     suspect: Option<String>,
+    /// The latest panic message before the shutdown, and its time.
+    earlier_panic: Option<(Instant, String)>,
 }
 
 impl Tail {
@@ -58,6 +65,14 @@ impl Tail {
         }
         if self.is_in_shutdown && self.panic.is_none() {
             self.search(printable(&line));
+        }
+        // This sees every line that a node ever writes, so it looks only at how the line begins.
+        let mut starts = GO_PANICS.iter().chain(&["thread '"]);
+        if !self.is_in_shutdown && starts.any(|start| line.starts_with(start.as_bytes())) {
+            let text = printable(&line);
+            if is_panic(&text) {
+                self.earlier_panic = Some((Instant::now(), shortened(text)));
+            }
         }
         if self.lines.len() == LAST_LINES {
             self.lines.pop_front();
@@ -90,6 +105,10 @@ impl Tail {
         Summary {
             lines: finished.lines.iter().map(|line| shortened(printable(line))).collect(),
             panic: finished.panic,
+            recent_panic: finished
+                .earlier_panic
+                .filter(|(at, _)| at.elapsed() < FATAL_WITHIN)
+                .map(|(_, text)| text),
             has_suspect: finished.suspect.is_some(),
         }
     }
@@ -98,6 +117,8 @@ impl Tail {
 pub(crate) struct Summary {
     pub lines: Vec<String>,
     pub panic: Option<String>,
+    /// A panic message that was written a moment ago, but before any shutdown.
+    pub recent_panic: Option<String>,
     /// Whether a line has the words of a panic message, but not its form.
     pub has_suspect: bool,
 }

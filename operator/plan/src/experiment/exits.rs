@@ -36,7 +36,7 @@ pub struct ProcessExit {
     /// The peak resident memory, if the kernel seems to have killed the process for lack of memory.
     #[serde(default, skip_serializing_if = "is_default")]
     pub out_of_memory_bytes: Option<u64>,
-    /// The first panic message of the shutdown.
+    /// The first panic message of the shutdown, or the one with which the process has exited by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
     /// The last lines of the process's output. A child shares them with its parent.
