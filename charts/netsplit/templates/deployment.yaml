@@ -70,6 +70,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # With an arena for each thread, glibc would keep the memory of a large answer once for each of them.
+            - name: MALLOC_ARENA_MAX
+              value: "1"
             - name: POD_MEMORY_LIMIT
               valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
             {{- with .Values.extraEnv }}

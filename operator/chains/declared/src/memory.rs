@@ -78,6 +78,11 @@ impl Reservation {
         self.bytes
     }
 
+    /// Takes over another reservation of the same account.
+    pub fn merge(&mut self, mut other: Self) {
+        self.bytes += std::mem::take(&mut other.bytes);
+    }
+
     /// Counts more memory. It fails instead of waiting, because evaluations that wait while they hold memory
     /// could block each other.
     pub fn grow(&mut self, bytes: usize) -> Result<(), Exhausted> {

@@ -246,17 +246,23 @@ impl Node {
             let answer = self.send_request(&request).await?;
             let start = Bytes::copy_from_slice(&answer.body[..answer.body.len().min(4 * SHOWN + 4)]);
             evaluated.calls.push((request.clone(), start));
+            let mut memory = self.chain.memory.reserve();
             if is_json(&answer.body) {
-                evaluated.memory.grow(size::when_parsed(&answer.body))?;
+                memory.grow(size::when_parsed(&answer.body))?;
             } else if !matches!(request, Request::Metric { .. }) {
-                evaluated.memory.grow(answer.body.len())?;
+                memory.grow(answer.body.len())?;
             }
-            let value = if answer.body.len() <= SMALL_ANSWER {
-                interpret(&request, &answer)
+            let is_small = answer.body.len() <= SMALL_ANSWER;
+            // The parser keeps the reservation, because a timeout does not stop its thread.
+            let parse = move || (interpret(&request, &answer), memory);
+            let (value, memory) = if is_small {
+                parse()
             } else {
-                let parsed = tokio::task::spawn_blocking(move || interpret(&request, &answer)).await;
-                parsed.map_err(|error| Failure::Unreachable(error.into()))?
+                tokio::task::spawn_blocking(parse)
+                    .await
+                    .map_err(|error| Failure::Unreachable(error.into()))?
             };
+            evaluated.memory.merge(memory);
             received.answers.push(Data(value?));
         }
         Err(Failure::Unusable(format!("it makes more than {MAX_CALLS} calls")))
