@@ -14,7 +14,7 @@ pub fn chain(here: &Installed<'_>) -> Value {
         "files": { "node.pl": { "text": include_str!("mock_node.pl") } },
         "command": format!("/perl node.pl node {{{{ node.name }}}} {now}"),
         "height": "get('/')",
-        "block": { "get": "get('/block')", "id": "'block-' ~ height" },
+        "block": { "get": "get('/block')", "id": "'block-' ~ (height + it)" },
     })
 }
 
