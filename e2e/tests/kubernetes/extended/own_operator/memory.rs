@@ -33,7 +33,7 @@ fn a_chain_that_needs_too_much_memory_harms_only_its_own_testnet() {
     chain["send"] = format!("unique ~ {}", zero("send")).into();
     here.namespace.apply(&document("Chain", &chain));
     here.namespace.apply(&document("Testnet", &testnet));
-    here.namespace.apply(&installed::testnet("quickstart", 1, ""));
+    here.namespace.apply(&installed::testnet("quickstart", 2, ""));
     until_reported("Accepted", "accounts");
     here.wait_for("testnet/quickstart", "condition=Ready");
 
