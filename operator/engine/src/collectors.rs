@@ -16,6 +16,7 @@ use crate::{
     cost::Meter,
     cpu_waits::CpuWaits,
     download::ActiveDownload,
+    earlier_shutdowns::EarlierShutdowns,
     faults::Fault,
     forks::{FINALS, Tree, branch},
     graph::Graph,
@@ -66,6 +67,7 @@ pub(crate) trait Collector: Send {
 /// Returns the collectors of a run.
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
+        Box::new(EarlierShutdowns),
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),

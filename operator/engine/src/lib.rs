@@ -33,6 +33,7 @@ mod collectors;
 pub mod cost;
 mod cpu_waits;
 mod download;
+mod earlier_shutdowns;
 pub mod exits;
 pub mod experiment;
 pub mod faults;

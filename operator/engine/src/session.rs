@@ -93,6 +93,7 @@ pub struct Session {
     last_run: SyncMutex<Option<RunView>>,
     /// The number of restarts that a user has requested for each node.
     restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
+    pub(crate) stopping: SyncMutex<crate::earlier_shutdowns::Stopping>,
     software: SyncMutex<History>,
     /// A lock that is taken while the nodes are read and stored, so that an older answer never replaces a
     /// newer one.
@@ -144,6 +145,7 @@ impl Session {
             }),
             last_run: SyncMutex::default(),
             restarts_by_hand: SyncMutex::default(),
+            stopping: SyncMutex::default(),
             software: SyncMutex::default(),
             refreshing: Mutex::default(),
             processes: watch::Sender::default(),

@@ -92,9 +92,7 @@ fn shutdowns_and_exits_in_pods_are_judged_as_on_one_machine() {
     let (code, outcome) = lab.experiment(&restart("v-1", "0s"));
     assert_eq!(code, exit::FAILED, "{}", outcome.words());
     assert_has(outcome.words(), &["v-1", "101", "panicked at"]);
-    // That run ends while the sidecars of v-1 are still shutting down.
-    lab.above("mock", lab.status("mock").top() + 1, place.limit());
-
+    // That run ends while the sidecars of v-1 are still shutting down, so the next one has to wait.
     here.namespace.ok(&["delete", "experiment/mock", "--ignore-not-found"]);
     let run = lab.start(&["run", &restart("v-0", "1m"), "--json", "--report", "report"]);
     until("the baseline is over", place.limit(), || {
