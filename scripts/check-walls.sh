@@ -31,11 +31,13 @@ for package in netsplit-node-{runtime,peers,relay,sync}; do
 done
 forbid netsplit-spec tokio kube-client tonic
 forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
+forbid netsplit-patch tokio kube-client tonic
 forbid netsplit-explore tokio kube-client tonic
+forbid netsplit-signing tokio tonic netsplit-spec netsplit-core
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,links,observe,node-shim,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,signing,links,observe,node-shim,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -61,7 +63,7 @@ forbid_in() { # FOLDER NAME...
 }
 # These know any chain by operator/chains/api alone.
 for package in netsplit-{spec,plan,explore,chain-api,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report}; do
-    forbid "$package" netsplit-builtin netsplit-declared netsplit-config netsplit-core
+    forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
 # Only the built-in chain may use its node's configuration.

@@ -1,0 +1,135 @@
+//! Bank transfers of the Cosmos SDK, signed with secp256k1 in direct mode.
+
+mod wire;
+
+use bech32::{Bech32, Hrp};
+use prost::Message as _;
+use ripemd::Ripemd160;
+use sha2::{Digest as _, Sha256};
+
+use crate::secp256k1::Key;
+
+/// The amount of each transfer.
+pub const AMOUNT: u64 = 1;
+/// The path of the ABCI query that [`Account::query`] encodes.
+pub const ACCOUNT_QUERY: &str = "/cosmos.auth.v1beta1.Query/Account";
+const BASE_ACCOUNT: &str = "/cosmos.auth.v1beta1.BaseAccount";
+
+/// The part of an address before the separator `1`.
+#[derive(Clone, Copy, Debug)]
+pub struct Prefix(Hrp);
+
+impl Prefix {
+    /// Returns `None` unless the text is a Bech32 prefix in lower case.
+    pub fn new(text: &str) -> Option<Self> {
+        Hrp::parse(text).ok().filter(|_| !text.contains(char::is_uppercase)).map(Self)
+    }
+}
+
+/// The values that all transfers on one chain share.
+#[derive(Debug)]
+pub struct Settings {
+    pub chain_id: String,
+    pub prefix: Prefix,
+    /// The denomination of both the amount and the fee.
+    pub denom: String,
+    pub gas: u64,
+    pub fee: u64,
+}
+
+#[derive(Debug)]
+pub struct Account {
+    key: Key,
+    public: Vec<u8>,
+    address: String,
+}
+
+/// What the chain stores about an account. A signature covers both numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AccountInfo {
+    pub number: u64,
+    pub sequence: u64,
+}
+
+/// Why the answer to [`Account::query`] cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum AnswerError {
+    #[error("it is not an account: {0}")]
+    Encoding(#[from] prost::DecodeError),
+    #[error("its type is `{0:.100}`, but only `{BASE_ACCOUNT}` is supported")]
+    Type(String),
+    #[error("it is about another account, `{0:.100}`")]
+    Address(String),
+}
+
+#[derive(Debug)]
+pub struct Transaction {
+    /// The hash by which CometBFT knows the transaction.
+    pub hash: [u8; 32],
+    pub bytes: Vec<u8>,
+}
+
+impl Account {
+    /// Creates the account of a private key, which should be the output of a hash function.
+    pub fn new(secret: [u8; 32], prefix: Prefix) -> Self {
+        let key = Key::new(secret);
+        let public = key.public();
+        let hash = <Ripemd160 as ripemd::Digest>::digest(Sha256::digest(&public));
+        let address = bech32::encode::<Bech32>(prefix.0, &hash).expect("20 bytes fit behind any prefix");
+        Self { key, public, address }
+    }
+
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Encodes the request for this account's number and sequence.
+    pub fn query(&self) -> Vec<u8> {
+        wire::QueryAccountRequest { address: self.address.clone() }.encode_to_vec()
+    }
+
+    /// Decodes the answer to [`Self::query`].
+    pub fn info(&self, answer: &[u8]) -> Result<AccountInfo, AnswerError> {
+        let any = wire::QueryAccountResponse::decode(answer)?.account;
+        if any.type_url != BASE_ACCOUNT {
+            return Err(AnswerError::Type(any.type_url));
+        }
+        let account = wire::BaseAccount::decode(any.value.as_slice())?;
+        if account.address != self.address {
+            return Err(AnswerError::Address(account.address));
+        }
+        Ok(AccountInfo { number: account.account_number, sequence: account.sequence })
+    }
+
+    /// Signs a transfer of [`AMOUNT`] to the address `to`. The same arguments always give the same bytes.
+    pub fn transfer(&self, settings: &Settings, to: &str, info: AccountInfo) -> Transaction {
+        let coin = |amount: u64| wire::Coin { denom: settings.denom.clone(), amount: amount.to_string() };
+        let send = wire::MsgSend {
+            from_address: self.address.clone(),
+            to_address: to.to_owned(),
+            amount: coin(AMOUNT),
+        };
+        let public = wire::PubKey { key: self.public.clone() };
+        let signer_info = wire::SignerInfo {
+            public_key: wire::Any::of("/cosmos.crypto.secp256k1.PubKey", &public),
+            mode_info: wire::ModeInfo { single: wire::Single { mode: wire::SIGN_MODE_DIRECT } },
+            sequence: info.sequence,
+        };
+        // In the SDK, a valid list of coins has no amount of zero.
+        let amount = if settings.fee == 0 { Vec::new() } else { vec![coin(settings.fee)] };
+        let fee = wire::Fee { amount, gas_limit: settings.gas };
+        let signed = wire::SignDoc {
+            body: wire::TxBody { message: wire::Any::of("/cosmos.bank.v1beta1.MsgSend", &send) }
+                .encode_to_vec(),
+            auth_info: wire::AuthInfo { signer_info, fee }.encode_to_vec(),
+            chain_id: settings.chain_id.clone(),
+            account_number: info.number,
+        };
+        let signature = self.key.sign(Sha256::digest(signed.encode_to_vec()).into());
+        let bytes = wire::TxRaw { body: signed.body, auth_info: signed.auth_info, signature }.encode_to_vec();
+        Transaction { hash: Sha256::digest(&bytes).into(), bytes }
+    }
+}
+
+#[cfg(test)]
+mod tests;

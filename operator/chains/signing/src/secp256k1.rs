@@ -1,0 +1,92 @@
+//! Deterministic ECDSA (RFC 6979) on secp256k1.
+
+use std::sync::LazyLock;
+
+use k256::{
+    AffinePoint, FieldBytes, ProjectivePoint, Scalar, Secp256k1, U256,
+    elliptic_curve::{
+        Curve as _, ops::Reduce, point::AffineCoordinates as _, scalar::IsHigh as _, sec1::ToSec1Point as _,
+    },
+};
+use rfc6979::KGenerator;
+use sha2::Sha256;
+
+/// `MULTIPLES[place][digit]` is the generator times `digit * 16^place`. With this table, a multiplication
+/// takes 64 additions and no doubling, which leaves more processor time to the nodes under load.
+static MULTIPLES: LazyLock<Vec<[ProjectivePoint; 16]>> = LazyLock::new(|| {
+    let mut unit = ProjectivePoint::GENERATOR;
+    let row = |_| {
+        let mut row = [ProjectivePoint::IDENTITY; 16];
+        for digit in 1..row.len() {
+            row[digit] = row[digit - 1] + unit;
+        }
+        unit += row[15];
+        row
+    };
+    (0..64).map(row).collect()
+});
+
+fn times_generator(factor: &Scalar) -> AffinePoint {
+    let bytes = factor.to_bytes();
+    let digits = bytes.iter().rev().flat_map(|byte| [byte & 0xf, byte >> 4]);
+    let terms = MULTIPLES.iter().zip(digits).map(|(row, digit)| row[usize::from(digit)]);
+    terms.sum::<ProjectivePoint>().to_affine()
+}
+
+fn scalar(bytes: impl Into<FieldBytes>) -> Scalar {
+    <Scalar as Reduce<FieldBytes>>::reduce(&bytes.into())
+}
+
+#[derive(Debug)]
+pub(crate) struct Key(Scalar);
+
+impl Key {
+    /// Creates a key from a hash, or from other bytes that are not a multiple of the curve's order.
+    pub fn new(secret: [u8; 32]) -> Self {
+        Self(scalar(secret))
+    }
+
+    /// Returns the public key in the compressed form of SEC 1.
+    pub fn public(&self) -> Vec<u8> {
+        times_generator(&self.0).to_sec1_point(true).as_bytes().to_vec()
+    }
+
+    /// Returns `r` followed by `s`. Chains accept only the lower of the two valid values of `s`.
+    pub fn sign(&self, digest: [u8; 32]) -> Vec<u8> {
+        let order: U256 = Secp256k1::ORDER.get();
+        let mut nonces = KGenerator::<Sha256, U256>::new(&self.0.to_bytes(), &digest, &[], &order);
+        loop {
+            let mut nonce = [0; 32];
+            nonces.fill_next_k(&mut nonce);
+            let nonce = scalar(nonce);
+            let r = scalar(times_generator(&nonce).x());
+            let s = nonce.invert_vartime().unwrap_or(Scalar::ZERO) * (scalar(digest) + r * self.0);
+            if r != Scalar::ZERO && s != Scalar::ZERO {
+                let s = if s.is_high().into() { -s } else { s };
+                return r.to_bytes().into_iter().chain(s.to_bytes()).collect();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{prelude::*, test_runner::RngSeed};
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(32) })]
+
+        #[test]
+        fn a_signature_verifies_and_has_the_lower_s(secret: [u8; 32], digest: [u8; 32]) {
+            let key = Key::new(secret);
+            let public = k256::PublicKey::from_sec1_bytes(&key.public()).unwrap().to_projective();
+            let signature = key.sign(digest);
+            let [r, s] = [0, 1].map(|half| scalar(signature.as_chunks::<32>().0[half]));
+            let point = (ProjectivePoint::GENERATOR * scalar(digest) + public * r) * s.invert().unwrap();
+            prop_assert_eq!(scalar(point.to_affine().x()), r);
+            prop_assert!(!bool::from(s.is_high()));
+        }
+    }
+}
