@@ -40,7 +40,7 @@ pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
         "kind": "Testnet",
         "metadata": { "name": "chain-check" },
         "spec": {
-            "chain": { "name": chain.name },
+            "chain": { "name": chain.name, "parameters": chain.example_parameters() },
             "consensus": { "bft": { "blockTime": "500ms" } },
             "nodes": [{ "name": "validator", "role": "validator", "count": 4 }],
         },
@@ -62,7 +62,8 @@ pub fn checks(config: &LocalConfig) -> Result<Vec<Check>> {
             Check { status: CheckStatus::Fail, fix: format!("{error:#}"), ..fine(&own, "absent".to_owned()) }
         }
     }];
-    for chain in &bundled::ALL {
+    // The programs of a chain with required parameters are not known without a testnet.
+    for chain in bundled::ALL.iter().filter(|chain| chain.declaration().example_parameters().is_empty()) {
         for program in programs(&trial(&chain.declaration())?)? {
             if checks.iter().any(|check| check.name == program.name) {
                 continue;

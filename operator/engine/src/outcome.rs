@@ -215,11 +215,11 @@ impl RunOutcome {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))
     }
 
-    /// Returns a line with the processor time that netsplit spent on signing the load, or `None` if it signed
-    /// nothing. netsplit does not sign the transactions of a declared chain.
+    /// Returns a line with the processor time that netsplit spent on signing the load, or `None` if that time
+    /// would be shown as zero. netsplit signs nothing for a Chain with `send`.
     pub fn cost_of_load(&self) -> Option<String> {
         let load = self.load.as_ref()?;
-        let signing = load["signingSeconds"].as_f64().filter(|seconds| *seconds > 0.0)?;
+        let signing = load["signingSeconds"].as_f64().filter(|seconds| *seconds > 0.005)?;
         Some(format!("signing the load took {signing:.2} s of CPU in {:.1} s", load["seconds"].as_f64()?))
     }
 
@@ -403,7 +403,7 @@ mod tests {
             RunOutcome { load: Some(load), ..sample::passed() }.summary()
         };
         assert!(summary(0.07).contains("signing the load took 0.07 s of CPU in 14.6 s\n"));
-        assert!(!summary(0.0).contains("signing"));
+        assert!(!summary(0.0).contains("signing") && !summary(0.004).contains("signing"));
     }
 
     #[test]

@@ -29,14 +29,17 @@ pub enum Feature {
     Peers,
     /// The nodes serve their own metrics.
     Metrics,
+    /// Under `bft`, each validator's vote has the weight of its group's `stake` for the whole run.
+    FixedStake,
 }
 
 /// The features that a declared chain can have, each with the field of the Chain that provides it.
-const DECLARABLE: [(Feature, &str); 4] = [
+const DECLARABLE: [(Feature, &str); 5] = [
     (Feature::Load, "send"),
     (Feature::States, "block.state"),
     (Feature::Peers, "peers"),
     (Feature::Metrics, "ports.metrics"),
+    (Feature::FixedStake, "staked"),
 ];
 
 const BUILT_IN: [Feature; 12] = [
@@ -80,12 +83,13 @@ impl Capabilities {
 
     fn declared(declaration: &Declaration) -> Self {
         let given = [
-            declaration.send.as_deref(),
-            declaration.block.state.as_deref(),
-            declaration.peers.as_deref(),
-            declaration.metrics_path(),
+            declaration.send.is_some() || declaration.transfers.is_some(),
+            declaration.block.state.is_some(),
+            declaration.peers.is_some(),
+            declaration.metrics_path().is_some(),
+            declaration.staked,
         ];
-        let features = DECLARABLE.into_iter().zip(given).filter(|(_, field)| field.is_some());
+        let features = DECLARABLE.into_iter().zip(given).filter(|(_, is_given)| *is_given);
         Self {
             name: declaration.name.clone(),
             features: features.map(|((feature, _), _)| feature).collect(),

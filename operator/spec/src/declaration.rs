@@ -7,8 +7,11 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use crate::form::{HasForm as _, Written, between, list, text};
+use crate::parameters::Parameter;
+use crate::patch::{Patch, patches};
 use crate::problem::Origin;
 use crate::read::declaration::{named, source};
+use crate::setup::{Setup, SetupCommand};
 use crate::software::{Sidecar, sidecars};
 
 /// The maximum number of entries in each list or map of files, variables, keys, ports or commands.
@@ -28,6 +31,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub install: Option<String>,
+    /// The values that a testnet can set in `chain.parameters`, by name. Templates and expressions read them
+    /// as `parameters.NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(Parameter::form), or = BTreeMap::new())]
+    pub parameters: BTreeMap<String, Parameter>,
     /// The container image of the nodes' pods. On a single machine, the programs are taken from the PATH
     /// instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,6 +67,11 @@ pub struct Declaration {
     /// the side of a partition with the most validators is expected to continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Quorum>,
+    /// If true, the Chain gives each validator voting power in proportion to `node.stake`, and `quorum` is a
+    /// fraction of the total stake.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub staked: bool,
     /// A map from key names to `ed25519` or `secp256k1`. Each node gets these keys, derived from the
     /// testnet's seed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -81,6 +94,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = list("commands", MAX_ITEMS, source), or = Vec::new())]
     pub init: Vec<String>,
+    /// Changes to JSON, TOML and YAML files in a node's folder. They are applied in this order, after `setup`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = patches(), or = Vec::new())]
+    pub patches: Vec<Patch>,
     /// A template for the command that runs the node. It is split into words and run without a shell.
     #[field(need = "command: my-node --port 26600", form = source(), or = String::new())]
     pub command: String,
@@ -140,6 +157,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub send: Option<String>,
+    /// The transfers that netsplit signs itself for the load, as an alternative to `send`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfers: Option<crate::transfers::Transfers>,
     /// An expression that says whether a node receives load. It cannot make calls. By default, all nodes do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
@@ -169,7 +189,7 @@ impl Declaration {
     /// Returns whether any command may begin with a relative path, which needs [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
         let setup = self.setup.iter().flat_map(|setup| &setup.commands);
-        let setup = setup.map(|(SetupCommand::Once(command) | SetupCommand::Each { each: command })| command);
+        let setup = setup.filter_map(SetupCommand::command);
         let firsts = self
             .init
             .iter()
@@ -195,7 +215,11 @@ impl Declaration {
 
     /// Returns a short hash of all fields that affect nodes and verdicts.
     pub fn digest(&self) -> String {
-        let meaning = Self { about: None, install: None, folder: None, ..self.clone() };
+        let mut meaning = Self { about: None, install: None, folder: None, ..self.clone() };
+        for parameter in meaning.parameters.values_mut() {
+            parameter.about = None;
+            parameter.example = None;
+        }
         let json = serde_json::to_vec(&meaning).expect("text, numbers and lists are JSON");
         blake3::hash(&json).to_hex()[..8].to_owned()
     }
@@ -302,9 +326,9 @@ pub struct Quorum {
 impl Quorum {
     pub const TWO_THIRDS: Self = Self { part: 2, whole: 3 };
 
-    /// Returns the size of the smallest quorum among this number of validators.
-    pub fn of(self, validators: usize) -> usize {
-        validators * usize::from(self.part) / usize::from(self.whole) + 1
+    /// Returns the size of the smallest quorum among this number of votes.
+    pub fn of(self, votes: usize) -> usize {
+        votes * usize::from(self.part) / usize::from(self.whole) + 1
     }
 }
 
@@ -360,25 +384,6 @@ pub struct ChainFile {
     pub executable: bool,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
-pub struct Setup {
-    /// The commands, which run in the folder that contains the folders of all nodes. `{each: COMMAND}` runs
-    /// in every node's folder instead.
-    #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
-    pub commands: Vec<SetupCommand>,
-    /// A template for the name of a node's folder. The default is the node's name.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[field(form = source())]
-    pub folder: Option<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum SetupCommand {
-    Once(String),
-    Each { each: String },
-}
-
 /// The expressions that read the block at `height`. The others can use the result of `get` as `it`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
@@ -399,6 +404,15 @@ pub struct BlockFields {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub transactions: Option<String>,
+    /// An expression for the list of the results of the block's transactions, such as their error codes, in
+    /// the order of `transactions`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub results: Option<String>,
+    /// The value in `results` of a transaction that succeeded. The default is "0".
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub success: Option<String>,
     /// An expression for the number of transactions, for chains where that is cheaper to get than the list.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]

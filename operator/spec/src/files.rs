@@ -80,7 +80,7 @@ fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
     roots.iter().flat_map(found_items).map(document).collect()
 }
 
-/// Returns the file of a testnet's matrix, and the files that a chain or a group names in `from`.
+/// Returns the file of a testnet's matrix, and the files that a chain, a group or a parameter names in `from`.
 fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
@@ -88,11 +88,12 @@ fn files_of(document: &Node) -> Vec<String> {
         Some(Value::List(groups)) => groups.as_slice(),
         _ => &[],
     };
-    let files =
-        groups.iter().chain([spec]).flat_map(|owner| match field(owner, "files").map(|files| &files.value) {
-            Some(Value::Map(entries)) => entries.as_slice(),
-            _ => &[],
-        });
+    let parameters = field(spec, "chain").and_then(|chain| field(chain, "parameters"));
+    let maps = groups.iter().chain([spec]).filter_map(|owner| field(owner, "files")).chain(parameters);
+    let files = maps.flat_map(|map| match &map.value {
+        Value::Map(entries) => entries.as_slice(),
+        _ => &[],
+    });
     let given = files.filter_map(|file| field(&file.value, "from"));
     matrix.into_iter().chain(given).filter_map(scalar).collect()
 }

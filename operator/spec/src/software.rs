@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::declaration::{ChainFile, MAX_ITEMS};
 use crate::form::{Form, HasForm as _, Written, label, list};
+use crate::patch::{Patch, patches};
 use crate::read::declaration::{named, source};
 
 /// The name by which a fault refers to a node's main process, as opposed to its sidecars.
@@ -38,6 +39,10 @@ pub struct Software {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(ChainFile::in_any_form), or = BTreeMap::new())]
     pub files: BTreeMap<String, ChainFile>,
+    /// Changes to JSON, TOML and YAML files in a node's folder. They are applied after those of the Chain.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[field(form = patches(), or = Vec::new())]
+    pub patches: Vec<Patch>,
     /// Additional processes of each node. They start in this order, after the chain's sidecars and before the
     /// node.
     #[serde(skip_serializing_if = "Vec::is_empty")]

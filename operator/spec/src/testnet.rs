@@ -1,6 +1,6 @@
 //! The configuration of a test network.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -13,6 +13,7 @@ use crate::declaration::Declaration;
 use crate::discovery::Discovery;
 use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, switch, text, words};
 use crate::links::BaseLinks;
+use crate::parameters::ParameterValue;
 use crate::pods::PodFields;
 use crate::problem::Origin;
 use crate::read::consensus::{ConsensusFields, consensus_of};
@@ -30,6 +31,7 @@ pub struct Testnet {
     #[field(skip)]
     pub name: String,
     /// The chain that the nodes run: the built-in `netsplit` (the default), or `{name: NAME}` for a Chain.
+    /// Add `parameters: {KEY: VALUE}` beside the name to set the Chain's parameters.
     #[serde(default)]
     #[field(or = Chain::default())]
     pub chain: Chain,
@@ -236,6 +238,9 @@ pub enum Chain {
     Cometbft {},
     /// The name of a [`Declaration`].
     Name(String),
+    /// The name of a [`Declaration`], with values for at least one of its parameters.
+    #[serde(untagged)]
+    WithParameters { name: String, parameters: BTreeMap<String, ParameterValue> },
 }
 
 impl Chain {
@@ -243,8 +248,14 @@ impl Chain {
         match self {
             Self::Netsplit => "netsplit",
             Self::Cometbft {} => "cometbft",
-            Self::Name(name) => name,
+            Self::Name(name) | Self::WithParameters { name, .. } => name,
         }
+    }
+
+    /// Returns the parameters that the testnet sets. [`Declaration::parameters_for`] adds the defaults.
+    pub fn parameters(&self) -> &BTreeMap<String, ParameterValue> {
+        static NONE: BTreeMap<String, ParameterValue> = BTreeMap::new();
+        if let Self::WithParameters { parameters, .. } = self { parameters } else { &NONE }
     }
 }
 
@@ -271,7 +282,8 @@ pub struct NodeGroup {
     #[serde(flatten)]
     #[field(flatten)]
     pub conduct: Conduct,
-    /// With `dpos`, the stake of each of the group's validators at genesis. The default is 1000000.
+    /// The stake of each of the group's validators at genesis. The default is 1000000 with `dpos`, and 1 for
+    /// a Chain with `staked: true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = at_least(1))]
     pub stake: Option<u32>,
@@ -291,6 +303,8 @@ pub struct NodeGroup {
 
 impl NodeGroup {
     pub const DEFAULT_STAKE: u32 = 1_000_000;
+    /// The default for a declared chain, whose stakes are weights and not amounts of tokens.
+    pub const DEFAULT_DECLARED_STAKE: u32 = 1;
 
     /// Returns the region of the node with this ordinal. The nodes are assigned to the regions round-robin.
     pub fn region(&self, ordinal: u32) -> Option<&str> {

@@ -54,10 +54,21 @@ pub struct ValidExperiment {
 pub struct Finality {
     /// The validators or miners, in ascending order.
     pub makers: Vec<NodeIndex>,
-    /// How many of `makers` have to take part, or `None` if stake or work decides.
+    /// The number of votes of each of `makers`. It is empty if each has one vote.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stakes: Vec<usize>,
+    /// How many votes a block needs, or `None` if an election or work decides.
     pub quorum: Option<usize>,
     /// The number of blocks that must follow a mined block. It is 0 if blocks are final immediately.
     pub depth: u32,
+}
+
+impl Finality {
+    /// Returns how many votes these nodes have together.
+    pub fn votes<'a>(&self, nodes: impl IntoIterator<Item = &'a NodeIndex>) -> usize {
+        let places = nodes.into_iter().filter_map(|node| self.makers.binary_search(node).ok());
+        places.map(|place| self.stakes.get(place).copied().unwrap_or(1)).sum()
+    }
 }
 
 /// A random selector of a fault, and the nodes that it picked.

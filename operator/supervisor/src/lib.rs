@@ -4,6 +4,7 @@
 //! modules.
 
 mod addresses;
+mod ceremony;
 mod control;
 mod exec;
 mod experiment;

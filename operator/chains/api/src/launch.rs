@@ -10,6 +10,8 @@ use bytes::Bytes;
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::declaration::ChainFile;
 
+use crate::Ceremony;
+
 /// The address on which a node listens, and the one at which other nodes reach it. The two differ if the
 /// address is not known before the node starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -182,23 +184,6 @@ pub enum Pods {
     BuiltIn,
     /// The chain's own image. `user` is a numeric user id, and defaults to the image's user.
     OwnImage { image: String, user: Option<u32> },
-}
-
-/// A setup ceremony, whose commands run once per testnet and work on the folders of all nodes. The files that
-/// they leave in a node's folder replace the node's files.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ceremony {
-    /// The folder of each node, relative to the ceremony's folder.
-    pub folders: Vec<PathBuf>,
-    pub steps: Vec<CeremonyStep>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CeremonyStep {
-    /// The command's working directory, relative to the ceremony's folder.
-    pub folder: PathBuf,
-    pub command: Vec<String>,
-    pub environment: Vec<(String, String)>,
 }
 
 /// One file of a node.

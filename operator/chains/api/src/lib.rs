@@ -8,15 +8,18 @@
 //! The errors with which a node refuses a transaction are classified in `load/submit.rs`, and counted in
 //! `load/errors.rs`.
 
+mod ceremony;
 pub mod client;
 pub mod extras;
 mod inspect;
 pub mod keys;
 pub mod launch;
 pub mod load;
+mod patch;
 
 use std::sync::Arc;
 
+pub use ceremony::{Ceremony, CeremonyStep};
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, HeightStream,
     Id, Io, MinedBlock, Network, NodeState, PeerState, StartAt,
@@ -26,8 +29,8 @@ pub use extras::{
 };
 pub use inspect::Inspector;
 pub use launch::{
-    Additions, AdminPlace, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts,
-    NodeHost, Pods, Port, Ports, Program, Protocol, Sidecar, Start,
+    Additions, AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
+    Program, Protocol, Sidecar, Start,
 };
 pub use load::{
     Bar, Latency, LoadConfig, LoadError, LoadGenerator, LoadReport, LoadSource, Refusal, RefusalKind, Sender,
@@ -35,6 +38,7 @@ pub use load::{
 };
 use netsplit_plan::TestnetPlan;
 pub use netsplit_spec::{Capabilities, Feature};
+pub use patch::FilePatch;
 
 /// A kind of chain, which defines how its nodes are set up and reached.
 pub trait Chain: Launch {

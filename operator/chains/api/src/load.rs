@@ -25,9 +25,11 @@ mod hang;
 mod lane;
 mod report;
 mod sender;
+mod sequenced;
 mod signer;
 mod submit;
 mod tracker;
+mod trial;
 mod wallet;
 
 use std::sync::Arc;
@@ -39,7 +41,9 @@ use tokio::task::JoinHandle;
 pub use finals::{Final, Finals, Keeping, Kept};
 pub use report::{Bar, Latency, LoadReport, Transactions};
 pub use sender::Sender;
+pub use sequenced::{AccountState, Admission, SequencedNode};
 pub use submit::{Refusal, RefusalKind, Submission, Submitter};
+pub use trial::{TrialError, trial};
 pub use wallet::{SignedTransfer, Wallet, account_count};
 
 use crate::client::ChainClient;
@@ -58,6 +62,13 @@ pub enum LoadSource {
         /// See [`Wallet::is_checked`].
         is_checked: bool,
     },
+    /// netsplit signs transfers for nodes that accept those of an account only one by one, and in order.
+    Sequenced {
+        nodes: Vec<Arc<dyn SequencedNode>>,
+        /// The nodes whose blocks are searched for the transfers.
+        followed: Vec<Arc<dyn ChainClient>>,
+        accounts: usize,
+    },
 }
 
 impl LoadSource {
@@ -65,13 +76,14 @@ impl LoadSource {
         match self {
             Self::Signed { nodes, .. } => nodes.len(),
             Self::Sent { senders, .. } => senders.len(),
+            Self::Sequenced { nodes, .. } => nodes.len(),
         }
     }
 
     fn accounts(&self) -> usize {
         match self {
             Self::Signed { wallet, .. } => wallet.accounts(),
-            Self::Sent { accounts, .. } => *accounts,
+            Self::Sent { accounts, .. } | Self::Sequenced { accounts, .. } => *accounts,
         }
     }
 
@@ -79,6 +91,7 @@ impl LoadSource {
         match self {
             Self::Signed { wallet, .. } => wallet.is_checked(),
             Self::Sent { is_checked, .. } => *is_checked,
+            Self::Sequenced { .. } => true,
         }
     }
 }

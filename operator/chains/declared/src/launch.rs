@@ -3,19 +3,20 @@
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
 use netsplit_chain_api::{
-    Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, Launch, NodeArtifacts, NodeHost, Pods,
-    Port, Ports, Program, Protocol, Sidecar, Start,
+    Additions, ArtifactFile, ArtifactsError, Ceremony, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
+    Program, Protocol, Sidecar, Start,
     launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::{
-    Declaration, Software,
-    declaration::{self, ChainFile, PeerPort, SetupCommand},
+    Declaration, ParameterValue, Software,
+    declaration::{self, ChainFile, PeerPort},
 };
 
 use crate::{
-    Declared,
+    Declared, ceremony,
     language::Templates,
+    patches,
     variables::{Scope, Variables},
 };
 
@@ -25,8 +26,14 @@ impl Launch for Declared {
         let chain = &self.0.declaration;
         let hosts = sample_hosts(plan);
         let mut nodes = self.build(plan, &hosts)?;
-        let steps = self.ceremony(plan, &hosts)?.into_iter().flat_map(|ceremony| ceremony.steps);
-        let mut of_steps: Vec<Vec<String>> = steps.map(|step| step.command).collect();
+        let mut ceremony = self.ceremony(plan, &hosts)?;
+        // A group's program is looked up with that group's nodes, even if the ceremony runs it too.
+        let is_of_group = |command: &[String]| {
+            chain.setup.as_ref().is_some_and(|setup| setup.use_group_program)
+                && plan.nodes.iter().any(|node| node.software.program.as_ref() == command.first())
+        };
+        let of_steps = ceremony.iter_mut().flat_map(Ceremony::commands).map(std::mem::take);
+        let mut of_steps: Vec<Vec<String>> = of_steps.filter(|command| !is_of_group(command)).collect();
         let mut programs = BTreeMap::new();
         for (node, artifacts) in plan.nodes.iter().zip(&mut nodes) {
             let steps = of_steps.iter_mut().filter(|_| node.index == 0);
@@ -89,12 +96,12 @@ impl Launch for Declared {
         let hosts = sample_hosts(plan);
         let rendered = self
             .render_nodes(plan, &hosts, &templates)
-            .and_then(|_| self.render_ceremony(plan, &hosts, &templates));
+            .and_then(|_| ceremony::render(self, plan, &hosts, &templates));
         rendered.is_err() && templates.is_exhausted()
     }
 
     fn ceremony(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Result<Option<Ceremony>, ArtifactsError> {
-        self.render_ceremony(plan, hosts, &Templates::new(&self.0.declaration))
+        ceremony::render(self, plan, hosts, &Templates::new(&self.0.declaration))
     }
 
     fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
@@ -109,7 +116,11 @@ impl Declared {
         let plan = &self.0.plan;
         let hosts = sample_hosts(plan);
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
-        self.render_ceremony(plan, &hosts, &Templates::validating(chain)).map(drop)
+        ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
+    }
+
+    pub(crate) fn template_variables(&self, plan: &TestnetPlan, hosts: &[NodeHost]) -> Variables {
+        Variables::of(&self.0.declaration, plan, Some(hosts)).with_load_accounts(self.0.load_accounts())
     }
 
     fn render_nodes(
@@ -119,8 +130,9 @@ impl Declared {
         templates: &Templates<'_>,
     ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         hosts_fit(plan, hosts)?;
+        refuse_unread_parameters(plan)?;
         let chain = &self.0.declaration;
-        let variables = Variables::of(chain, plan, Some(hosts));
+        let variables = self.template_variables(plan, hosts);
         // Files that are the same for all nodes, such as the genesis, are rendered once and share one buffer.
         let mut common = BTreeMap::new();
         let without_node = variables.scope(None, &[]);
@@ -153,59 +165,28 @@ impl Declared {
             };
             let added =
                 templates.of_group(&plan.name, &node.group, || additions(&node.software, templates, &scope));
-            Ok(usual.with(added?))
+            let mut artifacts = usual.with(added?);
+            if chain.setup.is_none() {
+                for patch in patches::of_node(chain, plan, node, templates, &scope)? {
+                    templates.patch(&patch, &mut artifacts.files, &scope)?;
+                }
+            }
+            Ok(artifacts)
         };
         plan.nodes.iter().map(of).collect()
     }
+}
 
-    fn render_ceremony(
-        &self,
-        plan: &TestnetPlan,
-        hosts: &[NodeHost],
-        templates: &Templates<'_>,
-    ) -> Result<Option<Ceremony>, ArtifactsError> {
-        let chain = &self.0.declaration;
-        let Some(setup) = &chain.setup else { return Ok(None) };
-        hosts_fit(plan, hosts)?;
-        let variables = Variables::of(chain, plan, Some(hosts));
-        let mut folders = Vec::new();
-        for node in &plan.nodes {
-            let template = setup.folder.as_deref().unwrap_or("{{ node.name }}");
-            let folder = templates.text("setup.folder", template, &variables.scope(Some(node.index), &[]))?;
-            let path = PathBuf::from(folder.trim());
-            let is_below = path.components().all(|part| matches!(part, std::path::Component::Normal(_)));
-            if !is_below || path.as_os_str().is_empty() || folders.contains(&path) {
-                return Err(templates.error_at(
-                    "setup.folder",
-                    format!("`{folder}` must be inside the ceremony's folder and differ for each node"),
-                ));
-            }
-            folders.push(path);
-        }
-        let mut steps = Vec::new();
-        for (n, command) in setup.commands.iter().enumerate() {
-            let field = format!("setup.commands[{n}]");
-            match command {
-                SetupCommand::Once(command) => steps.push(CeremonyStep {
-                    folder: PathBuf::new(),
-                    command: templates.command(&field, command, &variables.scope(None, &[]))?,
-                    environment: Vec::new(),
-                }),
-                SetupCommand::Each { each } => {
-                    for (index, folder) in folders.iter().enumerate() {
-                        let scope = variables.scope(Some(index), &[]);
-                        let command = templates.command(&field, each, &scope)?;
-                        steps.push(CeremonyStep {
-                            folder: folder.clone(),
-                            command,
-                            environment: environment(&chain.env, templates, &scope)?,
-                        });
-                    }
-                }
-            }
-        }
-        Ok(Some(Ceremony { folders, steps }))
-    }
+fn refuse_unread_parameters(plan: &TestnetPlan) -> Result<(), ArtifactsError> {
+    let mut parameters = plan.chain.parameters().iter();
+    let Some((name, _)) = parameters.find(|(_, value)| matches!(value, ParameterValue::Unread { .. })) else {
+        return Ok(());
+    };
+    Err(ArtifactsError::Declared {
+        place: format!("Testnet/{}: spec.chain.parameters.{name}", plan.name),
+        problem: "`from` works only if the `netsplit` command reads the file: write the value itself"
+            .to_owned(),
+    })
 }
 
 /// Returns sample addresses for rendering before the real ones are known.
@@ -240,15 +221,15 @@ fn sidecars(
     written.iter().enumerate().map(sidecar).collect()
 }
 
-fn environment(
-    written: &BTreeMap<String, String>,
+pub(crate) fn environment<'a>(
+    written: impl IntoIterator<Item = (&'a String, &'a String)>,
     templates: &Templates<'_>,
     scope: &Scope,
 ) -> Result<Vec<(String, String)>, ArtifactsError> {
     let variable = |(name, value): (&String, &String)| {
         Ok((name.clone(), templates.text(&format!("env.{name}"), value, scope)?))
     };
-    written.iter().map(variable).collect()
+    written.into_iter().map(variable).collect()
 }
 
 fn render_file(

@@ -11,24 +11,29 @@
 //!   missing fields, known names and exact numbers in expressions.
 //! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
 //! * `node/client.rs` polls the nodes.
+//! * `transfers.rs` and `node/cosmos.rs` sign and submit the transfers of a signed load.
 //! * `node/history.rs` reads blocks again for the final audit.
 //!
 //! The fields of a Chain are defined in `operator/spec/src/declaration.rs`. If you change them, update
 //! `docs/reference/chain.md`.
 
+mod ceremony;
 mod hooks;
 mod keys;
 mod language;
 mod launch;
 mod memory;
 mod node;
+mod patches;
+mod stake;
 mod topology;
+mod transfers;
 mod variables;
 
 use std::{collections::HashMap, sync::Arc};
 
 use netsplit_chain_api::{
-    ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network, Sender,
+    ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network,
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::Declaration;
@@ -38,6 +43,7 @@ use self::{
     hooks::Hooks,
     language::{Evaluator, Expressions, Templates},
     node::{Client, Node, Nodes},
+    transfers::Wallet,
     variables::Variables,
 };
 pub use self::{
@@ -58,11 +64,13 @@ struct Shared {
     memory: memory::Account,
     /// The testnet's variables, without the nodes' addresses, which are not known yet.
     variables: Variables,
+    /// The accounts of the load, if the Chain has `transfers`.
+    wallet: Option<Wallet>,
     /// The value that `identity` must have, for each node.
     expected: Vec<Option<String>>,
     /// The names of the nodes that have reported their identities, by identity.
     names: Mutex<HashMap<String, String>>,
-    /// The latest error that shows that `send` or a hook is declared incorrectly.
+    /// The latest error that shows that `send`, `block.results` or a hook is declared incorrectly.
     unusable: Mutex<Option<Complaint>>,
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
@@ -90,6 +98,7 @@ impl Declared {
             Ok(Some(node::abbreviate(value.to_string())))
         };
         let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
+        let wallet = Wallet::of(&declaration, plan, &variables)?;
         let names = Mutex::default();
         Ok(Self(Arc::new(Shared {
             declaration,
@@ -98,6 +107,7 @@ impl Declared {
             evaluator: Evaluator::default(),
             memory: memory::Account::default(),
             variables,
+            wallet,
             expected,
             names,
             unusable: Mutex::default(),
@@ -118,12 +128,13 @@ impl Declared {
     }
 
     fn load(&self, network: &Network) -> Result<Option<LoadSource>, ArtifactsError> {
-        let Shared { declaration, plan, expressions, variables, .. } = &*self.0;
-        if expressions.send.is_none() {
+        let Shared { declaration, plan, expressions, variables, wallet, .. } = &*self.0;
+        if expressions.send.is_none() && wallet.is_none() {
             return Ok(None);
         }
-        let nodes: Vec<_> = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
-        let mut senders: Vec<Arc<dyn Sender>> = Vec::new();
+        let node = |index| Arc::new(Node::new(Arc::clone(&self.0), index, network).with_results());
+        let nodes: Vec<_> = (0..plan.nodes.len()).map(node).collect();
+        let mut senders = Vec::new();
         let templates = Templates::new(declaration);
         for (index, node) in nodes.iter().enumerate() {
             let chosen = expressions
@@ -131,14 +142,17 @@ impl Declared {
                 .as_ref()
                 .map(|chosen| templates.value(chosen, &variables.scope(Some(index), &[])));
             if chosen.transpose()?.is_none_or(|chosen| chosen.is_true()) {
-                senders.push(Arc::clone(node) as _);
+                senders.push(Arc::clone(node));
             }
         }
-        Ok(Some(LoadSource::Sent {
-            senders,
-            followed: nodes.into_iter().map(|node| Arc::new(Client::of_final_blocks(node)) as _).collect(),
-            accounts: netsplit_chain_api::load::account_count(plan),
-            is_checked: declaration.signed,
+        let followed = nodes.into_iter().map(|node| Arc::new(Client::of_final_blocks(node)) as _).collect();
+        let accounts = netsplit_chain_api::load::account_count(plan);
+        Ok(Some(if wallet.is_some() {
+            let nodes = senders.into_iter().map(|node| node as _).collect();
+            LoadSource::Sequenced { nodes, followed, accounts }
+        } else {
+            let senders = senders.into_iter().map(|node| node as _).collect();
+            LoadSource::Sent { senders, followed, accounts, is_checked: declaration.signed }
         }))
     }
 }
@@ -150,6 +164,7 @@ impl Chain for Declared {
     fn validate(&self) -> Result<(), ArtifactsError> {
         self.0.expressions.validate(&self.0.declaration, &self.0.variables, self.0.plan.nodes.len())?;
         self.validate_templates()?;
+        self.validate_stake()?;
         self.validate_topology()
     }
 

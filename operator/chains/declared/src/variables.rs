@@ -6,22 +6,32 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Value, value::Object};
 use netsplit_chain_api::NodeHost;
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::Declaration;
+use netsplit_spec::{Declaration, ParameterValue};
 
 use crate::{keys, language::worker::Data};
 
 type Map = BTreeMap<String, Value>;
 
 /// The names that every template and expression may use.
-pub(crate) const GLOBALS: [&str; 9] =
-    ["testnet", "seed", "nodes", "validators", "ports", "blockMs", "blockSeconds", "timeouts", "farthestMs"];
+pub(crate) const GLOBALS: [&str; 10] = [
+    "testnet",
+    "seed",
+    "nodes",
+    "validators",
+    "ports",
+    "blockMs",
+    "blockSeconds",
+    "timeouts",
+    "farthestMs",
+    "parameters",
+];
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Variables(Arc<Linked>);
 
 /// The variables in the form that is sent to a worker. Nodes refer to each other by index here, because
 /// encoding a copy of each neighbour would take quadratic space.
-#[derive(Debug, Default, BorshSerialize, BorshDeserialize)]
+#[derive(Clone, Debug, Default, BorshSerialize, BorshDeserialize)]
 pub(crate) struct Source {
     /// The global variables, except for the lists of nodes.
     globals: Vec<(String, Data)>,
@@ -29,13 +39,13 @@ pub(crate) struct Source {
     validators: Vec<usize>,
 }
 
-#[derive(Debug, BorshSerialize, BorshDeserialize)]
+#[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
 struct NodeSource {
     fields: Vec<(String, Data)>,
     peers: Vec<usize>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Linked {
     source: Source,
     globals: Map,
@@ -86,6 +96,7 @@ impl Variables {
             ("api", chain.ports.api.into()),
             ("metrics", chain.ports.metrics.into()),
         ];
+        let parameters = chain.parameters_for(&plan.chain);
         let globals: [(&str, Value); GLOBALS.len() - 2] = [
             ("testnet", plan.name.as_str().into()),
             ("seed", plan.seed.into()),
@@ -94,6 +105,10 @@ impl Variables {
             ("blockSeconds", millis(plan.block_time).div_ceil(1_000).into()),
             ("timeouts", Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis))))),
             ("farthestMs", millis(plan.farthest()).into()),
+            (
+                "parameters",
+                Value::from_pairs(parameters.into_iter().map(|(name, value)| (name, parameter(value)))),
+            ),
         ];
         Self::from(Source {
             globals: globals.map(|(name, value)| (name.to_owned(), Data(value))).into(),
@@ -106,6 +121,15 @@ impl Variables {
         &self.0.source
     }
 
+    /// Adds `loadAccounts`. Only templates get it, because the list is long and takes time to derive.
+    pub fn with_load_accounts(mut self, accounts: Value) -> Self {
+        const NAME: &str = "loadAccounts";
+        let linked = Arc::make_mut(&mut self.0);
+        linked.globals.insert(NAME.to_owned(), accounts.clone());
+        linked.source.globals.push((NAME.to_owned(), Data(accounts)));
+        self
+    }
+
     pub fn node(&self, index: usize) -> Value {
         self.0.nodes[index].clone()
     }
@@ -115,6 +139,16 @@ impl Variables {
     pub fn scope(&self, node: Option<usize>, further: &[(&'static str, Value)]) -> Scope {
         let own = further.iter().map(|(name, value)| (Cow::Borrowed(*name), value.clone())).collect();
         Scope { variables: self.clone(), node, own }
+    }
+}
+
+fn parameter(value: &ParameterValue) -> Value {
+    match value {
+        ParameterValue::Boolean(value) => (*value).into(),
+        ParameterValue::Integer(number) => (*number).into(),
+        ParameterValue::String(text) => text.as_str().into(),
+        // A testnet with such a value does not pass validation.
+        ParameterValue::Unread { .. } => Value::UNDEFINED,
     }
 }
 
@@ -132,6 +166,7 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
         ("index", node.index.into()),
         ("ordinal", node.ordinal.into()),
     ];
+    own.extend(chain.staked.then(|| ("stake", crate::stake::of(node).into())));
     if let Some(NodeHost { host, bind, folder, .. }) = host {
         own.push(("host", host.as_str().into()));
         own.push(("bind", bind.to_string().into()));

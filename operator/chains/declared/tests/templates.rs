@@ -2,19 +2,24 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+#[path = "templates/configuration.rs"]
+mod configuration;
+
 use std::net::Ipv4Addr;
 
 use netsplit_chain_api::{Chain as _, Launch as _, NodeArtifacts, NodeHost};
 use netsplit_declared::Declared;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Document, bundled};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Plans two validators and a full node of the Chain `name`, which the YAML text `chain` defines.
 fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
+    let parameters = bundled::find(name).map(|chain| json!(chain.declaration().example_parameters()));
+    let parameters = parameters.unwrap_or_default();
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
-         chain: {{name: {name}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
+         chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
          nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: full}}]\n"
     );
     let mut documents = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;

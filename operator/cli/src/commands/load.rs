@@ -78,7 +78,7 @@ pub async fn run(target: &dyn Target, args: &LoadArgs) -> Result<()> {
     Ok(())
 }
 
-/// Returns the processor time of signing, or `None` if netsplit signed nothing, as on a declared chain.
+/// Returns the processor time of signing, or `None` if netsplit signed nothing, as for a Chain with `send`.
 fn signing_line(load: &LoadProgress) -> Option<String> {
     let (ahead, during) = (load.signing_ahead_seconds, load.signing_seconds);
     (ahead + during > 0.0)

@@ -31,6 +31,14 @@ pub async fn resolve(
                    make another testnet";
         return Ok(Err(Refusal::invalid(vec![why.to_owned()])));
     }
+    if let Some(before) = before
+        && let Some(chain) = before.spec.declared()
+        && chain.parameters_for(&before.spec.chain) != chain.parameters_for(&valid.spec.chain)
+    {
+        let why = "spec.chain.parameters: cannot be changed, since the chain's genesis may depend on them: \
+                   make another testnet";
+        return Ok(Err(Refusal::invalid(vec![why.to_owned()])));
+    }
     if valid.spec.chain == Chain::default() || valid.spec.declaration.is_some() {
         return Ok(Ok(valid));
     }

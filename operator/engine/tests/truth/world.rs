@@ -270,6 +270,7 @@ impl World {
             allow_exits: self.allows_exits,
             finality: Finality {
                 makers: (0..VALIDATORS).collect(),
+                stakes: Vec::new(),
                 quorum: Some(QUORUM),
                 depth: self.depth as u32,
             },

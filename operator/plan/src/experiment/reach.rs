@@ -29,16 +29,15 @@ pub(super) fn can_progress(nodes: &[NodeState], finality: &Finality, faults: &[&
 
 /// Returns the nodes of the side that can make blocks.
 fn progressing_side(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Finality) -> Vec<NodeIndex> {
-    let makers =
-        |side: &[NodeIndex]| side.iter().filter(|node| finality.makers.binary_search(node).is_ok()).count();
+    let votes = |side: &[NodeIndex]| finality.votes(side);
     let power = |side: &[NodeIndex]| side.iter().map(|node| u128::from(nodes[*node].power)).sum::<u128>();
     let all_power: u128 = nodes.iter().map(|node| u128::from(node.power)).sum();
     let goes_on = |side: &&Vec<NodeIndex>| match finality.quorum {
-        Some(quorum) => makers(side) >= quorum,
+        Some(quorum) => votes(side) >= quorum,
         None if all_power > 0 => 3 * power(side) > 2 * all_power,
         // A state from an earlier release does not list the nodes that make blocks.
         None if finality.makers.is_empty() => true,
-        None => makers(side) > 0 && sides.iter().all(|other| other == *side || makers(other) < makers(side)),
+        None => votes(side) > 0 && sides.iter().all(|other| other == *side || votes(other) < votes(side)),
     };
     sides.iter().filter(goes_on).flatten().copied().collect()
 }
@@ -100,8 +99,11 @@ mod tests {
     ) -> Vec<NodeIndex> {
         let mut nodes = vec![NodeState::default(); 5];
         change(&mut nodes);
-        let can_progress =
-            can_progress(&nodes, &Finality { makers: vec![0, 1, 2, 3], quorum, depth: 0 }, &[fault]);
+        let can_progress = can_progress(
+            &nodes,
+            &Finality { makers: vec![0, 1, 2, 3], quorum, ..Finality::default() },
+            &[fault],
+        );
         (0..5).filter(|node| can_progress[*node]).collect()
     }
 
@@ -123,6 +125,14 @@ mod tests {
         assert_eq!(progressing(staked, None, &kill(&[0])), [0; 0]);
         assert_eq!(progressing(staked, None, &kill(&[1, 2])), [0; 0]);
         assert_eq!(progressing(staked, None, &cut(&[0, 2], &[1, 3, 4])), [0, 2]);
+    }
+
+    #[test]
+    fn a_quorum_of_fixed_stakes_counts_votes_and_not_nodes() {
+        let nodes = vec![NodeState::default(); 4];
+        let finality = Finality { makers: vec![1, 2, 3], stakes: vec![1, 5, 1], quorum: Some(5), depth: 0 };
+        assert_eq!(can_progress(&nodes, &finality, &[&cut(&[2], &[0, 1, 3])]), [false, false, true, false]);
+        assert_eq!(can_progress(&nodes, &finality, &[&kill(&[2])]), [false; 4]);
     }
 
     #[test]

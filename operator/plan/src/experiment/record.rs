@@ -303,10 +303,14 @@ impl Record<'_> {
     fn describe_suspended(&self, faults: &[&FaultState]) -> String {
         let is_suspended =
             |node: &NodeIndex| faults.iter().any(|fault| fault.plan.effect.kind().nodes().contains(node));
-        let Finality { makers, quorum, .. } = self.finality;
-        let suspended = makers.iter().filter(|node| is_suspended(node)).count();
+        let Finality { makers, stakes, quorum, .. } = self.finality;
+        let suspended = self.finality.votes(makers.iter().filter(|node| is_suspended(node)));
         if let Some(quorum) = quorum.filter(|_| suspended > 0) {
-            return format!("{suspended} of {} validators, and a block needs {quorum}", makers.len());
+            let unit = if stakes.is_empty() { "validators" } else { "units of stake" };
+            return format!(
+                "{suspended} of {} {unit}, and a block needs {quorum}",
+                self.finality.votes(makers)
+            );
         }
         listed((0..self.nodes.list.len()).filter(is_suspended).map(|node| self.nodes.name(node).to_owned()))
     }

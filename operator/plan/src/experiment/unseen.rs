@@ -136,7 +136,7 @@ impl State {
             node.unseen.is_running
                 && (is_stopping || node.is_unread(now_ms) || node.unseen.is_catching_up(now_ms))
         };
-        let hidden_makers = self.finality.makers.iter().filter(is_hidden).count();
+        let hidden_votes = self.finality.votes(self.finality.makers.iter().filter(is_hidden));
         let depth = u64::from(self.finality.depth);
         let heads = self.nodes.list.iter().map(|node| node.unseen.latest.head);
         let has_fault =
@@ -146,7 +146,7 @@ impl State {
             chain_final: self.nodes.height,
             depth,
             block_interval_ms: self.pace.block_interval_ms(self.block_time_ms),
-            has_witness: hidden_makers < self.finality.quorum.unwrap_or(1),
+            has_witness: hidden_votes < self.finality.quorum.unwrap_or(1),
         };
         let gone = NodeObserved::default();
         for ((index, node), suspension) in self.nodes.list.iter_mut().enumerate().zip(suspensions) {

@@ -73,8 +73,9 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
 
 /// Checks that each group fits the consensus. The size of the testnet must already have been checked.
 pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
-    let (is_mined, is_staked) =
-        (testnet.consensus.is_pow(), matches!(testnet.consensus, Consensus::Dpos { .. }));
+    let is_mined = testnet.consensus.is_pow();
+    let is_staked = matches!(testnet.consensus, Consensus::Dpos { .. })
+        || testnet.capabilities().has(Feature::FixedStake);
     for (n, group) in testnet.nodes.iter().enumerate() {
         let (role, attack) = (group.role, group.conduct.byzantine);
         let rules = [
@@ -87,7 +88,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
             (
                 group.stake.is_some() && !(is_staked && role == Role::Validator),
                 "stake",
-                "only validators of `dpos` have a stake: remove it",
+                "only validators of `dpos`, or of a Chain with `staked: true`, have a stake: remove it",
             ),
             (group.stake == Some(0), "stake", "0 is too small: the minimum is 1"),
             (group.hash_rate.is_some() && role != Role::Miner, "hashRate", "is only for miners: remove it"),

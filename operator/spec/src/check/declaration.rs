@@ -18,6 +18,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         label(report, "metadata.name", &chain.name);
     }
     ports(report, chain);
+    super::parameters::declared(report, chain);
     software::identifiers(report, "spec.keys", chain.keys.keys());
     software::identifiers(report, "spec.env", chain.env.keys());
     software::files(report, "spec.files", &chain.files);
@@ -34,9 +35,11 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
             report.problem(&format!("spec.{field}"), "must be a path on the node itself: begin it with `/`");
         }
     }
+    crate::transfers::check(report, chain);
     let companions = [
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
-        ("senders", chain.senders.is_some(), "send", chain.send.is_some()),
+        ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),
+        ("staked", chain.staked, "quorum", chain.quorum.is_some()),
         ("expectedIdentity", chain.expected_identity.is_some(), "identity", chain.identity.is_some()),
     ];
     for (field, is_given, needed, has_it) in companions {

@@ -7,6 +7,7 @@ pub(crate) mod experiment;
 pub(crate) mod fault;
 pub(crate) mod links;
 mod node_table;
+mod parameters;
 mod peers;
 mod pods;
 pub(crate) mod regions;

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use super::Standing;
 use crate::allowance::Allowance;
 use crate::attack::Attack;
+use crate::capabilities::Feature;
 use crate::consensus::Consensus;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
@@ -49,15 +50,18 @@ fn finality(testnet: &Testnet, roles: &[Role]) -> Finality {
     let makes_blocks = |node: &NodeIndex| matches!(roles[*node], Role::Validator | Role::Miner);
     let makers: Vec<NodeIndex> = (0..roles.len()).filter(makes_blocks).collect();
     let chain = testnet.capabilities();
-    match testnet.consensus {
-        Consensus::Bft { .. } => Finality {
-            quorum: chain.quorum.map(|quorum| quorum.of(makers.len())),
-            makers,
-            depth: chain.depth,
-        },
-        Consensus::Dpos { .. } => Finality { makers, quorum: None, depth: 0 },
-        Consensus::Pow { final_depth, .. } => Finality { makers, quorum: None, depth: final_depth },
+    let mut finality = Finality { makers, depth: testnet.final_depth(), ..Finality::default() };
+    if chain.has(Feature::FixedStake) {
+        let mut powers = Standing::assumed(testnet).powers;
+        powers.sort_unstable();
+        if powers.iter().any(|(_, power)| *power != 1) {
+            finality.stakes = powers.into_iter().map(|(_, power)| power as usize).collect();
+        }
     }
+    if matches!(testnet.consensus, Consensus::Bft { .. }) {
+        finality.quorum = chain.quorum.map(|quorum| quorum.of(finality.votes(&finality.makers)));
+    }
+    finality
 }
 
 impl NodeTable {

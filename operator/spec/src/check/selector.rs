@@ -68,7 +68,7 @@ impl<'a> NodeSelector<'a> {
     /// never pick a node twice.
     pub fn find(&mut self, path: &str, selector: &str) -> Result<Vec<NodeIndex>, String> {
         if Standing::is_needed_by(selector) {
-            self.is_live = true;
+            self.is_live = !self.table.standing.is_fixed();
             self.table.allowance.spend(STEPS_TO_RANK * self.table.standing.powers.len())?;
             return self
                 .standing

@@ -30,6 +30,12 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         if chain.is_some() || testnet.is_declaration_missing() {
             continue;
         }
+        if !own.patches.is_empty() {
+            report.problem(
+                &format!("{path}.patches"),
+                "only the files of a declared chain can be patched: remove it",
+            );
+        }
         let why = "the built-in chain has no templates";
         refuse_templates(report, &format!("{path}.args"), &own.args, why);
         refuse_templates(report, &format!("{path}.env"), own.env.values(), why);

@@ -17,23 +17,31 @@ pub struct Standing {
 
 impl Standing {
     /// Returns the standing that checks and previews assume: the stakes at genesis, led by the first
-    /// validator with the highest stake.
+    /// validator with the highest stake. A declared chain has no known leader.
     pub(crate) fn assumed(testnet: &Testnet) -> Self {
         let nodes = testnet
             .nodes
             .iter()
             .flat_map(|group| std::iter::repeat_n(group, group.count as usize))
             .enumerate();
-        let reports_validators = testnet.capabilities().has(Feature::Validators);
-        let validators = nodes.filter(|(_, group)| group.role == Role::Validator && reports_validators);
-        let mut powers: Vec<_> = validators
-            .map(|(node, group)| (node, group.stake.unwrap_or(NodeGroup::DEFAULT_STAKE).into()))
-            .collect();
+        let chain = testnet.capabilities();
+        let is_reported = chain.has(Feature::Validators);
+        let has_stakes = is_reported || chain.has(Feature::FixedStake);
+        let default = if is_reported { NodeGroup::DEFAULT_STAKE } else { NodeGroup::DEFAULT_DECLARED_STAKE };
+        let validators = nodes.filter(|(_, group)| group.role == Role::Validator && has_stakes);
+        let mut powers: Vec<_> =
+            validators.map(|(node, group)| (node, group.stake.unwrap_or(default).into())).collect();
         powers.sort_by_key(|(_, power)| Reverse(*power));
         if let Consensus::Dpos { validators, .. } = testnet.consensus {
             powers.truncate(validators as usize);
         }
-        Self { leader: powers.first().map(|(node, _)| *node), powers }
+        Self { leader: powers.first().filter(|_| is_reported).map(|(node, _)| *node), powers }
+    }
+
+    /// Returns whether this [assumed](Self::assumed) standing holds for the whole run, because the nodes
+    /// report no other.
+    pub(crate) fn is_fixed(&self) -> bool {
+        self.leader.is_none()
     }
 
     pub(crate) fn is_needed_by(selector: &str) -> bool {
@@ -41,11 +49,12 @@ impl Standing {
     }
 
     pub(crate) fn find(&self, selector: &str) -> Result<Vec<NodeIndex>, String> {
-        let leader = self
-            .leader
-            .ok_or_else(|| format!("`{}` needs validators of the chain `netsplit`", clip(selector)))?;
+        let unsupported = || format!("`{}` needs validators of the chain `netsplit`", clip(selector));
         if selector == "leader:next" {
-            return Ok(vec![leader]);
+            return Ok(vec![self.leader.ok_or_else(unsupported)?]);
+        }
+        if self.powers.is_empty() {
+            return Err(format!("{}, or of a Chain with `staked: true`", unsupported()));
         }
         let (part, whole) = fraction(selector).ok_or_else(|| {
             format!("`{}` is not a selector: write `stake:1/3` or `leader:next`", clip(selector))

@@ -39,6 +39,7 @@ pub(crate) fn check(
     if !testnet.name.is_empty() {
         label(report, "metadata.name", &testnet.name);
     }
+    super::parameters::given(report, testnet);
     consensus::check(report, testnet);
     if with_nodes {
         nodes(report, testnet);

@@ -19,10 +19,15 @@ pub fn json_schema() -> Value {
     });
     // Add what is only allowed in a file, and what a structural schema cannot express.
     testnet["properties"]["links"]["properties"]["matrix"]["type"] = json!(["array", "string", "null"]);
-    let by_name = json!({ "name": { "type": "string" }, "cometbft": { "const": {} } });
+    let by_name = json!({
+        "name": { "type": "string" },
+        "cometbft": { "const": {} },
+        "parameters": { "type": ["object", "null"] },
+    });
+    let two_chains = json!({ "required": ["name", "cometbft"] });
     testnet["properties"]["chain"]["anyOf"] = json!([
         { "enum": ["netsplit", null] },
-        { "type": "object", "additionalProperties": false, "maxProperties": 1, "properties": by_name },
+        { "type": "object", "additionalProperties": false, "not": two_chains, "properties": by_name },
     ]);
     let description = testnet["properties"]["topology"]["description"].take();
     testnet["properties"]["topology"] = topology(&description);

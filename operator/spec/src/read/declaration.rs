@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
+use super::document::field;
 use super::tables::Tables;
 use super::{fields, join, scalar, unit, wrong_shape};
-use crate::declaration::{
-    ChainFile, Declaration, FinalityRule, KeyKind, MAX_ITEMS, PeerPort, Quorum, SetupCommand,
-};
+use crate::declaration::{ChainFile, Declaration, FinalityRule, KeyKind, MAX_ITEMS, PeerPort, Quorum};
 use crate::form::{Form, HasForm, between, words};
 use crate::report::Report;
+use crate::setup::{SetupCommand, SetupStep};
 use crate::tree::{Entry, Node, Value};
 use crate::units::clip;
 
@@ -167,9 +167,27 @@ impl HasForm for SetupCommand {
             if let Value::Scalar { text, .. } = &node.value {
                 return Some(Self::Once(text.clone()));
             }
+            if field(node, "each").is_none() {
+                return setup_step(report, node, path).map(|step| Self::Step(Box::new(step)));
+            }
             let given = fields(report, node, path, &["each"])?;
             given.needed(report, "each", "each: my-node init", source).map(|each| Self::Each { each })
         };
         Form::new(read, text_or_map)
     }
+}
+
+fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep> {
+    let step = SetupStep::form().whole().read(report, node, path)?;
+    let actions = [step.run.is_some(), step.copy.is_some(), step.write.is_some(), step.patch.is_some()];
+    let why = match (step.copy.is_some() || step.write.is_some(), &step.to) {
+        _ if actions.into_iter().filter(|is_given| *is_given).count() != 1 => {
+            "needs exactly one of `run`, `each`, `copy`, `write` and `patch`"
+        }
+        (true, None) => "needs a destination: write for example `to: config/genesis.json`",
+        (false, Some(_)) => "only `copy` and `write` have a `to`: remove it",
+        _ => return Some(step),
+    };
+    report.problem(path, why);
+    None
 }

@@ -9,6 +9,7 @@ pub(crate) mod expectation;
 pub(crate) mod experiment;
 pub(crate) mod fault;
 mod links;
+pub(crate) mod literal;
 pub(crate) mod matrix;
 pub(crate) mod pods;
 pub(crate) mod tables;

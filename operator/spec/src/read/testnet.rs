@@ -2,12 +2,14 @@
 
 use serde_json::json;
 
+use super::declaration::named;
 use super::document::field;
 use super::tables::Tables;
 use super::{Fields, fields};
 use crate::check::testnet::{MAX_GROUPS, MAX_REGIONS};
 use crate::form::{Form, HasForm, Written, label, list, some_name};
 use crate::links::Matrix;
+use crate::parameters::ParameterValue;
 use crate::report::Report;
 use crate::suggest;
 use crate::testnet::{Chain, NodeGroup, Role, Testnet};
@@ -48,11 +50,30 @@ pub(crate) fn read(
             tables,
         );
     }
+    if let Some(tables) = tables {
+        fill_parameters(report, &mut testnet.chain, tables);
+    }
     let is_known =
         |n| ["name", "count", "regions"].map(|field| report.was_read(&format!("spec.nodes[{n}].{field}")));
     let nodes_known =
         report.was_read("spec.nodes") && (0..testnet.nodes.len()).flat_map(is_known).all(|is| is);
     Draft { testnet, nodes_known }
+}
+
+/// Replaces each `{from: FILE}` among the parameters by the text of that file.
+fn fill_parameters(report: &mut Report, chain: &mut Chain, files: &Tables<'_>) {
+    let Chain::WithParameters { parameters, .. } = chain else { return };
+    for (name, value) in parameters {
+        let ParameterValue::Unread { from } = value else { continue };
+        match files.text(from) {
+            Ok(text) => *value = ParameterValue::String(text.to_owned()),
+            Err(why) => {
+                let path = format!("spec.chain.parameters.{}", clip(name));
+                report.problem(&format!("{path}.from"), format!("cannot read `{}`: {why}", clip(from)));
+                report.not_read(&path);
+            }
+        }
+    }
 }
 
 /// Gives the role `miner` to the groups that set no role. The reader of a group cannot do this, because it
@@ -76,9 +97,9 @@ impl HasForm for Chain {
     }
 }
 
-/// Reads `netsplit`, `{name: NAME}` or `{cometbft: {}}`.
+/// Reads `netsplit`, `{name: NAME}` with optional `parameters`, or `{cometbft: {}}`.
 fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
-    const KEYS: [&str; 2] = ["name", "cometbft"];
+    const KEYS: [&str; 3] = ["name", "cometbft", "parameters"];
     if let Value::Scalar { text, .. } = &node.value {
         if text == Chain::Netsplit.as_str() {
             return Some(Chain::Netsplit);
@@ -91,7 +112,8 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
         return None;
     }
     let given = fields(report, node, path, &KEYS)?;
-    match (given.get("name"), given.get("cometbft")) {
+    let parameters = given.optional(report, "parameters", || named(ParameterValue::form)).unwrap_or_default();
+    let chain = match (given.get("name"), given.get("cometbft")) {
         (None, Some(options)) => {
             if !matches!(&options.value, Value::Map(entries) if entries.is_empty()) {
                 let message = "has no options: write `{cometbft: {}}`, or edit what `netsplit chain show cometbft` prints";
@@ -109,6 +131,14 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
             let name = given.needed(report, "name", "name: litecoin", label)?;
             Some(if name == Chain::Netsplit.as_str() { Chain::Netsplit } else { Chain::Name(name) })
         }
+    }?;
+    match chain {
+        _ if parameters.is_empty() => Some(chain),
+        Chain::Netsplit => {
+            report.problem(&given.path("parameters"), "the built-in chain has no parameters: remove them");
+            Some(chain)
+        }
+        _ => Some(Chain::WithParameters { name: chain.as_str().to_owned(), parameters }),
     }
 }
 

@@ -12,7 +12,8 @@ use super::follower::follow;
 use super::gate::Gate;
 use super::lane::Lane;
 use super::report::{Dropped, LoadReport};
-use super::sender::SenderLane;
+use super::sender::{Maker, SenderLane};
+use super::sequenced::Sequencer;
 use super::tracker::Tracker;
 use super::{Finals, LoadConfig, LoadSource};
 use crate::client::ChainClient;
@@ -59,7 +60,7 @@ pub(super) async fn run(
         LoadSource::Signed { nodes, .. } => {
             nodes.iter().map(|node| Arc::clone(node) as Arc<dyn ChainClient>).collect()
         }
-        LoadSource::Sent { followed, .. } => followed.clone(),
+        LoadSource::Sent { followed, .. } | LoadSource::Sequenced { followed, .. } => followed.clone(),
     };
     follower.spawn(follow(Arc::clone(&tracker), followed, open));
     let gates: Vec<Arc<Gate>> = (0..source.lanes()).map(|_| Arc::default()).collect();
@@ -128,23 +129,26 @@ fn start_lanes(
     for (number, gate) in gates.iter().cloned().enumerate() {
         let accounts = (number..source.accounts()).step_by(gates.len());
         let tracker = Arc::clone(tracker);
-        match source {
+        let maker = match source {
             LoadSource::Signed { wallet, nodes } => {
                 let node = Arc::clone(&nodes[number]);
                 lanes.spawn(
                     Lane::new(node, Arc::clone(wallet), tracker, gate, accounts, rate, config.max_in_flight)
                         .run(),
-                )
+                );
+                continue;
             }
-            LoadSource::Sent { senders, .. } => {
-                let sender = Arc::clone(&senders[number]);
-                let max_in_flight = source.accounts() * config.max_in_flight as usize;
-                lanes.spawn(
-                    SenderLane { sender, tracker, gate, accounts: accounts.collect(), rate, max_in_flight }
-                        .run(),
-                )
-            }
+            LoadSource::Sent { senders, .. } => Maker::Node(Arc::clone(&senders[number])),
+            LoadSource::Sequenced { nodes, .. } => Maker::Sequencer(Sequencer::new(
+                Arc::clone(&nodes[number]),
+                Arc::clone(&tracker),
+                accounts.clone(),
+            )),
         };
+        let max_in_flight = source.accounts() * config.max_in_flight as usize;
+        lanes.spawn(
+            SenderLane { maker, tracker, gate, accounts: accounts.collect(), rate, max_in_flight }.run(),
+        );
     }
     lanes
 }

@@ -37,10 +37,10 @@ const MAX_NONCE_REQUESTS: usize = 32;
 const BACKOFF: Duration = Duration::from_millis(50);
 const BACKOFF_LIMIT: Duration = Duration::from_millis(500);
 /// The interval at which the accounts are checked for progress.
-const CHECK: Duration = Duration::from_secs(1);
+pub(super) const CHECK: Duration = Duration::from_secs(1);
 /// An account's nonce is requested again after this many checks without progress on a growing chain, because
 /// the node may have lost transfers that it had accepted.
-const CHECKS_WITHOUT_PROGRESS: u32 = 10;
+pub(super) const CHECKS_WITHOUT_PROGRESS: u32 = 10;
 /// The maximum number of lost transfers that one check signs again, which it does in the lane's own task.
 /// Further lost transfers wait for their account's turn.
 const MAX_LOST_PER_CHECK: usize = 256;

@@ -312,6 +312,18 @@ impl Counters {
         *longest = count.max(*longest);
     }
 
+    /// Counts a transfer as not sent, because the node says that netsplit made it wrongly. Only the node's word
+    /// supports that, so the transfer also counts among the node's errors.
+    pub fn blame_load(&mut self, node: &str, kind: RefusalKind, error: &str) {
+        self.refuse(kind);
+        self.failed_calls += 1;
+        self.errors.add(error);
+        let errors = self.send_errors.entry(node.to_owned()).or_default();
+        errors.blamed_on_load += 1;
+        // A signed load corrects its own sequences, so accepted transfers in between excuse nothing.
+        errors.blamed_in_a_row += 1;
+    }
+
     /// Counts transactions for which the node returned neither an id nor an error, for example because it
     /// closed the connection.
     pub fn count_without_id(&mut self, node: &str, count: u64) {

@@ -1,5 +1,7 @@
-//! Load for a chain whose nodes create transactions themselves. The id of a transaction is known only from
-//! the node's answer. No transaction is sent again, because that might pay twice.
+//! Load for a chain that takes one transaction per call.
+//!
+//! If the nodes create the transactions themselves, an id is known only from the node's answer, and no
+//! transaction is sent again, because that might pay twice. Otherwise a [`Sequencer`] signs and delivers them.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +14,8 @@ use super::{
     gate::Gate,
     hang::{FAILS_WITHIN, Hang},
     report::{Counters, Dropped},
-    tracker::Tracker,
+    sequenced::Sequencer,
+    tracker::{Call, Tracker},
 };
 use crate::client::{ClientError, Id};
 
@@ -32,9 +35,15 @@ pub trait Sender: Send + Sync {
     async fn send(&self, account: usize) -> Result<Id, ClientError>;
 }
 
-/// One node's share of a load whose transactions the nodes create.
+/// What creates a lane's transactions.
+pub(super) enum Maker {
+    Node(Arc<dyn Sender>),
+    Sequencer(Sequencer),
+}
+
+/// One node's share of the load.
 pub(super) struct SenderLane {
-    pub sender: Arc<dyn Sender>,
+    pub maker: Maker,
     pub tracker: Arc<Tracker>,
     pub gate: Arc<Gate>,
     /// The lane's accounts, which it uses round-robin.
@@ -55,7 +64,31 @@ struct Backoff {
 impl SenderLane {
     /// Runs until the gate is closed, its credit is used up, and every call has ended.
     pub async fn run(self) {
-        let Self { sender, tracker, gate, .. } = &self;
+        match &self.maker {
+            Maker::Node(_) => self.spend_credit().await,
+            Maker::Sequencer(sequencer) => tokio::select! {
+                () = self.spend_credit() => {}
+                () = sequencer.resend_lost() => {}
+            },
+        }
+    }
+
+    /// Sends one transaction, and counts the result.
+    async fn send(&self, call: Call, sent: Instant, account: usize) -> Result<(), ClientError> {
+        match &self.maker {
+            Maker::Node(sender) => {
+                let id = sender.send(account).await.inspect_err(|error| {
+                    self.tracker.call_failed(call, |counters| give_up(counters, error, sent.elapsed()));
+                })?;
+                self.tracker.sent(call, id);
+                Ok(())
+            }
+            Maker::Sequencer(sequencer) => sequencer.send(call, sent, account).await,
+        }
+    }
+
+    async fn spend_credit(&self) {
+        let Self { tracker, gate, .. } = self;
         let credit_limit = ((self.rate * CREDIT_SECONDS) as u64).max(MAX_CALLS as u64);
         let mut accounts = self.accounts.iter().copied().cycle();
         let mut calls = FuturesUnordered::new();
@@ -71,7 +104,7 @@ impl SenderLane {
                 let account = accounts.next().unwrap_or_default();
                 let sent = hang.call();
                 let call = tracker.calling(sent);
-                calls.push(async move { (call, sent, sender.send(account).await) });
+                calls.push(async move { (sent, self.send(call, sent, account).await) });
             }
             // Count only the unsent transactions, because those that were sent have their own latency.
             let unsent = gate.newly_due().min(gate.credit());
@@ -97,27 +130,22 @@ impl SenderLane {
             }
             tokio::select! {
                 () = gate.changed() => {}
-                Some((call, sent, answer)) = calls.next() => match answer {
-                    Ok(id) => {
-                        hang.end(sent, true);
-                        blamed_in_a_row = 0;
-                        tracker.sent(call, id);
-                    }
-                    Err(error) => {
-                        let is_unanswered = matches!(error, ClientError::Unreachable { .. });
-                        hang.end(sent, !is_unanswered);
-                        tracker.call_failed(call, |counters| give_up(counters, &error, sent.elapsed()));
-                        if let ClientError::Refused { node, message, .. } = &error
-                            && RefusalKind::of_message(message).is_caused_by_load()
+                Some((sent, ended)) = calls.next() => {
+                    hang.end(sent, !matches!(ended, Err(ClientError::Unreachable { .. })));
+                    match &ended {
+                        Ok(()) => blamed_in_a_row = 0,
+                        Err(ClientError::Refused { node, message, .. })
+                            if RefusalKind::of_message(message).is_caused_by_load() =>
                         {
                             blamed_in_a_row += 1;
                             tracker.count(|counters| counters.count_blamed_in_a_row(node, blamed_in_a_row));
                         }
-                        if let ClientError::Unreachable { node, .. } = error && backoff.is_none() {
-                            backoff = Some(Backoff { until: Instant::now() + BACKOFF, node });
-                        }
+                        Err(_) => {}
                     }
-                },
+                    if let Err(ClientError::Unreachable { node, .. }) = ended && backoff.is_none() {
+                        backoff = Some(Backoff { until: Instant::now() + BACKOFF, node });
+                    }
+                }
                 () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => backoff = None,
             }
         }
@@ -125,7 +153,7 @@ impl SenderLane {
 }
 
 /// Counts a call that failed after the time `waited`.
-fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
+pub(super) fn give_up(counters: &mut Counters, error: &ClientError, waited: Duration) {
     let text = error.with_causes();
     counters.given_up += 1;
     if waited >= FAILS_WITHIN {
@@ -192,7 +220,7 @@ mod tests {
         let tracker = Arc::new(Tracker::new(&source, Finals::default()));
         let gate = Arc::new(Gate::default());
         let lane = SenderLane {
-            sender: Arc::new(sender),
+            maker: Maker::Node(Arc::new(sender)),
             tracker: Arc::clone(&tracker),
             gate: Arc::clone(&gate),
             accounts: vec![0],

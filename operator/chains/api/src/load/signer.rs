@@ -76,7 +76,8 @@ impl Signer {
     }
 }
 
-fn timed<T>(micros: &AtomicU64, work: impl FnOnce() -> T) -> T {
+/// Adds the processor time of `work` to `micros`.
+pub(super) fn timed<T>(micros: &AtomicU64, work: impl FnOnce() -> T) -> T {
     let used = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
     let (before, done) = (used(), work());
     micros.fetch_add(used().saturating_sub(before).as_micros() as u64, Ordering::Relaxed);

@@ -81,6 +81,7 @@ impl Flight {
 struct Inclusion {
     final_at: Instant,
     height: u64,
+    has_failed: bool,
 }
 
 /// The number of a call that asks a node to create a transaction.
@@ -103,8 +104,10 @@ struct State {
 /// The state that is shared by the lanes, which report what they send, and the follower, which reports
 /// blocks. It is locked once per batch and once per block.
 pub(super) struct Tracker {
-    /// The signer, or `None` if the nodes create the transactions.
+    /// The signer of a load that has a wallet.
     pub signer: Option<Arc<Signer>>,
+    /// The processor time that the lanes have spent on signing without [`Self::signer`].
+    pub signing_micros: AtomicU64,
     state: Mutex<State>,
     /// The lowest nonce of each account that is not known to be final.
     confirmed: Vec<AtomicU64>,
@@ -119,10 +122,11 @@ impl Tracker {
     pub fn new(source: &LoadSource, finals: Finals) -> Self {
         let signer = match source {
             LoadSource::Signed { wallet, .. } => Some(Signer::new(Arc::clone(wallet))),
-            LoadSource::Sent { .. } => None,
+            LoadSource::Sent { .. } | LoadSource::Sequenced { .. } => None,
         };
         Self {
             signer,
+            signing_micros: AtomicU64::new(0),
             state: Mutex::new(State {
                 flights: HashMap::new(),
                 unclaimed: HashMap::new(),
@@ -167,7 +171,7 @@ impl Tracker {
         LoadReport {
             transactions: state.counters.transactions(offered, waiting.total() + open_calls.total()),
             signing_ahead_seconds,
-            signing_seconds,
+            signing_seconds: signing_seconds + self.signing_micros.load(Ordering::Relaxed) as f64 / 1e6,
             waiting,
             open_calls,
             unread_ms: state.unread_since.map_or(0, |since| age_us(since) / 1_000),
@@ -238,13 +242,36 @@ impl Tracker {
         let mut state = self.state.lock();
         let Some(sent) = state.open_calls.remove(&call) else { return };
         state.counters.accepted += 1;
-        if let Some(Inclusion { final_at, height }) = state.unclaimed.remove(&id) {
+        if let Some(Inclusion { final_at, height, has_failed }) = state.unclaimed.remove(&id) {
             self.finals.add(Final { id, height });
+            if has_failed {
+                state.counters.failed += 1;
+                return;
+            }
             let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
             state.counters.commit(final_at - sent, since_start);
             state.counters.final_before_answer.record((final_at - sent).as_micros() as u64, 1);
         } else {
             state.flights.entry(id).or_insert(Flight::new(Place::After(self.height()), sent, None));
+        }
+    }
+
+    /// Records the transfer that was signed for a call, before it is sent. Its latency counts from `sent`.
+    pub fn signed(&self, call: Call, sent: Instant, id: Id, account: usize, nonce: u64) {
+        let mut state = self.state.lock();
+        state.open_calls.remove(&call);
+        state.flights.insert(id, Flight::new(Place::Nonce { account, nonce }, sent, None));
+    }
+
+    /// Forgets a refused transfer. Returns false if a block has shown it in the meantime.
+    pub fn withdraw(&self, id: &Id) -> bool {
+        self.state.lock().flights.remove(id).is_some()
+    }
+
+    /// Records that a node has a transfer. `accepted_at` is `None` if the node had it from an earlier call.
+    pub fn delivered(&self, id: &Id, accepted_at: Option<Instant>) {
+        if let Some(flight) = self.state.lock().flights.get_mut(id) {
+            flight.send_again(accepted_at.unwrap_or(flight.first_sent));
         }
     }
 
@@ -286,9 +313,10 @@ impl Tracker {
         let since_start = self.started.get().map_or(Duration::ZERO, |start| final_at - *start);
         let mut state = self.state.lock();
         for (place, id) in (0..).zip(&block.transaction_ids) {
+            let has_failed = block.failed.binary_search(&place).is_ok();
             let Some(flight) = state.flights.remove(id) else {
                 if self.signer.is_none() && state.unclaimed.len() < MAX_UNCLAIMED {
-                    state.unclaimed.insert(*id, Inclusion { final_at, height: block.height });
+                    state.unclaimed.insert(*id, Inclusion { final_at, height: block.height, has_failed });
                 }
                 continue;
             };
@@ -296,7 +324,7 @@ impl Tracker {
             if let Place::Nonce { account, nonce } = flight.place {
                 self.confirm(account, nonce + 1);
             }
-            if block.failed.binary_search(&place).is_ok() {
+            if has_failed {
                 state.counters.failed += 1;
                 continue;
             }
@@ -350,6 +378,32 @@ mod tests {
         let counts = report.transactions;
         assert_eq!((counts.lost, counts.pending, counts.not_sent, report.not_sent()), (1, 1, 0, 0));
         assert_eq!(report.lost.at_least_ms(60_000).total(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transaction_that_failed_counts_as_failed_even_if_its_block_comes_before_its_id() {
+        let source =
+            LoadSource::Sent { senders: Vec::new(), followed: Vec::new(), accounts: 1, is_checked: false };
+        let tracker = Tracker::new(&source, Finals::default());
+        let ids = [1, 2, 3].map(|byte| Id([byte; 32]));
+        let calls = ids.map(|_| tracker.calling(Instant::now()));
+        tracker.sent(calls[0], ids[0]);
+        let block = BlockSeen {
+            height: 1,
+            id: Id([0; 32]),
+            time_ms: 0,
+            final_at_ms: None,
+            poll_lag_ms: 0,
+            state_root: None,
+            transactions: 3,
+            transaction_ids: ids.into(),
+            failed: vec![0, 2],
+        };
+        tracker.block(&block, Instant::now());
+        tracker.sent(calls[1], ids[1]);
+        tracker.sent(calls[2], ids[2]);
+        let report = tracker.report(3, LATE);
+        assert_eq!((report.committed, report.failed, report.latency.samples), (1, 2, 1));
     }
 
     #[tokio::test(start_paused = true)]

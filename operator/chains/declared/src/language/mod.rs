@@ -97,6 +97,7 @@ pub(crate) struct Expressions {
     pub id: Expression,
     pub parent: Option<Expression>,
     pub transactions: Option<Expression>,
+    pub results: Option<Expression>,
     pub count: Option<Expression>,
     pub state: Option<Expression>,
     pub after_start: Option<Expression>,
@@ -110,6 +111,8 @@ pub(crate) struct Expressions {
     pub mempool: Option<Expression>,
     pub send: Option<Expression>,
     pub senders: Option<Expression>,
+    pub read_account: Option<Expression>,
+    pub broadcast: Option<Expression>,
 }
 
 impl Expressions {
@@ -123,6 +126,7 @@ impl Expressions {
             netsplit_spec::declaration::FinalityRule::Told(text) => Some(text.clone()),
             _ => None,
         };
+        let [read_account, broadcast] = crate::transfers::calls(chain);
         Ok(Self {
             height: Expression::new(chain, "height", &chain.height, &[])?,
             final_height: optional("finality", &reported, &[])?,
@@ -130,6 +134,7 @@ impl Expressions {
             id: Expression::new(chain, "block.id", &block.id, of_block)?,
             parent: optional("block.parent", &block.parent, of_block)?,
             transactions: optional("block.transactions", &block.transactions, of_block)?,
+            results: optional("block.results", &block.results, of_block)?,
             count: optional("block.count", &block.count, of_block)?,
             state: optional("block.state", &block.state, of_block)?,
             after_start: optional("afterStart", &chain.after_start, &[])?,
@@ -143,6 +148,8 @@ impl Expressions {
             mempool: optional("mempool", &chain.mempool, &[])?,
             send: optional("send", &chain.send, &["unique", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
+            read_account: optional("transfers (account)", &read_account, &["path", "data"])?,
+            broadcast: optional("transfers (broadcast)", &broadcast, &["transaction"])?,
         })
     }
 
@@ -162,6 +169,7 @@ impl Expressions {
             id,
             parent,
             transactions,
+            results,
             count,
             state,
             after_start,
@@ -175,12 +183,15 @@ impl Expressions {
             mempool,
             send,
             senders,
+            read_account,
+            broadcast,
         } = self;
         let optional = [
             final_height,
             get,
             parent,
             transactions,
+            results,
             count,
             state,
             after_start,
@@ -194,12 +205,16 @@ impl Expressions {
             mempool,
             send,
             senders,
+            read_account,
+            broadcast,
         ];
         for expression in [height, id].into_iter().chain(optional.into_iter().flatten()) {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
         let templates = Templates::validating(chain);
-        for expression in expected_identity.iter().chain(senders.iter().filter(|_| send.is_some())) {
+        for expression in
+            expected_identity.iter().chain(senders.iter().filter(|_| send.is_some() || broadcast.is_some()))
+        {
             for node in 0..nodes {
                 templates.value(expression, &variables.scope(Some(node), &[]))?;
             }

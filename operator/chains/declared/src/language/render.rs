@@ -1,12 +1,13 @@
-//! The jobs with which a [worker](super::worker) renders one template.
+//! The jobs with which a [worker](super::worker) renders one template, and patches the result.
 
 use std::{io, sync::LazyLock};
 
 use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Environment, Error, ErrorKind, Value};
+use netsplit_patch::{Edit, Format};
 
 use super::{
-    EXPRESSIONS, TEMPLATES, environment, explain, rewrite,
+    EXPRESSIONS, MAX_ERROR_CHARS, TEMPLATES, environment, explain, rewrite,
     worker::{Job, JobKind},
 };
 use crate::variables::Scope;
@@ -105,6 +106,30 @@ impl Render {
             Err(_) if out.left == 0 => Err(RenderError::TooLong),
             Err(error) => Err(error.into()),
         }
+    }
+}
+
+/// The job that patches a file, which can be a hundred times as large once it is parsed.
+#[derive(BorshSerialize, BorshDeserialize)]
+pub(super) struct Patch {
+    pub format: Format,
+    pub file: Vec<u8>,
+    pub edits: Vec<Edit>,
+    pub max_bytes: usize,
+}
+
+impl Job for Patch {
+    const KIND: JobKind = JobKind::Patch;
+    type Output = Result<String, RenderError>;
+
+    fn run(&self, _: Scope) -> Self::Output {
+        let text = netsplit_patch::apply(self.format, &self.file, &self.edits).map_err(|error| {
+            RenderError::Mistake {
+                problem: error.to_string().chars().take(MAX_ERROR_CHARS).collect(),
+                line: None,
+            }
+        })?;
+        if text.len() > self.max_bytes { Err(RenderError::TooLong) } else { Ok(text) }
     }
 }
 

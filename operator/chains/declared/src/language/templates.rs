@@ -9,13 +9,13 @@ use std::{
 };
 
 use minijinja::Value;
-use netsplit_chain_api::ArtifactsError;
+use netsplit_chain_api::{ArtifactFile, ArtifactsError, FilePatch};
 use netsplit_spec::{Declaration, split_command};
 
 use super::{
     Expression, Outcome,
     evaluation::Dialect,
-    render::{Render, RenderError, UsesNode, restore},
+    render::{Patch, Render, RenderError, UsesNode, restore},
     worker::{Job, Worker},
 };
 use crate::variables::Scope;
@@ -106,6 +106,30 @@ impl<'a> Templates<'a> {
             return Err(self.error_at(field, "names no program"));
         }
         Ok(words)
+    }
+
+    /// Patches one of a node's files. The result counts like a rendered template.
+    pub fn patch(
+        &self,
+        patch: &FilePatch,
+        files: &mut [ArtifactFile],
+        scope: &Scope,
+    ) -> Result<(), ArtifactsError> {
+        const FIELD: &str = "patches";
+        let file = patch.find(files)?;
+        let job = Patch {
+            format: patch.format,
+            file: file.bytes.to_vec(),
+            edits: patch.edits.clone(),
+            max_bytes: self.bytes_left.get(),
+        };
+        let text = self.run(FIELD, &job, scope)?.map_err(|error| match error {
+            RenderError::TooLong => self.too_long(FIELD),
+            RenderError::Mistake { problem, .. } => patch.error(problem),
+        })?;
+        self.spend(FIELD, text.len())?;
+        file.bytes = text.into();
+        Ok(())
     }
 
     pub fn error_at(&self, field: &str, problem: impl Into<String>) -> ArtifactsError {

@@ -82,6 +82,7 @@ impl Node {
             listed = Some(Transactions::of(&ids));
             seen.transaction_ids = if query.transaction_ids { ids } else { Vec::new() };
         }
+        seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
             seen.state_root = Some(self.read(state, with, values::label).await?.0.into());
@@ -91,6 +92,19 @@ impl Node {
             None => None,
         };
         Ok(Block { seen, parent, transactions: listed })
+    }
+
+    /// Returns the indexes of the failed transactions in a block that has `count` transactions.
+    async fn failed(&self, count: usize, with: With<'_>) -> Result<Vec<u32>, ClientError> {
+        let expression = self.chain.expressions.results.as_ref().filter(|_| self.reads_results && count > 0);
+        let Some(expression) = expression else { return Ok(Vec::new()) };
+        let (results, _) = self.read(expression, with, values::results).await?;
+        if results.len() != count {
+            let what = format!("it gives {} results for {count} transactions", results.len());
+            return Err(self.inconsistent(expression.field, what));
+        }
+        let success = self.chain.declaration.block.success.as_deref().unwrap_or("0");
+        Ok((0..).zip(results).filter(|(_, result)| result != success).map(|(index, _)| index).collect())
     }
 
     /// Returns the error for answers that contradict each other, such as a block that is not the parent of

@@ -10,9 +10,10 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use netsplit_chain_api::{
-    BlockStream, BlocksQuery, ChainClient, ClientError, HeightStream, NodeState, PeerState, StartAt,
+    BlockStream, BlocksQuery, ChainClient, ClientError, Complaint, HeightStream, NodeState, PeerState,
+    StartAt,
 };
 use netsplit_plan::experiment::Replaced;
 use netsplit_spec::declaration::FinalityRule;
@@ -35,9 +36,10 @@ const STATE_RETRY_TIME: Duration = Duration::from_secs(5);
 const MIN_BACKOFF: Duration = Duration::from_millis(25);
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
-/// Returns whether the error means that the node returned a block, but not the state after it.
+/// Returns whether the error means that the node returned a block, but not the outcome of executing it.
 pub(super) fn is_state_missing(error: &ClientError) -> bool {
-    error.call() == "block.state" && !matches!(error, ClientError::Unreachable { .. })
+    matches!(error.call(), "block.state" | "block.results")
+        && !matches!(error, ClientError::Unreachable { .. })
 }
 
 /// Returns the time for which this error is retried before it is reported.
@@ -233,7 +235,14 @@ impl ChainClient for Client {
             let block = follower.block().await?;
             Ok(Some((block, follower)))
         });
-        Ok(blocks.boxed())
+        // The observer does not read results, so it cannot report that they are declared incorrectly.
+        let chain = Arc::clone(&self.0.node.chain);
+        let complain = move |error: &ClientError| {
+            if matches!(error, ClientError::Unusable { call: "block.results", .. }) {
+                *chain.unusable.lock() = Some(Complaint::of(error));
+            }
+        };
+        Ok(blocks.inspect_err(complain).boxed())
     }
 
     async fn final_heights(&self) -> Result<HeightStream, ClientError> {

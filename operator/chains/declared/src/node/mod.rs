@@ -2,10 +2,13 @@
 
 mod blocks;
 mod client;
+mod cosmos;
 mod follower;
 mod history;
 mod http;
 mod inspect;
+#[cfg(test)]
+mod load_tests;
 mod values;
 
 use std::{
@@ -137,6 +140,7 @@ pub(crate) struct Node {
     /// A handler that replaces JSON-RPC on the `api` port.
     rpc: Option<Arc<dyn Rpc>>,
     last_sent: Mutex<Option<Id>>,
+    reads_results: bool,
 }
 
 impl Node {
@@ -147,11 +151,17 @@ impl Node {
         let at = |port| Http::new(network(name, port), authorization.clone(), chain.memory.clone());
         let api = at(declaration.ports.api);
         let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
-        Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default() }
+        Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default(), reads_results: false }
     }
 
     pub fn with_rpc(self, rpc: Option<Arc<dyn Rpc>>) -> Self {
         Self { rpc, ..self }
+    }
+
+    /// Makes the node read `block.results`. Only the load needs them, and a node may prune them before its
+    /// blocks.
+    pub fn with_results(self) -> Self {
+        Self { reads_results: true, ..self }
     }
 
     pub fn name(&self) -> &str {

@@ -77,6 +77,14 @@ pub(super) fn ids(value: &Value) -> Result<Vec<Id>, &'static str> {
     list(value, id).ok_or("a list of ids")
 }
 
+pub(super) fn results(value: &Value) -> Result<Vec<String>, &'static str> {
+    let result = |one: &Value| match one.kind() {
+        ValueKind::Bool => Ok(one.is_true().to_string()),
+        _ => text(one),
+    };
+    list(value, result).ok_or("a list of numbers, strings or booleans")
+}
+
 /// Converts a list of peer names. It skips empty names, which belong to peers that have not introduced
 /// themselves yet.
 pub(super) fn peers(value: &Value) -> Result<Vec<String>, &'static str> {

@@ -171,7 +171,8 @@ impl Trial<'_> {
         if self.found.problems.is_empty()
             && let Err(error) = start::spinning("sending a transaction", self.send(&network)).await
         {
-            self.found.problems.push(format!("{}: {error:#}", self.declaration.place_of("send")));
+            let field = if self.declaration.transfers.is_some() { "transfers" } else { "send" };
+            self.found.problems.push(format!("{}: {error:#}", self.declaration.place_of(field)));
         }
         Ok(())
     }
@@ -195,11 +196,10 @@ impl Trial<'_> {
         let host =
             |node: &Node| Some(NodeHost::local(node.address.parse().ok()?, folder.nodes().join(&node.name)));
         let Some(hosts) = state.nodes.iter().map(host).collect::<Option<Vec<_>>>() else { return Ok(()) };
-        let ceremony = self.chain.ceremony(&self.plan, &hosts)?;
-        let steps = ceremony.into_iter().flat_map(|ceremony| ceremony.steps);
-        self.found
-            .commands
-            .extend(steps.map(|step| CommandRun { node: "setup".to_owned(), words: step.command }));
+        let mut ceremony = self.chain.ceremony(&self.plan, &hosts)?;
+        for words in ceremony.iter_mut().flat_map(netsplit_chain_api::Ceremony::commands) {
+            self.found.commands.push(CommandRun { node: "setup".to_owned(), words: words.clone() });
+        }
         for mut node in self.chain.build(&self.plan, &hosts)? {
             let name = node.node.clone();
             let run = |words: &mut Vec<String>| CommandRun { node: name.clone(), words: words.clone() };
@@ -338,10 +338,11 @@ impl Trial<'_> {
 
     /// Sends two transactions, and looks for the first in the final blocks.
     async fn send(&self, network: &Network) -> Result<()> {
-        let Some(LoadSource::Sent { senders, followed, .. }) = self.chain.extras(&self.plan, network)?.load
-        else {
-            return Ok(());
-        };
+        let load = self.chain.extras(&self.plan, network)?.load;
+        if let Some(source @ LoadSource::Sequenced { .. }) = load {
+            return Ok(netsplit_chain_api::load::trial(source, self.start_timeout.limit).await?);
+        }
+        let Some(LoadSource::Sent { senders, followed, .. }) = load else { return Ok(()) };
         let sender = senders.first().context("`senders` is not true for any node")?;
         let query = BlocksQuery { from: StartAt::Next, transaction_ids: true, state_roots: false };
         let mut blocks = followed.last().context("there is no node")?.blocks(query).await?;

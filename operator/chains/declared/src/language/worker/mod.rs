@@ -54,6 +54,7 @@ pub(super) trait Job: BorshSerialize + BorshDeserialize {
 pub(super) enum JobKind {
     Analyse,
     Evaluate,
+    Patch,
     Render,
     UsesNode,
 }

@@ -16,7 +16,7 @@ use crate::{
     language::{
         evaluation::Evaluate,
         expression::Analyse,
-        render::{Render, UsesNode},
+        render::{Patch, Render, UsesNode},
     },
     variables::{Scope, Source, Variables},
 };
@@ -50,6 +50,7 @@ pub fn run_worker() -> io::Result<()> {
         match JobKind::deserialize_reader(&mut input)? {
             JobKind::Analyse => reply::<Analyse>(scope, &mut input, &mut output),
             JobKind::Evaluate => reply::<Evaluate>(scope, &mut input, &mut output),
+            JobKind::Patch => reply::<Patch>(scope, &mut input, &mut output),
             JobKind::Render => reply::<Render>(scope, &mut input, &mut output),
             JobKind::UsesNode => reply::<UsesNode>(scope, &mut input, &mut output),
         }?;

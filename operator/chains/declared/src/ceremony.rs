@@ -1,0 +1,189 @@
+//! Renders the steps of a Chain's `setup`.
+
+use std::path::{Component, Path, PathBuf};
+
+use netsplit_chain_api::{
+    ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, NodeHost,
+    launch::{hosts_fit, is_own_file},
+};
+use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_spec::{Declaration, Setup, SetupStep, StepFolders};
+
+use crate::{
+    Declared,
+    language::Templates,
+    launch::environment,
+    patches,
+    variables::{Scope, Variables},
+};
+
+pub(crate) fn render(
+    declared: &Declared,
+    plan: &TestnetPlan,
+    hosts: &[NodeHost],
+    templates: &Templates<'_>,
+) -> Result<Option<Ceremony>, ArtifactsError> {
+    let chain = &declared.0.declaration;
+    let Some(setup) = &chain.setup else { return Ok(None) };
+    hosts_fit(plan, hosts)?;
+    let renderer =
+        Renderer { chain, setup, plan, templates, variables: declared.template_variables(plan, hosts) };
+    let folders = renderer.folders()?;
+    let mut steps = Vec::new();
+    for (n, command) in setup.commands.iter().enumerate() {
+        let step = command.to_step();
+        let nodes = match step.folders {
+            None => vec![None],
+            Some(StepFolders::Nodes) => plan.nodes.iter().map(Some).collect(),
+            Some(StepFolders::Validators) => plan.validators().map(Some).collect(),
+        };
+        for node in nodes {
+            let folder = node.map_or(Path::new(""), |node| &folders[node.index]);
+            steps.extend(renderer.step(&format!("setup.commands[{n}]"), &step, node, folder)?);
+        }
+    }
+    let of_node = |node| patches::of_node(chain, plan, node, templates, &renderer.scope(Some(node)));
+    let patches = plan.nodes.iter().map(of_node).collect::<Result<_, _>>()?;
+    Ok(Some(Ceremony { folders, steps, patches }))
+}
+
+struct Renderer<'a> {
+    chain: &'a Declaration,
+    setup: &'a Setup,
+    plan: &'a TestnetPlan,
+    templates: &'a Templates<'a>,
+    variables: Variables,
+}
+
+impl Renderer<'_> {
+    fn scope(&self, node: Option<&PlannedNode>) -> Scope {
+        self.variables.scope(node.map(|node| node.index), &[])
+    }
+
+    fn folders(&self) -> Result<Vec<PathBuf>, ArtifactsError> {
+        let template = self.setup.folder.as_deref().unwrap_or("{{ node.name }}");
+        let mut folders = Vec::new();
+        for node in &self.plan.nodes {
+            let folder = self.templates.text("setup.folder", template, &self.scope(Some(node)))?;
+            let path = PathBuf::from(folder.trim());
+            let is_below = path.components().all(|part| matches!(part, Component::Normal(_)));
+            if !is_below || path.as_os_str().is_empty() || folders.contains(&path) {
+                return Err(self.templates.error_at(
+                    "setup.folder",
+                    format!("`{folder}` must be inside the ceremony's folder and differ for each node"),
+                ));
+            }
+            folders.push(path);
+        }
+        Ok(folders)
+    }
+
+    /// Renders a step for one folder, or returns `None` if it has nothing to do there.
+    fn step(
+        &self,
+        field: &str,
+        step: &SetupStep,
+        node: Option<&PlannedNode>,
+        folder: &Path,
+    ) -> Result<Option<CeremonyStep>, ArtifactsError> {
+        let templates = self.templates;
+        let scope = self.scope(node);
+        let at = |key: &str| format!("{field}.{key}");
+        let path = |key, template| path(&at(key), template, folder, templates, &scope);
+        if let Some(condition) = &step.condition {
+            if condition.trim_start().starts_with("{{") {
+                return Err(templates
+                    .error_at(&at("if"), "is an expression, not a template: write it without `{{ }}`"));
+            }
+            let template = format!("{{% if ({condition}) %}}true{{% endif %}}");
+            if templates.text(&at("if"), &template, &scope)?.is_empty() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(match step {
+            SetupStep { run: Some(command), .. } => {
+                let mut command = templates.command(field, command, &scope)?;
+                self.use_group_program(field, &mut command[0], node)?;
+                let mut variables = Vec::new();
+                for (name, value) in &self.chain.env {
+                    if node.is_some() || templates.is_common(&format!("env.{name}"), value, &scope)? {
+                        variables.push((name, value));
+                    }
+                }
+                let environment = environment(variables, templates, &scope)?;
+                CeremonyStep::Run { folder: folder.to_owned(), command, environment }
+            }
+            SetupStep { copy: Some(from), to: Some(to), .. } => {
+                let (from, to) = (path("copy", from)?, path("to", to)?);
+                // This lets a step copy one node's file to all nodes.
+                if from == to {
+                    return Ok(None);
+                }
+                if to.starts_with(&from) {
+                    return Err(templates.error_at(&at("to"), "is inside the folder that is copied"));
+                }
+                CeremonyStep::Copy { from, to }
+            }
+            SetupStep { write: Some(contents), to: Some(to), .. } => {
+                let bytes = templates.text(&at("write"), contents, &scope)?.into();
+                CeremonyStep::Write(ArtifactFile { path: path("to", to)?, bytes, mode: 0o644 })
+            }
+            SetupStep { patch: Some(patch), .. } => {
+                let place = self.chain.place_of(&at("patch"));
+                CeremonyStep::Patch(patches::render(place, &at("patch"), patch, folder, templates, &scope)?)
+            }
+            _ => return Err(templates.error_at(field, "needs one of `run`, `copy`, `write` and `patch`")),
+        }))
+    }
+
+    /// Replaces the chain's program by that of the node's group, if the Chain has opted in.
+    fn use_group_program(
+        &self,
+        field: &str,
+        program: &mut String,
+        node: Option<&PlannedNode>,
+    ) -> Result<(), ArtifactsError> {
+        if self.setup.use_group_program
+            && let Some(owner) = node.or_else(|| self.plan.validators().next())
+            && let Some(of_group) = &owner.software.program
+            && self.templates.command("command", &self.chain.command, &self.scope(Some(owner)))?[0]
+                == *program
+        {
+            if node.is_none() && is_own_file(self.plan, owner, of_group) {
+                let problem = format!(
+                    "`{of_group}` is one of the nodes' `files`, so it runs only in their folders: add `in`"
+                );
+                return Err(self.templates.error_at(field, problem));
+            }
+            program.clone_from(of_group);
+        }
+        Ok(())
+    }
+}
+
+/// Renders a path that starts at `folder`. Both `folder` and the result are relative to a root that the path
+/// must not leave: the folder of the ceremony or of a node.
+pub(crate) fn path(
+    field: &str,
+    template: &str,
+    folder: &Path,
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<PathBuf, ArtifactsError> {
+    let text = templates.text(field, template, scope)?;
+    let mut path = folder.to_owned();
+    let is_inside = Path::new(text.trim()).components().all(|part| match part {
+        Component::Normal(name) => {
+            path.push(name);
+            true
+        }
+        Component::CurDir => true,
+        Component::ParentDir => path.pop(),
+        Component::RootDir | Component::Prefix(_) => false,
+    });
+    if !is_inside || text.trim().is_empty() {
+        let problem = format!("`{text}` is not inside the folder: write for example `config/genesis.json`");
+        return Err(templates.error_at(field, problem));
+    }
+    Ok(path)
+}

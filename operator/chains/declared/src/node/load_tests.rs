@@ -1,0 +1,153 @@
+//! Tests `transfers` and `block.results` against a node with fixed answers.
+
+use std::{io, sync::Arc};
+
+use async_trait::async_trait;
+use futures::StreamExt as _;
+use netsplit_chain_api::{
+    BlocksQuery, ChainClient as _, ClientError, Connector, Network, RefusalKind, StartAt,
+    load::{AccountState, Admission, SequencedNode as _},
+};
+use netsplit_spec::Document;
+use serde_json::{Value as Json, json};
+
+use super::{Client, Node};
+use crate::{Declared, Rpc};
+
+const SPEC: &str = r"
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: mine}
+spec:
+  command: node
+  height: rpc('block').height
+  block:
+    id: rpc('block').height
+    transactions: rpc('block').ids
+    results: rpc('block').results
+  transfers:
+    cosmos: {chainId: '{{ testnet }}', addressPrefix: wasm, denom: coin, gas: 90000, fee: '{{ 2 * 2 }}'}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: ours}
+spec:
+  chain: {name: mine}
+  seed: 7
+  consensus: {bft: {blockTime: 200ms}}
+  nodes: [{name: n, role: validator, count: 2}]
+  load: {transfersPerSecond: 1, accounts: 2}
+";
+const QUERY: BlocksQuery =
+    BlocksQuery { from: StartAt::Height(1), transaction_ids: true, state_roots: false };
+
+struct Always(Json);
+
+#[async_trait]
+impl Rpc for Always {
+    fn check(&self, _: &str, _: &Json) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn call(&self, _: usize, _: &str, _: &Json) -> Result<Json, ClientError> {
+        Ok(self.0.clone())
+    }
+}
+
+fn chain(spec: &str) -> Result<Declared, String> {
+    let mut documents = netsplit_spec::parse(spec, "c.yaml").map_err(|problems| problems.to_string())?;
+    let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!("the testnet comes last") };
+    Declared::new(&netsplit_plan::plan_testnet(&testnet), None).map_err(|error| error.to_string())
+}
+
+fn node(spec: &str, answer: Json) -> Node {
+    let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
+    let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
+    Node::new(chain(spec).unwrap().0, 0, &network).with_rpc(Some(Arc::new(Always(answer)))).with_results()
+}
+
+#[test]
+fn accounts_follow_from_the_seed_and_can_pay_their_fees() {
+    let accounts = |spec: &str| serde_json::to_value(chain(spec).unwrap().0.load_accounts()).unwrap();
+    let ours = accounts(SPEC);
+    // The genesis of a stored testnet has these addresses.
+    assert_eq!(
+        ours[0],
+        json!({ "address": "wasm1jmsav45wuj7ns8hhs5j8hraxck3r8s8qr22sqq", "balance": "5000000000" })
+    );
+    assert_eq!(ours.as_array().unwrap().len(), 2);
+    assert_ne!(ours[0], ours[1]);
+    assert_ne!(ours[0], accounts(&SPEC.replace("seed: 7", "seed: 8"))[0]);
+}
+
+#[test]
+fn a_wrong_field_is_named() {
+    for (right, wrong, said) in [
+        ("'{{ testnet }}'", "'{{ node.name }}'", "spec.transfers.cosmos.chainId"),
+        ("wasm", "OWN", "c.yaml:13: Chain/mine: spec.transfers.cosmos.addressPrefix: gives `OWN`"),
+        ("coin", "5coin", "denom: gives `5coin`"),
+        ("90000", "0", "gas: gives `0`"),
+        ("{{ 2 * 2 }}", "4coin", "without the denomination"),
+        ("results:", "state:", "needs `block.results`"),
+        ("transactions:", "state:", "needs `block.transactions`"),
+        ("  transfers:", "  send: rpc('send')\n  transfers:", "cannot be combined with `send`"),
+        ("cosmos: {", "{} # ", "names no format"),
+    ] {
+        let error = chain(&SPEC.replace(right, wrong)).unwrap_err();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_code_of_a_successful_call_decides_whether_a_transfer_is_accepted() {
+    let submit = |answer| async {
+        let node = node(SPEC, answer);
+        node.submit(&node.sign(0, AccountState { number: 1, sequence: 5 })).await
+    };
+    assert_eq!(submit(json!({ "code": 0 })).await.unwrap(), Admission::Accepted);
+    let restarted = json!({ "codespace": "sdk", "code": 4, "log": "please verify account number (0)" });
+    assert_eq!(submit(restarted).await.unwrap(), Admission::NotReady);
+    assert!(matches!(submit(json!({ "hash": "AB" })).await, Err(ClientError::Unusable { .. })));
+    for (codespace, code, log, kind, sequence) in [
+        ("sdk", 32, "account sequence mismatch, expected 3, got 5", RefusalKind::FutureNonce, Some(3)),
+        ("sdk", 32, "account sequence mismatch, expected 12, got 5", RefusalKind::StaleNonce, Some(12)),
+        ("sdk", 32, "expected 18446744073709551615", RefusalKind::StaleNonce, None),
+        ("sdk", 13, "insufficient fee, expected 9", RefusalKind::Fee, None),
+        ("sdk", 20, "", RefusalKind::Full, None),
+        ("wasm", 5, "insufficient funds", RefusalKind::Other, None),
+    ] {
+        let admission = submit(json!({ "codespace": codespace, "code": code, "log": log })).await.unwrap();
+        let Admission::Refused { refusal, expected } = admission else { panic!("accepted: {log}") };
+        assert_eq!((refusal.kind, expected), (kind, sequence), "{log}");
+    }
+}
+
+#[tokio::test]
+async fn an_account_that_the_genesis_lacks_is_not_the_fault_of_the_chain() {
+    let answer = json!({ "response": { "code": 22, "log": "key not found", "value": null } });
+    let error = node(SPEC, answer).account(0).await.unwrap_err();
+    assert!(matches!(&error, ClientError::Unusable { what, .. } if what.contains("loadAccounts")), "{error}");
+}
+
+#[tokio::test]
+async fn each_result_other_than_success_is_a_failure() {
+    for (success, results) in [
+        ("", json!([11, 0, 5])),
+        ("success: '0x1'", json!(["0x0", "0x1", "0x0"])),
+        ("success: 'true'", json!([false, true, false])),
+    ] {
+        let spec = SPEC.replace("results:", &format!("{success}\n    results:"));
+        let node = node(&spec, json!({ "height": 1, "ids": ["a", "b", "c"], "results": results }));
+        assert_eq!(node.block(1, QUERY).await.unwrap().seen.failed, [0, 2], "{success}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_result_is_an_unusable_answer_and_no_success() {
+    for results in [json!(null), json!([0]), json!([0, null])] {
+        let node = Arc::new(node(SPEC, json!({ "height": 1, "ids": ["a", "b"], "results": results })));
+        let mut blocks = Client::of_final_blocks(Arc::clone(&node)).blocks(QUERY).await.unwrap();
+        assert_eq!(blocks.next().await.unwrap().unwrap_err().call(), "block.results");
+        assert!(node.chain.unusable.lock().as_ref().is_some_and(|complaint| complaint.is_unusable));
+    }
+}

@@ -1,0 +1,142 @@
+//! Tests parameters, patches, the steps of a ceremony, and stakes.
+
+use std::net::Ipv4Addr;
+
+use netsplit_chain_api::{Ceremony, CeremonyStep, Chain as _, Launch as _, NodeArtifacts, NodeHost};
+use netsplit_declared::Declared;
+use netsplit_plan::plan_testnet;
+use netsplit_spec::{Document, FaultKind, Testnet, crd};
+use serde_json::{Value, json};
+
+const PARAMETERS: &str = "parameters: {word: {type: string, example: a, about: a greeting}, \
+                          size: {type: integer, default: 1}, fast: {type: boolean, default: false}}";
+const STAKED: &str = "staked: true, quorum: 2/3, env: {STAKE: '{{ node.stake }}'}";
+
+fn document(kind: &str, spec: &str) -> String {
+    format!("---\napiVersion: netsplit.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: t}}\nspec: {{{spec}}}\n")
+}
+
+/// Reads a testnet with a full node, two validators `a`, and a validator `b` that has the fields `group`.
+fn testnet(chain: &str, parameters: &str, group: &str) -> Result<Testnet, String> {
+    let chain = format!("command: node, height: get('/'), block: {{id: get('/id')}}, {chain}");
+    let testnet = format!(
+        "chain: {{name: t, parameters: {{{parameters}}}}}, blockTime: 1s, \
+         nodes: [{{name: f, role: full}}, {{name: a, count: 2}}, {{name: b, {group}}}]"
+    );
+    let text = document("Chain", &chain) + &document("Testnet", &testnet);
+    let mut documents = netsplit_spec::parse(&text, "t.yaml").map_err(|problems| problems.to_string())?;
+    let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!() };
+    // Whatever a file can say must survive a testnet's folder and the API server.
+    assert_eq!(Testnet::from_stored(&serde_json::to_vec(&testnet).unwrap()).unwrap(), testnet);
+    let chain = crd::Chain::of(&testnet.declared().unwrap()).unwrap().read().unwrap();
+    assert_eq!(crd::Testnet::of(&testnet).unwrap().read_with(Some(chain)).unwrap(), testnet);
+    Ok(testnet)
+}
+
+fn render(
+    chain: &str,
+    parameters: &str,
+    group: &str,
+) -> Result<(Vec<NodeArtifacts>, Option<Ceremony>), String> {
+    let plan = plan_testnet(&testnet(chain, parameters, group)?);
+    let chain = Declared::new(&plan, None).unwrap();
+    chain.validate().map_err(|error| error.to_string())?;
+    let hosts = vec![NodeHost::local(Ipv4Addr::LOCALHOST.into(), "/n".into()); 4];
+    Ok((chain.build(&plan, &hosts).unwrap(), chain.ceremony(&plan, &hosts).unwrap()))
+}
+
+#[test]
+fn parameters_keep_their_types_in_patches() {
+    let chain = PARAMETERS.to_owned()
+        + ", files: {a.json: '{\"old\": 0, \"own\": 0}'}, patches: [{file: a.json, remove: [old], set: {own: 1}, \
+           add: {new: ['{{ parameters.word }}', '{{ parameters.size }}', '{{ parameters.size }}s', \
+           {'{{ testnet }}': '{{ parameters.fast }}'}]}}]";
+    let (nodes, _) =
+        render(&chain, "word: '7', fast: true", "patches: [{file: a.json, set: {own: 2}}]").unwrap();
+    for (node, own) in nodes.iter().zip([1, 1, 1, 2]) {
+        let file: Value = serde_json::from_slice(&node.files[0].bytes).unwrap();
+        assert_eq!(file, json!({"own": own, "new": ["7", 1, "1s", {"t": true}]}));
+    }
+}
+
+#[test]
+fn wrong_parameters_are_refused() {
+    for (chain, parameters, words) in [
+        (PARAMETERS, "", "spec.chain.parameters.word: is missing (a greeting)"),
+        (PARAMETERS, "word: a, sizze: 1", "did you mean `size`?"),
+        (PARAMETERS, "word: 1", "expected a string"),
+        (PARAMETERS, "word: a, size: '1'", "expected a whole number"),
+        (PARAMETERS, "word: a, size: 99999999999999999999", "within 64 bits"),
+        (PARAMETERS, "word: off", "is ambiguous"),
+        (PARAMETERS, "word: {from: a.txt}", "`from` works only"),
+        ("", "word: a", "has no parameters"),
+        ("parameters: {a: {type: string}}", "", "needs a `default`"),
+        ("parameters: {a: {type: boolean, default: 1}}", "", "spec.parameters.a.default: expected `true`"),
+    ] {
+        let error = render(chain, parameters, "").unwrap_err();
+        assert!(error.contains(words), "{chain}, {parameters}: {error}");
+    }
+}
+
+#[test]
+fn what_would_have_no_effect_is_refused() {
+    let patch = "patches: [{file: a.json, set: {key: 1}}]";
+    for (chain, group, words) in [
+        ("", patch, "group `b`: patches[0]: cannot patch a.json: neither `files` nor `setup`"),
+        ("files: {a.json: '{}'}", patch, "there is no key `key`"),
+        ("init: [node init]", patch, "a Chain with `init` cannot be patched"),
+        ("patches: [{file: a.conf, set: {a: 1}}]", "", "set `format`"),
+        ("patches: [{file: a.json}]", "", "changes nothing"),
+        ("patches: [{file: a.json, set: {a: null}}]", "", "expected a value"),
+        ("patches: [{file: a.json, set: {a: '{{ node.absent }}'}}]", "", "undefined value"),
+        ("setup: {commands: [{copy: a}]}", "", "needs a destination"),
+        ("setup: {commands: [{run: a, copy: b, to: c}]}", "", "exactly one of"),
+        ("setup: {commands: [{copy: a, to: a/b}]}", "", "inside the folder that is copied"),
+        ("setup: {commands: [{in: nodes, write: a, to: ../../a}]}", "", "is not inside the folder"),
+        ("setup: {commands: [{run: a, if: parameters.absent}]}", "", "spec.setup.commands[0].if: undefined"),
+        ("quorum: 2/3", "stake: 2", "`staked: true`"),
+        ("staked: true", "", "needs `quorum`"),
+        ("staked: true, quorum: 2/3", "stake: 2", "would ignore these stakes"),
+    ] {
+        let error = render(chain, "", group).unwrap_err();
+        assert!(error.contains(words), "{chain}, {group}: {error}");
+    }
+}
+
+#[test]
+fn a_ceremony_runs_the_program_of_a_group_only_if_the_chain_opts_in() {
+    for (opts_in, of_b) in [(false, "b-0: node, 2 variables"), (true, "b-0: newer, 2 variables")] {
+        let chain = format!(
+            "env: {{A: a, B: '{{{{ node.name }}}}'}}, setup: {{useGroupProgram: {opts_in}, \
+             commands: [node, {{run: node, in: validators, if: node.ordinal == 0}}]}}"
+        );
+        let steps = render(&chain, "", "program: newer").unwrap().1.unwrap().steps;
+        let steps = steps.iter().map(|step| {
+            let CeremonyStep::Run { folder, command, environment } = step else { panic!("{step:?}") };
+            format!("{}: {}, {} variables", folder.display(), command[0], environment.len())
+        });
+        assert_eq!(steps.collect::<Vec<_>>(), [": node, 1 variables", "a-0: node, 2 variables", of_b]);
+    }
+}
+
+#[test]
+fn templates_quorums_and_selectors_use_the_same_stakes() {
+    let (nodes, _) = render(STAKED, "", "stake: 10").unwrap();
+    assert_eq!(nodes.iter().map(|node| &node.environment[0].1).collect::<Vec<_>>(), ["0", "1", "1", "10"]);
+    let kill = |selector: &str| {
+        let text = document(
+            "Experiment",
+            &format!("testnet: t, faults: [{{at: 1s, for: 2s, kill: ['{selector}']}}]"),
+        );
+        let Document::Experiment(experiment) = netsplit_spec::parse(&text, "e.yaml").unwrap().remove(0)
+        else {
+            unreachable!()
+        };
+        netsplit_spec::validate(&experiment, &testnet(STAKED, "", "stake: 10").unwrap())
+    };
+    let valid = kill("stake:2/3").unwrap();
+    assert_eq!((valid.finality.quorum, valid.finality.votes(&[0, 1, 2])), (Some(9), 2));
+    assert!(matches!(&valid.faults[0].kind, FaultKind::Kill { kill, .. } if kill == &[3]));
+    assert!(valid.faults[0].live.is_none());
+    assert!(kill("leader:next").is_err());
+}

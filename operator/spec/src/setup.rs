@@ -1,0 +1,106 @@
+//! A Chain's setup ceremony, which prepares the folders of all nodes together.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Patch;
+use crate::declaration::MAX_ITEMS;
+use crate::form::{HasForm as _, Written, list, words};
+use crate::read::declaration::source;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
+pub struct Setup {
+    /// The steps, which run in the folder that contains the folders of all nodes. A step is a command,
+    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write` and `patch`.
+    #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
+    pub commands: Vec<SetupCommand>,
+    /// A template for the name of a node's folder. The default is the node's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub folder: Option<String>,
+    /// If true, a group's `program` also replaces the chain's program in the ceremony. Commands outside the
+    /// nodes' folders use the program of the first validator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub use_group_program: bool,
+}
+
+/// A step in the form in which it was written, because that form is part of a Chain's digest.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum SetupCommand {
+    Once(String),
+    Each { each: String },
+    Step(Box<SetupStep>),
+}
+
+impl SetupCommand {
+    /// Returns the template of the step's command, if it runs one.
+    pub fn command(&self) -> Option<&String> {
+        match self {
+            Self::Once(command) | Self::Each { each: command } => Some(command),
+            Self::Step(step) => step.run.as_ref(),
+        }
+    }
+
+    /// Returns the step in its long form.
+    pub fn to_step(&self) -> SetupStep {
+        let run = self.command().cloned();
+        match self {
+            Self::Once(_) => SetupStep { run, ..SetupStep::default() },
+            Self::Each { .. } => SetupStep { run, folders: Some(StepFolders::Nodes), ..SetupStep::default() },
+            Self::Step(step) => (**step).clone(),
+        }
+    }
+}
+
+/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write` and `patch`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(default)]
+pub struct SetupStep {
+    /// A template for a command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub run: Option<String>,
+    /// A template for the path of a file or folder to copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub copy: Option<String>,
+    /// A template for the contents of a file to write.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub write: Option<String>,
+    /// A template for the path that `copy` or `write` creates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub to: Option<String>,
+    /// Changes to a file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub patch: Option<Patch>,
+    /// Repeats the step in the folder of each of these nodes.
+    #[serde(rename = "in", skip_serializing_if = "Option::is_none")]
+    #[field(name = "in", form = words("set of nodes", &StepFolders::ALL, StepFolders::as_str))]
+    pub folders: Option<StepFolders>,
+    /// An expression that says whether the step runs.
+    #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
+    #[field(name = "if", form = source())]
+    pub condition: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StepFolders {
+    Nodes,
+    Validators,
+}
+
+impl StepFolders {
+    const ALL: [Self; 2] = [Self::Nodes, Self::Validators];
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Nodes => "nodes",
+            Self::Validators => "validators",
+        }
+    }
+}
