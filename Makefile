@@ -54,6 +54,9 @@ setup-dist: ## install the Debian packages that `make dist` needs
 cometbft: ## build CometBFT with Go unless it is cached, and print its path, for testnets with `chain: {cometbft: {}}`
 	@folder=$$(scripts/cometbft.sh) && echo "NETSPLIT_COMETBFT=$$folder/cometbft" && echo "NETSPLIT_ABCI_CLI=$$folder/abci-cli"
 
+wasmd: ## build wasmd with Go unless it is cached, and print its path, for the examples of the chain `cosmos`
+	@folder=$$(scripts/wasmd.sh) && echo "NETSPLIT_WASMD=$$folder/wasmd"
+
 build: setup ## build netsplit and netsplit-node
 	@echo "building (the first time: 11 to 24 minutes on two cores)"
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
@@ -164,6 +167,10 @@ test: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first ti
 test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
+test-chains: setup $(TOOLS)/bin/cargo-nextest wasmd ## run the scenarios on a real Cosmos SDK chain (needs Go, whose first build takes minutes)
+	$(CARGO) build --locked --workspace --all-targets
+	NETSPLIT_BIN=$(abspath $(TARGET))/debug $(CARGO) nextest run --locked --workspace --profile chains
+
 test-quick: setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
@@ -209,4 +216,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd test-quick sim bench soak clean

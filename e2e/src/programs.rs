@@ -35,12 +35,21 @@ pub fn programs() -> PathBuf {
 
 /// Returns the path of CometBFT, which is built on first use.
 pub fn cometbft() -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cometbft.sh");
+    built_by_script("cometbft")
+}
+
+/// Returns the path of wasmd, and builds it first if it is not cached. `otherd` is in the same folder.
+pub fn wasmd() -> PathBuf {
+    built_by_script("wasmd")
+}
+
+fn built_by_script(program: &str) -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scripts/{program}.sh"));
     let built = Command::new(&script)
         .stderr(Stdio::inherit())
         .output()
         .unwrap_or_else(|error| panic!("cannot run {}: {error}", script.display()));
     let folder = String::from_utf8_lossy(&built.stdout);
-    assert!(built.status.success(), "\n*** WITHOUT COMETBFT NOTHING WAS PROVEN ***\n{}", script.display());
-    Path::new(folder.trim()).join("cometbft")
+    assert!(built.status.success(), "\n*** WITHOUT {program} NOTHING WAS PROVEN ***\n{}", script.display());
+    Path::new(folder.trim()).join(program)
 }

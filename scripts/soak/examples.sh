@@ -17,6 +17,10 @@ if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
     NETSPLIT_GETH=$(../scripts/go-node.sh geth 1.13.15)
     export NETSPLIT_GETH
 fi
+if [[ " ${examples[*]} " = *" cosmos"* && -z ${NETSPLIT_WASMD-} ]]; then
+    NETSPLIT_WASMD=$(../scripts/wasmd.sh)/wasmd
+    export NETSPLIT_WASMD
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 NETSPLIT_STATE_DIR=$work/state

@@ -1,7 +1,7 @@
 //! Scenarios on real testnets, driven through the command line as a user does.
 //!
 //! `make test` runs them side by side, so none may need a quiet machine. `make test-all` adds the module
-//! `extended`, and `make soak` the module `soak`.
+//! `extended`, and `make soak` the module `soak`. `make test-chains` runs the module `real_chains`.
 
 mod by_hand;
 mod chains;
@@ -23,6 +23,8 @@ mod links;
 mod machine;
 mod node_faults;
 mod peers;
+mod real_chains;
+mod setup;
 mod soak;
 mod suites;
 mod topologies;

@@ -49,6 +49,8 @@ pub static ALL: &[Example] = &[
     example!("examples", "stake.yaml", "elects validators by stake, slashes one, and cuts off a third of the stake"),
     example!("examples", "market.yaml", "sends transfers, calls and trades while a validator crashes"),
     example!("examples", "files.yaml", "shares a file among ten nodes, three of which download but never upload"),
+    example!("examples", "cosmos.yaml", "splits four Cosmos SDK validators in half, under signed load"),
+    example!("examples", "cosmos-stake.yaml", "cuts off a Cosmos SDK validator with most of the stake, which goes on alone"),
     example!("examples", "cometbft.yaml", "splits four CometBFT validators in half"),
     example!("examples", "release.yaml", "gates a release: mixed versions, an upgrade, and runs to compare"),
     example!("examples", "sidecar.yaml", "runs CometBFT's application as a sidecar, and kills and pauses the sidecar"),

@@ -136,6 +136,11 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
     // A testnet from an earlier release has no copy of its Chain document, and uses the bundled one.
     let digest = testnet.declared().map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
     fields.insert("chain".to_owned(), format!("{}{digest}", testnet.chain.as_str()).into());
+    if let Some(chain) = testnet.declared() {
+        for (name, value) in chain.parameters_for(&testnet.chain) {
+            fields.insert(format!("chain.parameters.{name}"), serde_json::json!(value));
+        }
+    }
     fields.insert("faults".to_owned(), testnet.faults.into());
     let accounts = testnet.load.map_or(Load::DEFAULT_ACCOUNTS, |load| load.accounts);
     fields.insert("load.accounts".to_owned(), accounts.into());
@@ -163,6 +168,10 @@ fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
 /// Formats a value as it is written in the file. A table of latencies is shown as its number of rows.
 fn text(field: &str, value: &Value) -> String {
     match value {
+        // A parameter may contain a whole file.
+        Value::String(text) if field.starts_with("chain.") && text.len() > 80 => {
+            format!("{} bytes", text.len())
+        }
         Value::String(text) => text.clone(),
         Value::Array(rows) if field == "links.matrix" => format!("a table of {} rows", rows.len()),
         Value::Array(all) => all.iter().map(|one| text(field, one)).collect::<Vec<_>>().join(", "),
@@ -234,6 +243,18 @@ mod tests {
         let with = |rules: u32| format!("{PLAIN}, rules: {rules}");
         assert_eq!(changes(&with(2), PLAIN), []);
         one(&with(1), &with(2), "rules (1 -> 2)", Takes::Genesis);
+    }
+
+    #[test]
+    fn another_value_of_a_parameter_takes_a_new_chain() {
+        let with = |more: &str| Testnet {
+            declaration: Some(netsplit_spec::bundled::find("cosmos").unwrap().declaration()),
+            ..testnet(&format!("{PLAIN}, chain: {{name: cosmos, parameters: {{binary: d, {more}}}}}"))
+        };
+        assert_eq!(between(&with(""), &with("genesis: ''")), []);
+        let changed = between(&with("denom: a"), &with("denom: b"));
+        assert_eq!(list(&changed), "chain.parameters.denom (a -> b)");
+        assert_eq!(changed[0].takes, Takes::Genesis);
     }
 
     #[test]

@@ -19,7 +19,8 @@ macro_rules! bundled {
     };
 }
 
-pub static ALL: [Bundled; 5] = bundled!("litecoin", "etcd", "cometbft", "cometbft-testnet", "clique");
+pub static ALL: [Bundled; 6] =
+    bundled!("cosmos", "litecoin", "etcd", "cometbft", "cometbft-testnet", "clique");
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
     ALL.iter().find(|one| one.name == name)

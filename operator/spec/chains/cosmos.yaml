@@ -1,0 +1,121 @@
+# A chain that is built with the Cosmos SDK, set up by its own `init` and `genesis` commands. All keys come from the
+# testnet's seed. Settings that are not listed here have the program's defaults.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: cosmos}
+spec:
+  about: a Cosmos SDK chain, with your own program
+  install: put the program on the PATH, or set `chain.parameters.binary` to its path
+  parameters:
+    binary: {type: string, example: wasmd, about: "the node's program, as a name on the PATH or a path"}
+    denom: {type: string, example: stake, about: "the denomination of stakes, transfers and fees"}
+    addressPrefix: {type: string, default: "", about: "the prefix of addresses, if it is not the program's name without the final d"}
+    chainId: {type: string, default: "", about: "the chain's ID, if it is not the testnet's name"}
+    genesis: {type: string, default: "", about: "a genesis without validators to start from, usually as {from: FILE}"}
+    tokensPerStake: {type: integer, default: 1000000000, about: "the tokens that a validator bonds for each unit of its stake"}
+    gas: {type: integer, default: 200000, about: the gas limit of each transfer of the load}
+    fee: {type: integer, default: 0, about: the fee of each transfer of the load}
+  ports: {peer: [26656/tcp], api: 26657, metrics: 26660}
+  quorum: 2/3
+  staked: true
+  keys: {node: ed25519, validator: ed25519, account: secp256k1}
+  files:
+    config/node_key.json:
+      secret: true
+      template: |
+        {"priv_key": {"type": "tendermint/PrivKeyEd25519", "value": "{{ node.keys.node.pair | unhex | base64 }}"}}
+    config/priv_validator_key.json:
+      secret: true
+      template: |
+        {
+          "address": "{{ (node.keys.validator.public | unhex | sha256)[:40] | upper }}",
+          "pub_key": {"type": "tendermint/PubKeyEd25519", "value": "{{ node.keys.validator.public | unhex | base64 }}"},
+          "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": "{{ node.keys.validator.pair | unhex | base64 }}"}
+        }
+    data/priv_validator_state.json:
+      secret: true
+      text: '{"height": "0", "round": 0, "step": 0}'
+  setup:
+    useGroupProgram: true
+    commands:
+      - in: nodes
+        run: >-
+          {{ parameters.binary }} init {{ node.name }} --home .
+          --chain-id {{ parameters.chainId or testnet }} --default-denom {{ parameters.denom }}
+      # The genesis is assembled in the folder `shared`, which no node gets.
+      - {copy: "{{ validators[0].name }}/config/genesis.json", to: shared/config/genesis.json}
+      - {if: parameters.genesis, write: "{{ parameters.genesis }}", to: shared/config/genesis.json}
+      # Verdicts count on the declared stakes, so no validator may be left out, or be jailed for downtime.
+      - patch:
+          file: shared/config/genesis.json
+          set:
+            chain_id: "{{ parameters.chainId or testnet }}"
+            app_state.staking.params.max_validators: "{{ [100, validators | length] | max }}"
+            app_state.slashing.params.min_signed_per_window: "0.000000000000000000"
+      - in: validators
+        run: "{{ parameters.binary }} keys import-hex {{ node.name }} {{ node.keys.account.secret }} --home . --keyring-backend test"
+      - {in: validators, copy: keyring-test, to: ../shared/keyring-test}
+      # A validator bonds a tenth of its tokens, and keeps the rest for fees and deposits.
+      - in: validators
+        run: >-
+          {{ parameters.binary }} genesis add-genesis-account {{ node.name }}
+          {{ 10 * node.stake * parameters.tokensPerStake }}{{ parameters.denom }} --home ../shared --keyring-backend test
+      - {in: validators, copy: ../shared/config/genesis.json, to: config/genesis.json}
+      - in: validators
+        run: >-
+          {{ parameters.binary }} genesis gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
+          --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
+      - {in: validators, copy: config/gentx, to: ../shared/config/gentx}
+      - to: shared/accounts.json
+        write: |
+          [{% for one in loadAccounts %}
+          {"address": "{{ one.address }}", "coins": [{"denom": "{{ parameters.denom }}", "amount": "{{ one.balance }}"}]}{{ ',' if not loop.last }}
+          {%- endfor %}]
+      - "{{ parameters.binary }} genesis bulk-add-genesis-account shared/accounts.json --home shared"
+      - "{{ parameters.binary }} genesis collect-gentxs --home shared"
+      - {in: nodes, copy: ../shared/config/genesis.json, to: config/genesis.json}
+  patches:
+    - file: config/config.toml
+      set:
+        # The node has its own network namespace. Listening on all of its addresses lets `netsplit exec` use localhost.
+        rpc.laddr: tcp://0.0.0.0:26657
+        p2p.laddr: tcp://0.0.0.0:26656
+        p2p.addr_book_strict: false
+        p2p.allow_duplicate_ip: true
+        p2p.max_num_inbound_peers: "{{ [40, nodes | length] | max }}"
+        consensus.timeout_commit: "{{ blockMs }}ms"
+        # CometBFT's default timeouts suit links of up to 500 ms. Slower links get the time of a few more messages.
+        p2p.dial_timeout: "{{ 3000 + (2 * farthestMs if farthestMs > 500 else 0) }}ms"
+        consensus.timeout_propose: "{{ timeouts.proposeMs or 3000 + (4 * farthestMs if farthestMs > 500 else 0) }}ms"
+        consensus.timeout_prevote: "{{ timeouts.prevoteMs or 1000 + (2 * farthestMs if farthestMs > 500 else 0) }}ms"
+        consensus.timeout_precommit: "{{ timeouts.precommitMs or 1000 + (2 * farthestMs if farthestMs > 500 else 0) }}ms"
+        instrumentation.prometheus: true
+    - file: config/app.toml
+      set: {minimum-gas-prices: "0{{ parameters.denom }}"}
+  # Some programs write their mainnet's seeds into the configuration. Arguments take precedence over that.
+  command: >-
+    {{ parameters.binary }} start --home . --log_no_color --p2p.pex=false --p2p.seeds=
+    --p2p.persistent_peers={% for peer in node.neighbours %}{{ (peer.keys.node.public | unhex | sha256)[:40] }}@{{ peer.host | at(26656) }}{{ ',' if not loop.last }}{% endfor %}
+  # `status` reports a block as soon as it is stored, which can be seconds before the application has executed it.
+  height: rpc('abci_info').response.last_block_height | default(0) | number
+  block:
+    get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
+    id: it.block_id.hash
+    parent: it.header.last_block_id.hash
+    count: it.num_txs | number
+    transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
+    results: (rpc('block_results', height=height | string).txs_results or []) | map(attribute='code', default=0)
+    # Early versions of CometBFT 0.38 leave the hash out of the results. The header has that of the previous block.
+    state: rpc('block_results', height=height | string).app_hash or it.header.app_hash
+  identity: rpc('status').node_info.id
+  expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]
+  peers: rpc('net_info').peers | map(attribute='node_info.id')
+  version: rpc('abci_info').response.version | default('unknown')
+  mempool: rpc('num_unconfirmed_txs').total | number
+  transfers:
+    cosmos:
+      chainId: "{{ parameters.chainId or testnet }}"
+      addressPrefix: "{{ parameters.addressPrefix or (parameters.binary | split('/') | last)[:-1] }}"
+      denom: "{{ parameters.denom }}"
+      gas: "{{ parameters.gas }}"
+      fee: "{{ parameters.fee }}"
