@@ -4,7 +4,7 @@
 
 use std::{env, fs, path::Path};
 
-use netsplit_e2e::{Edit as _, Lab, PATIENCE, until, wasmd};
+use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit, until, wasmd};
 use serde_json::Value;
 
 use crate::chains::read;
@@ -27,6 +27,16 @@ fn the_commands_of_the_cosmos_guide_pass() {
         println!("{}", lab.ok(&command.split_whitespace().collect::<Vec<_>>()));
     }
     lab.assert_nothing_left();
+}
+
+#[test]
+fn voting_power_that_differs_from_the_stakes_makes_the_run_invalid() {
+    let lab = lab();
+    // The SDK rounds down to millions, so the stakes 10 and 1 become the powers 15 and 1.
+    let spec =
+        read("examples/cosmos-stake.yaml").edited("denom: stake", "denom: stake, tokensPerStake: 1500000");
+    let (code, outcome) = lab.experiment(&lab.write("rounded.yaml", &spec));
+    assert!(code == exit::INVALID && outcome.words().contains("voting power 15"), "{}", outcome.words());
 }
 
 #[test]

@@ -112,6 +112,7 @@ spec:
   peers: rpc('net_info').peers | map(attribute='node_info.id')
   version: rpc('abci_info').response.version | default('unknown')
   mempool: rpc('num_unconfirmed_txs').total | number
+  votingPower: rpc('status').validator_info.voting_power | number
   transfers:
     cosmos:
       chainId: "{{ parameters.chainId or testnet }}"

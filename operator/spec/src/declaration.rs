@@ -152,6 +152,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub mempool: Option<String>,
+    /// An expression for the node's own voting power. A run is invalid if the powers are not proportional to
+    /// the stakes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub voting_power: Option<String>,
     /// An expression that sends one transaction of the load and returns its ID, in the same form as in
     /// `block.transactions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

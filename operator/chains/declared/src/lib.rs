@@ -72,6 +72,7 @@ struct Shared {
     names: Mutex<HashMap<String, String>>,
     /// The latest error that shows that `send`, `block.results` or a hook is declared incorrectly.
     unusable: Mutex<Option<Complaint>>,
+    powers: Mutex<stake::Powers>,
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
     prepared_height: Mutex<Option<u64>>,
@@ -110,6 +111,7 @@ impl Declared {
             wallet,
             expected,
             names,
+            powers: Mutex::default(),
             unusable: Mutex::default(),
             prepared_height: Mutex::new(Some(0)),
             trace,

@@ -39,6 +39,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     let companions = [
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
         ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),
+        ("votingPower", chain.voting_power.is_some(), "quorum", chain.quorum.is_some()),
         ("staked", chain.staked, "quorum", chain.quorum.is_some()),
         ("expectedIdentity", chain.expected_identity.is_some(), "identity", chain.identity.is_some()),
     ];

@@ -197,6 +197,13 @@ impl Inner {
         if let Some(mempool) = &node.chain.expressions.mempool {
             state.mempool = node.read(mempool, With::default(), values::number).await?.0;
         }
+        if let Some(power) = node.chain.expressions.voting_power.as_ref().filter(|_| heights.last_final > 0) {
+            let (reported, _) = node.read(power, With::default(), values::number).await?;
+            // This makes a run invalid, but the node's status is still correct.
+            if let Err(why) = node.chain.powers.lock().see(&node.chain.plan.nodes, node.index, reported) {
+                *node.chain.unusable.lock() = Some(Complaint::of(&node.inconsistent(power.field, why)));
+            }
+        }
         Ok(state)
     }
 }

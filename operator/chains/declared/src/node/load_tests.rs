@@ -1,4 +1,4 @@
-//! Tests `transfers` and `block.results` against a node with fixed answers.
+//! Tests `transfers`, `block.results` and `votingPower` against a node with fixed answers.
 
 use std::{io, sync::Arc};
 
@@ -149,5 +149,16 @@ async fn a_missing_result_is_an_unusable_answer_and_no_success() {
         let mut blocks = Client::of_final_blocks(Arc::clone(&node)).blocks(QUERY).await.unwrap();
         assert_eq!(blocks.next().await.unwrap().unwrap_err().call(), "block.results");
         assert!(node.chain.unusable.lock().as_ref().is_some_and(|complaint| complaint.is_unusable));
+    }
+}
+
+#[tokio::test]
+async fn voting_power_that_is_not_proportional_to_the_stakes_is_reported() {
+    let spec = SPEC.replace("  transfers:", "  quorum: 2/3\n  votingPower: rpc('block').power\n  transfers:");
+    for (own, other, is_reported) in [(70, 70, false), (70, 71, true), (0, 70, true)] {
+        let node = Arc::new(node(&spec, json!({ "height": 1, "ids": [], "results": [], "power": own })));
+        node.chain.powers.lock().see(&node.chain.plan.nodes, 1, other).unwrap();
+        Client::of_final_blocks(Arc::clone(&node)).status().await.unwrap();
+        assert_eq!(node.chain.unusable.lock().is_some(), is_reported, "{own} and {other}");
     }
 }
