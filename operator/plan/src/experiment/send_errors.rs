@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     limits::{
         AFTER_REFUSAL_GRACE_MS, OWN_REFUSALS_IN_A_ROW, OWN_REFUSALS_SPREAD, REFUSAL_GRACE_MS,
-        RESTART_AWAITED_MS,
+        RESTART_AWAITED_MS, STALE_LOAD_MS,
     },
     nodes::Nodes,
     observed::{LoadObserved, SendErrors},
@@ -27,6 +27,9 @@ pub(super) struct SendErrorsSeen {
     /// The last step at which a fault affected each node, or at which the node had not answered since that
     /// fault.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
+    /// The step at which each node was first seen with a new block after its last fault.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    first_block_at_ms: BTreeMap<NodeIndex, u64>,
     /// The nodes that have not answered since a fault, each with the last step of that fault.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     silent_since_ms: BTreeMap<NodeIndex, u64>,
@@ -65,6 +68,13 @@ impl SendErrorsSeen {
             if *is_affected || self.silent_since_ms.contains_key(&index) {
                 self.affected_at_ms.insert(index, now_ms);
                 self.after_faults.remove(&index);
+                self.first_block_at_ms.remove(&index);
+            } else if self
+                .affected_at_ms
+                .get(&index)
+                .is_some_and(|at_ms| node.last_final_at_ms >= Some(*at_ms))
+            {
+                self.first_block_at_ms.entry(index).or_insert(now_ms);
             }
         }
     }
@@ -87,8 +97,10 @@ impl SendErrorsSeen {
             let refused = errors.refused.saturating_sub(earlier.refused);
             let unusable = errors.unusable.saturating_sub(earlier.unusable);
             let blamed = errors.blamed_on_load.saturating_sub(earlier.blamed_on_load);
-            let is_recovering =
-                |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || node.last_final_at_ms < Some(*at_ms);
+            // The refusals from just before the first block are reported after it.
+            let awaits_block =
+                self.first_block_at_ms.get(&index).is_none_or(|at_ms| now_ms <= at_ms + STALE_LOAD_MS);
+            let is_recovering = |at_ms: &u64| now_ms <= at_ms + REFUSAL_GRACE_MS || awaits_block;
             if !node.is_honest() {
                 // Nothing is expected of an attacker.
                 explained += refused;

@@ -65,6 +65,23 @@ fn a_slow_start_neither_uses_up_the_exemption_nor_hides_refusals() {
 }
 
 #[test]
+fn refusals_that_are_reported_just_after_a_late_first_block_are_excused() {
+    let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p90: 20s}}]");
+    let until = |to_ms| {
+        said_with(
+            World {
+                dead: Box::new(|now| (5_000..14_000).contains(&now)),
+                ..refusing("full-0", 6_000, to_ms)
+            },
+            &valid,
+            0,
+        )
+    };
+    assert!(until(14_300).starts_with("Passed"), "{}", until(14_300));
+    assert!(until(60_000).starts_with("Failed LatencyTooHigh"), "{}", until(60_000));
+}
+
+#[test]
 fn a_port_that_opens_late_does_not_hide_the_refusals_that_follow() {
     let valid = experiment("faults: [{at: 5s, for: 1s, kill: [full-0]}]\n  expect: [{latency: {p99: 1s}}]");
     let world = loaded(|now, _, load| {
