@@ -111,6 +111,12 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         );
         return Some(Ruling::invalid(Reason::LoadNotSent, why));
     }
+    if window.failed > window.measured() {
+        let why = format!(
+            "{detail}; most transfers failed, so the rest prove too little: check their gas and funds"
+        );
+        return Some(Ruling::invalid(Reason::LoadNotSent, why));
+    }
     for (_, share, limit) in limits.given() {
         // The usual pause of the chain does not count as a stall, however low the limit is.
         let stall_ms = record.usual_pause_ms() + record.block_time_ms;

@@ -57,6 +57,8 @@ fn latency_passes_just_below_its_limit() {
 fn latency_says_what_it_could_not_measure() {
     let unsent = loaded(|_, due, load| (load.not_sent, load.committed) = (due, 0));
     assert_eq!(said(unsent, LATENCY), "Invalid LoadNotSent: netsplit could send no transfer");
+    let mostly_failing = loaded(|_, due, load| load.failed = 2 * due);
+    assert!(said(mostly_failing, LATENCY).starts_with("Invalid LoadNotSent"));
     let failing = loaded(|_, due, load| (load.failed, load.committed) = (due, 0));
     let none = "Failed NoTransferFinalized: no transfer was finalized; 144 more failed in their blocks";
     assert_eq!(said(failing, LATENCY), none);
