@@ -351,6 +351,10 @@ impl Counters {
     }
 
     pub fn commit(&mut self, latency: Duration, since_start: Duration) {
+        // Until now, the nodes may still have been starting, and their errors would hide those of the run.
+        if self.committed == 0 {
+            self.errors.demote();
+        }
         self.committed += 1;
         self.last_commit = since_start;
         self.latency.saturating_record(latency.as_micros() as u64);
@@ -404,6 +408,16 @@ impl Counters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_errors_of_the_start_do_not_hide_a_later_one() {
+        let mut counters = Counters::new();
+        (0..9).for_each(|_| counters.errors.add("connection refused"));
+        counters.commit(Duration::from_secs(1), Duration::ZERO);
+        assert_eq!(counters.errors.most_frequent().unwrap(), "connection refused");
+        counters.errors.add("full");
+        assert_eq!(counters.errors.most_frequent().unwrap(), "full");
+    }
 
     #[test]
     fn each_latency_counts_in_the_first_bar_that_reaches_it() {
