@@ -51,6 +51,9 @@ def misspelled(value: Any) -> Iterator[tuple[str, Any]]:
     elif isinstance(value, list):
         children = list(enumerate(value))
     for key, child in children:
+        # Each Chain declares its own parameters, so only `netsplit validate` knows their names.
+        if key == "parameters":
+            continue
         for name, wrong in misspelled(child):
             changed = copy.copy(value)
             changed[key] = wrong
