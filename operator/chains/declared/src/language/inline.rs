@@ -131,6 +131,10 @@ pub(super) fn environment(full: &Environment<'static>) -> Environment<'static> {
         check(state, &value, limit).map(|()| value)
     });
     environment.add_filter(ITEM_SIZE_GUARD, |state: &State, items: Value, limit: usize| {
+        // One check of the whole list is much quicker, and usually enough.
+        if items.kind() == ValueKind::Seq && check(state, &items, limit).is_ok() {
+            return Ok(items);
+        }
         // The guarded filter itself reports an input that is not a list.
         let checked = items.try_iter().into_iter().flatten().try_for_each(|item| check(state, &item, limit));
         checked.map(|()| items)

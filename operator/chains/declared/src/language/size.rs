@@ -22,6 +22,13 @@ pub(super) fn expanded(value: &Value, limit: usize) -> Option<usize> {
 fn subtract(value: &Value, budget: usize, depth: usize) -> Option<usize> {
     let budget = budget.checked_sub(SLOT)?;
     let depth = depth.checked_sub(1)?;
+    if let Some(bytes) = value.as_bytes() {
+        return budget.checked_sub(bytes.len());
+    }
+    // Unlike `try_iter`, this does not clone each of a block's transactions.
+    if let Some(items) = value.downcast_object_ref::<Vec<Value>>() {
+        return items.iter().try_fold(budget.checked_sub(LIST)?, |left, item| subtract(item, left, depth));
+    }
     match value.kind() {
         ValueKind::Seq | ValueKind::Iterable => value
             .try_iter()
@@ -33,7 +40,7 @@ fn subtract(value: &Value, budget: usize, depth: usize) -> Option<usize> {
                 subtract(&item, subtract(&key, left, depth)?, depth)
             })
         }
-        _ => budget.checked_sub(value.as_bytes().map_or(0, <[u8]>::len)),
+        _ => Some(budget),
     }
 }
 
