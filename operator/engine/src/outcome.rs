@@ -302,8 +302,12 @@ impl RunOutcome {
             } else {
                 String::new()
             };
+            // These can become final too, so that more transfers are finalized than were accepted.
+            let unanswered = number("/unanswered");
+            let unanswered =
+                if unanswered > 0.0 { format!("{unanswered:.0} unanswered, ") } else { String::new() };
             let line = format!(
-                "transfers since the load started: {:.0} accepted, {:.0} finalized ({:.0}/s)\
+                "transfers since the load started: {:.0} accepted, {unanswered}{:.0} finalized ({:.0}/s)\
                  {latency}{unchecked}\n",
                 number("/accepted"),
                 number("/committed"),
@@ -394,6 +398,13 @@ mod tests {
         let mut failed = sample::failed();
         failed.verdict.reason_codes.extend([Reason::LineLogged, Reason::NotRecovered]);
         assert!(failed.summary().ends_with(" s (NotRecovered, LineLogged)\n"), "{}", failed.summary());
+    }
+
+    #[test]
+    fn the_summary_shows_why_more_transfers_are_finalized_than_accepted() {
+        let load = serde_json::json!({ "accepted": 5, "unanswered": 3, "committed": 7 });
+        let summary = RunOutcome { load: Some(load), ..sample::passed() }.summary();
+        assert!(summary.contains("5 accepted, 3 unanswered, 7 finalized"), "{summary}");
     }
 
     #[test]

@@ -284,7 +284,9 @@ impl Session {
     /// to get only what each node ran last.
     pub fn software(&self, from_ms: u64) -> Vec<Ran> {
         let nodes = self.plan.nodes.iter().map(|node| node.name.as_str());
-        self.software.lock().since(nodes, from_ms)
+        let mut history = self.software.lock();
+        history.complete(&self.views());
+        history.since(nodes, from_ms)
     }
 
     /// Switches to the new chain if every node has lost the followed one. This does not happen during a run,

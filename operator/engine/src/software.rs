@@ -116,6 +116,16 @@ impl History {
         }
     }
 
+    /// Fills in the missing version of each node that has only ever run one program, so that any of its answers
+    /// is from that program. A resumed testnet can be up before [`Self::see`] gets a second answer.
+    pub fn complete(&mut self, views: &[NodeView]) {
+        for view in views.iter().filter(|view| !view.version.is_empty()) {
+            if let Some(periods) = self.0.get_mut(&view.name).filter(|periods| periods.len() == 1) {
+                periods[0].version.get_or_insert_with(|| view.version.clone());
+            }
+        }
+    }
+
     /// Returns what these nodes have run since `from_ms`. Nodes share an entry if they ran the same software
     /// at the same position in their history.
     pub fn since<'a>(&self, nodes: impl Iterator<Item = &'a str>, from_ms: u64) -> Vec<Ran> {
@@ -179,6 +189,19 @@ mod tests {
         let ran = history.since(["a"].into_iter(), 15);
         let ran: Vec<(u64, &str)> = ran.iter().map(|ran| (ran.from_ms, ran.version.as_str())).collect();
         assert_eq!(ran, [(0, "1"), (25, "2")]);
+    }
+
+    #[test]
+    fn an_early_answer_gives_the_version_of_the_first_program_only() {
+        let views = [NodeView { name: "a".to_owned(), version: "1".to_owned(), ..NodeView::default() }];
+        let mut history = History::default();
+        for (digest, version) in [("old", "1"), ("new", "")] {
+            let mut node = running();
+            node.runs.digest = digest.to_owned();
+            history.see(&[node], |_| None, 10);
+            history.complete(&views);
+            assert_eq!(history.since(["a"].into_iter(), u64::MAX)[0].version, version);
+        }
     }
 
     #[test]

@@ -28,10 +28,10 @@ pub async fn run(target: &dyn Target, args: &StatusArgs) -> Result<()> {
         }
     }
     let found = targets::find(target, args.name.name()).await?;
+    let reports_peers = supports(&*found.handle, Feature::Peers).await;
     if args.json {
-        println!("{:#}", json(&found.state));
+        println!("{:#}", json(&found.state, reports_peers));
     } else {
-        let reports_peers = supports(&*found.handle, Feature::Peers).await;
         print!("{}", text(&found.state, reports_peers));
         if args.name.name().is_none() {
             return print_stopped(target).await;
@@ -161,12 +161,13 @@ fn fault_row(fault: &Fault) -> Vec<String> {
 }
 
 /// Returns the status as JSON. Scripts rely on the keys, so do not rename them.
-pub fn json(testnet: &Testnet) -> Value {
+pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
     let node = |node: &Node| {
         json!({
             "name": node.name, "role": node.role, "state": node.state, "pid": node.pid, "address": node.address,
             "height": known(node, node.height), "finalHeight": known(node, node.final_height),
-            "peers": known(node, node.peers), "restarts": node.restarts, "api": node.api, "http": node.http,
+            "peers": known(node, node.peers).filter(|_| reports_peers),
+            "restarts": node.restarts, "api": node.api, "http": node.http,
             "version": node.version, "program": node.program, "image": node.image, "digest": node.digest,
         })
     };
@@ -201,6 +202,7 @@ mod tests {
         let nodes = vec![Node { pid: 7, peers: 33, ..Node::default() }];
         let testnet = Testnet { nodes, load: Some(LoadProgress::default()), ..Testnet::default() };
         assert!(text(&testnet, true).contains("33"));
+        assert_eq!(json(&testnet, false)["nodes"][0].get("peers"), Some(&Value::Null));
         let text = text(&testnet, false);
         assert!(text.contains("load 0/s final\n") && !text.contains("33"), "{text}");
     }
@@ -218,7 +220,7 @@ mod tests {
         let text = text(&testnet, true);
         assert_eq!((text.matches("41").count(), text.matches(" ?").count()), (1, 2), "{text}");
         assert!(text.ends_with(WHY_UNKNOWN), "{text}");
-        let nodes = &json(&testnet)["nodes"];
+        let nodes = &json(&testnet, true)["nodes"];
         assert_eq!(nodes[0]["finalHeight"], 41);
         for key in ["height", "finalHeight", "peers"] {
             assert_eq!(nodes[1].get(key), Some(&Value::Null), "{key}");

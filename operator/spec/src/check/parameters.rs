@@ -68,5 +68,7 @@ fn mismatch(kind: ParameterType, value: &ParameterValue) -> Option<String> {
         (ParameterType::Integer, _) => "a whole number without quotes",
         (ParameterType::Boolean, _) => "`true` or `false`",
     };
-    Some(format!("expected {expected}, found `{}`", clip(&json!(value).to_string())))
+    let found = json!(value);
+    let found = found.as_str().map_or_else(|| clip(&found.to_string()), |text| format!("\"{}\"", clip(text)));
+    Some(format!("expected {expected}, found `{found}`"))
 }
