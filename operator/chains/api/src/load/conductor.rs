@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
@@ -154,6 +155,15 @@ fn start_lanes(
 }
 
 async fn prepare(source: &LoadSource) {
+    if let LoadSource::Sequenced { nodes, .. } = source {
+        // A transfer that is due before the first block could only fail. A node that is down must not keep the
+        // load from the others.
+        let mut starting: FuturesUnordered<_> = nodes.iter().map(|node| node.until_started()).collect();
+        starting.next().await;
+        if timeout(READY_LIMIT, starting.count()).await.is_err() {
+            tracing::warn!("starting the load although some nodes have no block");
+        }
+    }
     let LoadSource::Signed { wallet, nodes: clients } = source else { return };
     for client in clients.iter().cycle() {
         match wallet.prepare(client.as_ref()).await {

@@ -37,6 +37,9 @@ const CHECKS_AT_ONCE: usize = 8;
 pub trait SequencedNode: Send + Sync {
     fn name(&self) -> &str;
 
+    /// Waits until the node has a block from which it can read accounts.
+    async fn until_started(&self) {}
+
     /// Reads an account as of the node's newest final block.
     async fn account(&self, account: usize) -> Result<AccountState, ClientError>;
 

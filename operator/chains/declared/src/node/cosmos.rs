@@ -1,5 +1,7 @@
 //! Reads accounts and broadcasts signed transfers through CometBFT's RPC.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use minijinja::Value;
@@ -15,6 +17,7 @@ use crate::transfers::Wallet;
 const HAS_TRANSFERS: &str = "only a chain with `transfers` has a signed load";
 /// The code with which the SDK answers a query before the first block.
 const NO_BLOCK_YET: u64 = 26;
+const START_POLL: Duration = Duration::from_millis(100);
 /// No real account reaches this sequence, and counting on from it cannot overflow.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
@@ -86,6 +89,12 @@ impl Node {
 impl SequencedNode for Node {
     fn name(&self) -> &str {
         Self::name(self)
+    }
+
+    async fn until_started(&self) {
+        while !self.heights().await.is_ok_and(|heights| heights.last_final > 0) {
+            tokio::time::sleep(START_POLL).await;
+        }
     }
 
     async fn account(&self, account: usize) -> Result<AccountState, ClientError> {

@@ -40,6 +40,9 @@ pub(super) struct Memory {
     pub blocks: BTreeMap<u64, Fields>,
     /// The time since which the node has reported a final height without returning a block at or below it.
     pub withholds_since: Option<Instant>,
+    /// The longest retry time of any error since then. The time spent waiting for a state must not count
+    /// against the shorter limit of another error.
+    withholding_limit: Duration,
     /// The height of the last block with a state, while the next one has none yet.
     pub last_executed: Option<u64>,
     /// For each final height, the time at which the last poll that returned this height was sent.
@@ -141,8 +144,9 @@ impl Follower {
     /// too long. A node that hides its final blocks would otherwise seem to be stalled, and to agree with the
     /// others.
     fn unless_withheld(&self, error: ClientError) -> Result<ClientError, ClientError> {
-        let retry_time = retry_time_for(&error);
-        if self.client.memory.lock().withholds_since.is_none_or(|since| since.elapsed() <= retry_time) {
+        let mut memory = self.client.memory.lock();
+        memory.withholding_limit = memory.withholding_limit.max(retry_time_for(&error));
+        if memory.withholds_since.is_none_or(|since| since.elapsed() <= memory.withholding_limit) {
             return Ok(error);
         }
         if matches!(error, ClientError::Unusable { .. }) {
@@ -174,6 +178,9 @@ impl Follower {
             memory.note_poll(heights.last_final, asked_at);
             for block in &mut self.read {
                 block.poll_lag_ms = memory.poll_lag_ms(block.height, dated_at);
+            }
+            if memory.withholds_since.is_none() {
+                memory.withholding_limit = Duration::ZERO;
             }
             // Count from the failure, because the node may have been paused since the request was sent.
             memory.withholds_since = withholds.then(|| memory.withholds_since.unwrap_or_else(Instant::now));

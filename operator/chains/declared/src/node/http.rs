@@ -54,24 +54,26 @@ pub(super) struct Answer {
 /// An HTTP client. Calls may run concurrently, each on its own connection.
 pub(super) struct Http {
     client: Client<Connect, Full<Bytes>>,
+    /// The value of the `Host` header. The connector knows where the node is, and servers that check this
+    /// header accept `localhost` with their own port.
+    host: String,
     authorization: Option<String>,
     memory: Account,
 }
 
 impl Http {
-    pub fn new(connector: Connector, authorization: Option<String>, memory: Account) -> Self {
+    pub fn new(connector: Connector, port: u16, authorization: Option<String>, memory: Account) -> Self {
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
             .pool_idle_timeout(IDLE_LIMIT)
             .pool_max_idle_per_host(IDLE_MOST)
             .build(Connect(connector));
-        Self { client, authorization, memory }
+        Self { client, host: format!("localhost:{port}"), authorization, memory }
     }
 
     /// Sends a request. The body, if any, must be JSON.
     pub async fn send(&self, method: Method, path: &str, body: Option<String>) -> Result<Answer, HttpError> {
-        // The connector knows where the node is. Servers that check the host name accept `localhost`.
-        let uri = Uri::builder().scheme("http").authority("localhost").path_and_query(path).build();
+        let uri = Uri::builder().scheme("http").authority(self.host.as_str()).path_and_query(path).build();
         let uri = uri.map_err(|error| HttpError::Malformed(error.to_string()))?;
         let mut request = Request::builder().method(method).uri(uri);
         if body.is_some() {

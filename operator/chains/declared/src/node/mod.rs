@@ -148,7 +148,7 @@ impl Node {
         let declaration = &chain.declaration;
         let name = &chain.plan.nodes[index].name;
         let authorization = declaration.auth.as_ref().map(|auth| format!("Basic {}", STANDARD.encode(auth)));
-        let at = |port| Http::new(network(name, port), authorization.clone(), chain.memory.clone());
+        let at = |port| Http::new(network(name, port), port, authorization.clone(), chain.memory.clone());
         let api = at(declaration.ports.api);
         let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
         Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default(), reads_results: false }

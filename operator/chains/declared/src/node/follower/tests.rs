@@ -1,6 +1,6 @@
 //! Tests the polling of a node whose execution lags behind its blocks.
 
-use std::io;
+use std::{io, ops::Range};
 
 use async_trait::async_trait;
 use netsplit_chain_api::{ChainClient as _, Connector, Network, StartAt};
@@ -38,6 +38,8 @@ spec:
 struct SlowNode {
     started: Instant,
     execution_ms: u64,
+    /// The time in which calls for blocks do not reach the node.
+    outage_ms: Range<u64>,
 }
 
 #[async_trait]
@@ -49,6 +51,9 @@ impl Rpc for SlowNode {
     async fn call(&self, _: usize, method: &str, params: &Json) -> Result<Json, ClientError> {
         let age_ms = self.started.elapsed().as_millis() as u64;
         let Some(height) = params["at"].as_u64() else { return Ok(json!(age_ms / BLOCK_MS)) };
+        if self.outage_ms.contains(&age_ms) {
+            return Err(ClientError::unreachable("n-0", "id", "no connection"));
+        }
         if method == "state" && age_ms < height * BLOCK_MS + self.execution_ms {
             let message = "no results for this height yet".to_owned();
             return Err(ClientError::Refused { node: "n-0".to_owned(), call: "state", message });
@@ -58,13 +63,17 @@ impl Rpc for SlowNode {
 }
 
 fn client(execution_ms: u64) -> Client {
+    client_with_outage(execution_ms, 0..0)
+}
+
+fn client_with_outage(execution_ms: u64, outage_ms: Range<u64>) -> Client {
     let Some(Document::Testnet(testnet)) = netsplit_spec::parse(SPEC, "slow.yaml").unwrap().pop() else {
         unreachable!("the last document is the testnet")
     };
     let chain = Declared::new(&netsplit_plan::plan_testnet(&testnet), None).unwrap();
     let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
     let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
-    let rpc: Arc<dyn Rpc> = Arc::new(SlowNode { started: Instant::now(), execution_ms });
+    let rpc: Arc<dyn Rpc> = Arc::new(SlowNode { started: Instant::now(), execution_ms, outage_ms });
     Client::with_branches(Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc))))
 }
 
@@ -100,4 +109,11 @@ async fn the_lag_of_a_block_includes_the_polls_that_have_failed_and_a_change_of_
     let mut blocks = client.blocks(BlocksQuery { from: StartAt::Height(10), ..QUERY }).await.unwrap();
     let tenth = blocks.next().await.unwrap().unwrap();
     assert!(tenth.poll_lag_ms >= 3_000, "{tenth:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_connection_during_the_wait_for_a_state_is_no_unusable_answer() {
+    let mut blocks = client_with_outage(3_000, 2_000..2_500).blocks(QUERY).await.unwrap();
+    let error = blocks.next().await.unwrap().unwrap_err();
+    assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
 }
