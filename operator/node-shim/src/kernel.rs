@@ -55,7 +55,12 @@ pub fn resident_bytes(pid: Pid) -> Option<u64> {
 /// Returns how many processes the kernel has killed for lack of memory, on the whole machine. Unlike the
 /// counter of a control group, this one can be read in every container.
 pub(crate) fn out_of_memory_kills() -> Option<u64> {
-    read_lossy("/proc/vmstat")?.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
+    out_of_memory_kills_in("/proc/vmstat")
+}
+
+/// Reads the number of out-of-memory kills from a file with the counters of the machine or a control group.
+pub fn out_of_memory_kills_in(file: impl AsRef<Path>) -> Option<u64> {
+    read_lossy(file)?.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
 }
 
 /// Returns the highest resident memory of any descendant that has been reaped, in bytes.

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use netsplit_node_shim::kernel::out_of_memory_kills_in;
 use netsplit_plan::experiment::{Observed, Problem, Reason};
 
 /// The backend's description of a process that was killed by SIGKILL.
@@ -36,8 +37,7 @@ impl OutOfMemory {
 /// they have their own limit. If the group has no such counter, returns the number for the whole machine.
 fn kills() -> Option<u64> {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let mut files = counter_files(&groups).into_iter();
-    files.find_map(|file| count_in(&fs::read_to_string(file).ok()?))
+    counter_files(&groups).into_iter().find_map(out_of_memory_kills_in)
 }
 
 fn counter_files(groups: &str) -> Vec<String> {
@@ -47,10 +47,6 @@ fn counter_files(groups: &str) -> Vec<String> {
         _ => None,
     };
     groups.lines().filter_map(file).chain(["/proc/vmstat".to_owned()]).collect()
-}
-
-fn count_in(text: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix("oom_kill "))?.parse().ok()
 }
 
 #[cfg(test)]
@@ -66,7 +62,9 @@ mod tests {
             "/proc/vmstat",
         ];
         assert_eq!(files, expected);
-        assert_eq!(count_in("oom_kill_disable 0\nunder_oom 0\noom_kill 3\n"), Some(3));
+        let counters = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&counters, "oom_kill_disable 0\nunder_oom 0\noom_kill 3\n").unwrap();
+        assert_eq!(out_of_memory_kills_in(&counters), Some(3));
         let killed = netsplit_backend::NodeState::Exited { code: None, signal: Some(9) };
         assert_eq!(killed.to_string(), KILLED);
     }
