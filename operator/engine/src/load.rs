@@ -165,7 +165,12 @@ impl LoadSlot {
     pub async fn accepted(&self) -> Option<Accepted> {
         let live = self.background.lock().await.as_ref()?.1.live();
         let report = live.borrow();
-        Some(Accepted { count: report.accepted, most_frequent_error: report.most_frequent_error.clone() })
+        Some(Accepted {
+            count: report.accepted,
+            has_success: report.committed > 0,
+            failed_in_a_row: report.failed_in_a_row,
+            most_frequent_error: report.most_frequent_error.clone(),
+        })
     }
 
     /// Returns the progress of the most recently started load, whether it is the spec's or a manual one. This

@@ -1,5 +1,5 @@
 //! Tracks whether the load has reached the chain. A run that was meant to be under load proves too little if
-//! no transaction was accepted.
+//! no transaction was accepted, or if the transactions only fail.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,11 +8,21 @@ use super::{
     reason::{Problem, Reason},
 };
 
+/// A load that has worked before counts as failing after this many failures without a success.
+const FAILING_AFTER: u64 = 20;
+
+impl Accepted {
+    fn is_failing(&self) -> bool {
+        let least = if self.has_success { FAILING_AFTER } else { 1 };
+        self.failed_in_a_row >= least
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Acceptance {
     #[default]
     NoLoad,
-    /// The load runs, and its count has not changed during this run.
+    /// The load runs, but its count has not changed during this run, or its transactions only fail.
     Awaited(Accepted),
     Seen,
 }
@@ -20,6 +30,7 @@ pub(crate) enum Acceptance {
 impl Acceptance {
     pub fn see(&mut self, now: Option<&Accepted>) {
         *self = match (&*self, now) {
+            (_, Some(now)) if now.is_failing() => Self::Awaited(now.clone()),
             (Self::Seen, _) => Self::Seen,
             // A load that was restarted counts from zero again.
             (Self::Awaited(before), Some(now)) if now.count > 0 && now.count != before.count => Self::Seen,
@@ -29,10 +40,40 @@ impl Acceptance {
     }
 
     pub fn missing_evidence(&self) -> Option<Problem> {
-        let Self::Awaited(Accepted { most_frequent_error, .. }) = self else { return None };
-        let error = most_frequent_error.as_ref().map(|error| format!("; most frequent error: {error}"));
+        let Self::Awaited(accepted) = self else { return None };
+        if accepted.is_failing() {
+            let text = format!(
+                "the last {} transactions of the load all failed in their blocks: check their gas and funds, \
+                 and `block.success` in the Chain",
+                accepted.failed_in_a_row
+            );
+            return Some(Problem::new(Reason::LoadNotSent, text));
+        }
+        let error =
+            accepted.most_frequent_error.as_ref().map(|error| format!("; most frequent error: {error}"));
         let text =
             format!("no node accepted a transaction of the load during the run{}", error.unwrap_or_default());
         Some(Problem::new(Reason::LoadNotSent, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_that_only_fails_is_no_evidence_until_it_works_again() {
+        let mut acceptance = Acceptance::Seen;
+        let steps =
+            [(false, 1, true), (true, 0, false), (true, 19, false), (true, 20, true), (true, 0, false)];
+        for (count, (has_success, failed_in_a_row, is_missing)) in (1..).zip(steps) {
+            acceptance.see(Some(&Accepted {
+                count,
+                has_success,
+                failed_in_a_row,
+                most_frequent_error: None,
+            }));
+            assert_eq!(acceptance.missing_evidence().is_some(), is_missing, "step {count}");
+        }
     }
 }

@@ -330,6 +330,12 @@ pub struct CommittedAt {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Accepted {
     pub count: u64,
+    /// Whether any of them has succeeded in its block.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_success: bool,
+    /// How many have failed in their blocks since the last success.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failed_in_a_row: u64,
     pub most_frequent_error: Option<String>,
 }
 

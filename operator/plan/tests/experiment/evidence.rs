@@ -379,7 +379,8 @@ fn a_run_whose_load_gets_nothing_accepted_does_not_pass() {
     let with = |count: fn(u64) -> u64| {
         let edit = move |now, observed: &mut Observed| {
             let most_frequent_error = Some("unknown filter".to_owned());
-            observed.accepted = Some(Accepted { count: count(now), most_frequent_error });
+            observed.accepted =
+                Some(Accepted { count: count(now), most_frequent_error, ..Accepted::default() });
         };
         verdict(World { edit: Box::new(edit), ..World::default() }, "expect: [agreement]")
     };

@@ -28,6 +28,9 @@ pub struct LoadReport {
     /// The number of transfers whose call failed, so that the node may or may not have them. Signed transfers
     /// are sent again later.
     pub unanswered: u64,
+    /// The number of transfers that have failed in their blocks since the last one succeeded.
+    #[serde(skip)]
+    pub failed_in_a_row: u64,
     /// The number of transfers that were never sent because the load could not keep its rate, by reason.
     pub dropped: BTreeMap<String, u64>,
     /// The number of transactions that were refused, unanswered or lost, and were not sent again. A node that
@@ -239,6 +242,7 @@ pub(super) struct Counters {
     pub submitted: u64,
     pub accepted: u64,
     pub unanswered: u64,
+    failed_at_last_commit: u64,
     pub given_up: u64,
     pub last_error: Option<String>,
     pub committed: u64,
@@ -268,6 +272,7 @@ impl Counters {
             submitted: 0,
             accepted: 0,
             unanswered: 0,
+            failed_at_last_commit: 0,
             given_up: 0,
             last_error: None,
             committed: 0,
@@ -356,6 +361,7 @@ impl Counters {
             self.errors.demote();
         }
         self.committed += 1;
+        self.failed_at_last_commit = self.failed;
         self.last_commit = since_start;
         self.latency.saturating_record(latency.as_micros() as u64);
     }
@@ -381,6 +387,7 @@ impl Counters {
             accepted: self.accepted,
             refused: self.refused.iter().map(|(kind, count)| (kind.label().to_owned(), *count)).collect(),
             unanswered: self.unanswered,
+            failed_in_a_row: self.failed - self.failed_at_last_commit,
             given_up: self.given_up,
             last_error: self.last_error.clone(),
             dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
@@ -408,6 +415,15 @@ impl Counters {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_success_ends_a_row_of_failures() {
+        let mut counters = Counters::new();
+        counters.failed += 5;
+        counters.commit(Duration::from_secs(1), Duration::ZERO);
+        counters.failed += 2;
+        assert_eq!(counters.report(8, Duration::from_secs(1), true).failed_in_a_row, 2);
+    }
 
     #[test]
     fn the_errors_of_the_start_do_not_hide_a_later_one() {

@@ -280,7 +280,8 @@ async fn each_refusal_counts_against_its_node_and_uses_no_sequence() {
         sleep(SECOND + SECOND / 20).await;
         fake.0.lock().api = Api::Works;
         let report = load.finish().await;
-        let (refused, not_sent) = (errors.refused, 10 - errors.refused);
+        let refused = errors.refused;
+        let not_sent = 10 - errors.refused;
         assert_eq!(
             report.transactions,
             Transactions { finalized: 10, refused, not_sent, ..Transactions::default() }
