@@ -1,6 +1,6 @@
 //! One step of a run: the order in which its observations are added to the record, and then judged.
 
-use netsplit_spec::MAIN_PROCESS;
+use netsplit_spec::{MAIN_PROCESS, NodeFault};
 
 use super::{
     Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
@@ -26,7 +26,7 @@ impl State {
         // Take the suspensions as of the previous step, because the step that shows a node running again also
         // shows the restart that its fault caused.
         let mut suspensions: Vec<Suspension> =
-            (0..self.nodes.list.len()).map(|node| self.suspension_of(node)).collect();
+            (0..self.nodes.list.len()).map(|node| self.suspension_of(node, observed)).collect();
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
@@ -178,7 +178,7 @@ impl State {
         nodes.map(|(n, node)| is_awaited(n, node).then(|| runs(&node.name))).collect()
     }
 
-    fn suspension_of(&self, node: usize) -> Suspension {
+    fn suspension_of(&self, node: usize, observed: &Observed) -> Suspension {
         let suspending =
             || self.faults.iter().filter(|fault| fault.suspends(node)).filter_map(FaultState::process);
         let is_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
@@ -186,7 +186,12 @@ impl State {
         let is_whole =
             suspending().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
         let is_suspended = suspending().next().is_some();
+        let may_end_itself = suspending()
+            .any(|fault| matches!(fault.what, NodeFault::FullDisk | NodeFault::Join))
+            || observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
         Suspension {
+            is_signalled: !may_end_itself
+                && self.faults.iter().any(|fault| fault.is_active() && fault.keeps_down(node)),
             is_suspended,
             is_ended,
             stays_ended: false,

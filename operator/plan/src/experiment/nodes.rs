@@ -157,6 +157,8 @@ pub(crate) struct Suspension {
     pub is_suspended: bool,
     /// Whether a fault keeps the node down, so that it has no process.
     pub is_ended: bool,
+    /// Whether the faults end the node only by signals, so that they explain no exit that came before a signal.
+    pub is_signalled: bool,
     /// The value of `is_ended` after this step, whose observations may have shown that the fault is over.
     pub stays_ended: bool,
     /// Whether the node cannot make blocks, although the fault does not keep the whole node down.
@@ -210,7 +212,7 @@ impl Nodes {
             let suspension = suspensions.get(index).copied().unwrap_or_default();
             let new_exits = node.new_exits(seen);
             for new in new_exits {
-                self.exits.add(log, &node.name, &new.exit, suspension.is_ended);
+                self.exits.add(log, &node.name, &new.exit, suspension.is_ended && !suspension.is_signalled);
             }
             node.see(log, seen, new_exits, suspension);
             node.is_light |= seen.conduct == ConductObserved::Light;
@@ -424,7 +426,7 @@ impl NodeState {
         } else if self.was_up && !self.up && seen.up {
             log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
         }
-        self.see_exits(log.now_ms, new_exits, is_expected);
+        self.see_exits(log.now_ms, new_exits, is_expected && !suspension.is_signalled);
         let ending =
             seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
         if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {

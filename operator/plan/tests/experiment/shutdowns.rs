@@ -158,3 +158,11 @@ fn the_verdict_names_a_node_that_exited_before_the_baseline_even_if_another_is_s
         "{verdict:#?}"
     );
 }
+
+#[test]
+fn a_fault_does_not_excuse_an_exit_that_came_before_its_signal() {
+    for fields in [RESTART.to_owned(), RESTART.replace("restart", "kill")] {
+        let verdict = run(reporting(5_400, exit("node", ExitCause::ByItself, false)), &fields).verdict;
+        assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Failed, &Reason::NodeExited));
+    }
+}
