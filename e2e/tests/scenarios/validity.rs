@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use netsplit_core::{decode, encode, ledger::Account};
-use netsplit_e2e::{Experiment, Lab, PATIENCE, Testnet, exit};
+use netsplit_e2e::{Edit as _, Experiment, Lab, PATIENCE, Testnet, exit};
 use netsplit_store::{Batch, Column, RocksStore, Store as _};
 
 /// The damage shows only when a block touches one of the damaged accounts.
@@ -25,6 +25,21 @@ fn a_node_whose_balances_were_damaged_misses_validity() {
     let words = outcome.words();
     assert_eq!(code, exit::FAILED, "{words}");
     assert!(words.contains("different states: after height ") && words.contains(" of full-0 is "), "{words}");
+}
+
+#[test]
+fn a_node_that_stopped_at_another_state_before_the_run_misses_validity() {
+    let lab = Lab::new();
+    lab.write("flawed.py", include_str!("../../chains/flawed.py"));
+    let testnet = include_str!("../../chains/flawed.yaml")
+        .edited("get('/height/0')", "\"[get('/height/0') | number, 1 if node.index == 2 else 9999] | min\"")
+        .edited("state: it.state", "state: \"('odd' if node.index == 2 else '') ~ it.state\"");
+    let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: idle}\n\
+                      spec: {testnet: flawed, expect: [validity]}\n";
+    let (code, outcome) = lab.experiment(&lab.write("stopped.yaml", &(testnet + experiment)));
+    let words = outcome.words();
+    assert_eq!(code, exit::FAILED, "{words}");
+    assert!(words.contains("after height 1 ") && words.contains(" of n-2 is odd"), "{words}");
 }
 
 fn add_to_each_balance(database: &Path) {

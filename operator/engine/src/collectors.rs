@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,
+    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -71,6 +71,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
+        Box::new(CommonBlock),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
         Box::new(Attacks::default()),
@@ -145,6 +146,26 @@ fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
             && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
     };
     session.faults.watch().borrow().iter().any(suspends)
+}
+
+/// Reports the newest block that all nodes have, during the baseline. A node that computed another state
+/// before the run usually stays at that block, so no block of the run would show the difference.
+struct CommonBlock;
+
+impl Collector for CommonBlock {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        if state.phase() == Phase::Baseline
+            && snapshot.valid.expect.contains(&ValidExpectation::Validity)
+            && let Some(followed) = snapshot.session.observer().filter(|it| !it.has_lost_its_chain())
+            && let Some(height) = snapshot.honest().iter().map(|view| view.final_height).min()
+        {
+            for (index, view) in snapshot.views.iter().enumerate().filter(|(_, view)| view.following) {
+                if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
+                    seen.common_block = followed.block_at(index, height);
+                }
+            }
+        }
+    }
 }
 
 struct OtherFaults;

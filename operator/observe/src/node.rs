@@ -295,6 +295,14 @@ impl Node {
         NodeCursor { blocks: inner.blocks.first(|block| block.height > height), skipped: inner.skipped }
     }
 
+    /// Returns the node's latest report of `height`, if that is still kept.
+    pub fn block_at(&self, height: u64) -> Option<Final> {
+        let inner = self.inner.lock();
+        // Entries beyond a lower block may belong to a chain that the node has lost.
+        let nearest = inner.blocks.newest_first().find(|block| block.height <= height);
+        nearest.filter(|block| block.height == height).cloned()
+    }
+
     pub fn news(&self, cursor: &mut NodeCursor) -> News {
         let inner = self.inner.lock();
         let (blocks, overflown) = inner.blocks.read(&mut cursor.blocks);

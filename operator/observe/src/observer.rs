@@ -139,6 +139,11 @@ impl Observer {
         self.shared.nodes.get(index).map(|node| node.view())
     }
 
+    /// Returns the block that the node at `index` has reported at `height`, if it is still kept.
+    pub fn block_at(&self, index: usize, height: u64) -> Option<FinalBlock> {
+        self.shared.nodes.get(index)?.block_at(height).as_ref().map(final_block)
+    }
+
     /// Returns the chain as seen across all nodes, with at most `blocks` of its newest blocks.
     pub fn chain(&self, blocks: usize) -> ChainView {
         self.shared.chain().view(blocks)

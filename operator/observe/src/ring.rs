@@ -40,6 +40,11 @@ impl<T> Ring<T> {
         place.map_or_else(|| self.end(), |place| Cursor(self.first + place as u64))
     }
 
+    /// Returns the kept entries, starting with the newest.
+    pub fn newest_first(&self) -> impl Iterator<Item = &T> {
+        self.entries.iter().rev()
+    }
+
     /// Returns a cursor at the very first entry, for a reader that wants everything.
     pub fn beginning() -> Cursor {
         Cursor(0)

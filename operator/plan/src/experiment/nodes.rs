@@ -272,6 +272,10 @@ impl Nodes {
             self.list.iter().filter(|node| node.is_honest()).map(|node| node.height).min().unwrap_or(0);
         agreement.prune(slowest);
         if let Some(validity) = validity {
+            validity.see_common(self.list.iter().enumerate().filter_map(|(index, node)| {
+                let seen = observed.node(index, &node.name)?;
+                Some((index, seen.common_block.as_ref().filter(|_| seen.conduct == ConductObserved::Honest)?))
+            }));
             validity.prune(slowest);
         }
         fresh

@@ -73,6 +73,10 @@ pub struct NodeObserved {
     pub name: String,
     /// Whether its process is running, according to the backend.
     pub up: bool,
+    /// Its block at the highest height that all nodes have reached, even if that was before the run. This is
+    /// needed only for `validity`, and only during the baseline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub common_block: Option<FinalBlock>,
     /// How often the backend or a user has restarted it.
     pub restarts: u32,
     /// How its process has exited, such as `exited (1)`, if the backend knows that it has.

@@ -27,6 +27,21 @@ impl Validity {
         }
     }
 
+    /// Compares each node's state after one block, which may be older than the run. Such a block can show a
+    /// conflict, but is no evidence for a pass.
+    pub fn see_common<'a>(&mut self, mut blocks: impl Iterator<Item = (usize, &'a FinalBlock)>) {
+        let Some(first) = blocks.next() else { return };
+        let mut roots = Agreement::default();
+        for (node, block) in [first].into_iter().chain(blocks).filter(|(_, block)| block.id == first.1.id) {
+            if let Some(root) = &block.state_root {
+                roots.see(node, 0, block.height, root);
+            }
+        }
+        if self.conflict().is_none() && roots.conflict().is_some() {
+            self.roots = roots;
+        }
+    }
+
     pub fn lost(&mut self, blocks: u64) {
         self.roots.lost(blocks);
     }
@@ -101,6 +116,16 @@ mod tests {
             is_next: false,
         };
         assert_eq!(seen.conflict(), Some(&conflict));
+    }
+
+    #[test]
+    fn a_block_from_before_the_run_can_fail_it_but_not_pass_it() {
+        let mut seen = Validity::default();
+        let of_fork = FinalBlock { id: "b".to_owned(), ..block(1, Some("s")) };
+        seen.see_common([block(1, Some("r")), block(1, Some("r")), of_fork].iter().enumerate());
+        assert_eq!(seen, Validity::default());
+        seen.see_common([block(1, Some("r")), block(1, None), block(1, Some("s"))].iter().enumerate());
+        assert_eq!(seen.conflict().map(|conflict| (conflict.height, conflict.nodes)), Some((1, (0, 2))));
     }
 
     #[test]
