@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use netsplit_plan::{
     Effect, PlannedFault,
-    experiment::{Reason, Verdict},
+    experiment::{FaultObserved, Observed},
 };
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -73,15 +73,14 @@ impl ActionRunner {
         }));
     }
 
-    /// Adds the error to each reason which says that a fault was not applied.
-    pub fn explain(&self, verdict: &mut Verdict) {
-        let errors = self.errors.lock();
-        let reasons = verdict.reasons.iter_mut().zip(&verdict.reason_codes);
-        for (text, _) in reasons.filter(|(_, code)| **code == Reason::FaultNotApplied) {
-            if let Some((_, error)) = errors.iter().find(|(id, _)| text.contains(&format!("`{id}`"))) {
-                *text = format!("{text}: {error}");
-            }
-        }
+    /// Adds the faults that could not be applied, each with its error.
+    pub fn add_to(&self, observed: &mut Observed) {
+        let failed = |(id, error): (&String, &String)| FaultObserved {
+            id: id.clone(),
+            doubt: Some(error.clone()),
+            ..FaultObserved::default()
+        };
+        observed.faults.extend(self.errors.lock().iter().map(failed));
     }
 
     /// Waits for the change that is in progress, so that nothing is applied after the run has ended.
@@ -98,21 +97,4 @@ impl ActionRunner {
 pub(crate) fn by_name(session: &Session, fault: &PlannedFault) -> Effect<String> {
     let name = |index: &usize| Some(session.plan.nodes.get(*index)?.name.clone());
     fault.effect.rename(|nodes| nodes.iter().filter_map(name).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::outcome::sample;
-
-    #[test]
-    fn a_fault_that_was_not_applied_gets_its_own_error() {
-        let runner = ActionRunner::default();
-        runner.errors.lock().insert("a".to_owned(), "no agent".to_owned());
-        let mut verdict = sample::failed().verdict;
-        verdict.reasons = ["fault `a`", "fault `ab`", "fault `a`"].map(str::to_owned).into();
-        verdict.reason_codes = vec![Reason::FaultNotApplied, Reason::FaultNotApplied, Reason::FaultNotHealed];
-        runner.explain(&mut verdict);
-        assert_eq!(verdict.reasons, ["fault `a`: no agent", "fault `ab`", "fault `a`"]);
-    }
 }

@@ -133,6 +133,7 @@ async fn drive(
         let snapshot = Snapshot::take(session, valid).await;
         let mut observed = session.observe(&mut watch, &snapshot.views, &valid.name).await;
         journal.add_to(&mut observed);
+        runner.add_to(&mut observed);
         for collector in &mut collectors {
             collector.collect(&snapshot, &mut state, &mut observed);
         }
@@ -163,8 +164,7 @@ async fn drive(
                 Action::Note(event) => {
                     events.send(Progress::Event(since(event, started_ms))).await.ok();
                 }
-                Action::Finish(mut verdict) => {
-                    runner.explain(&mut verdict);
+                Action::Finish(verdict) => {
                     // A user who aborts a run does not want to wait for measurements.
                     if verdict.phase != Phase::Aborted {
                         record_final_links(session, &valid.name, &mut recorder, started_ms, events).await;

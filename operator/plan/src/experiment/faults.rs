@@ -285,7 +285,7 @@ impl FaultState {
             return self.is_late().then(|| {
                 let within = seconds(self.proof_ms());
                 let text = format!("fault `{}` was not applied within {within}", self.id());
-                Problem::new(Reason::FaultNotApplied, text)
+                Problem { reason: Reason::FaultNotApplied, ..not_proven(text, seen) }
             });
         };
         // An upgrade is proven only by the program that runs afterwards.

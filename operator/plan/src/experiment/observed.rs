@@ -420,7 +420,7 @@ pub struct FaultObserved {
     pub applied_at_ms: Option<u64>,
     /// Whether drop counters, silence and control probes show that the fault does what is configured.
     pub proven: bool,
-    /// A sentence that says which evidence is missing, while the fault is not proven.
+    /// A sentence that says why the fault is not applied, or which evidence is missing while it is not proven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// One sentence for each time that the fault did not work while it was in force, for example because a

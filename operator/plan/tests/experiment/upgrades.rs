@@ -175,3 +175,12 @@ fn a_chain_that_an_upgrade_has_stopped_proves_no_stall() {
     let mut world = World { dead: Box::new(|now| (7_000..28_000).contains(&now)), ..World::default() };
     ends(&run(&mut world, fields), Phase::Invalid, &Reason::NoProgressInBaseline, "had stopped");
 }
+
+#[test]
+fn a_fault_that_cannot_be_applied_is_reported_with_its_error() {
+    let fails = |_, observed: &mut Observed| {
+        observed.faults.iter_mut().for_each(|fault| fault.doubt = Some("no agent".to_owned()));
+    };
+    let run = run(&mut World { applies: false, edit: Box::new(fails), ..World::default() }, UPGRADE);
+    ends(&run, Phase::Invalid, &Reason::FaultNotApplied, ": no agent");
+}
