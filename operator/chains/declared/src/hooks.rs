@@ -1,12 +1,13 @@
 //! Runs the hooks of a Chain, which are the calls that it needs after a node starts, to connect nodes, and to
 //! produce blocks on demand.
 
-use std::{collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{cell::LazyCell, collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use minijinja::Value;
-use netsplit_chain_api::{ClientError, Complaint, LifecycleHooks, NodeHost, Process};
+use netsplit_chain_api::{ArtifactsError, ClientError, Complaint, LifecycleHooks, NodeHost, Process};
+use netsplit_plan::PlannedNode;
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
@@ -14,8 +15,9 @@ use tokio::{
 };
 
 use crate::{
-    Shared,
+    Declared, Shared,
     language::Expression,
+    launch::sample_hosts,
     node::{Node, With, unique},
     variables::Variables,
 };
@@ -206,6 +208,26 @@ impl Hooks {
                 }
             }
         }
+    }
+}
+
+impl Declared {
+    /// Evaluates each hook up to its first call, on a node on which it will run. This finds a field that
+    /// `node` or `peer` does not have.
+    pub(crate) fn validate_hooks(&self) -> Result<(), ArtifactsError> {
+        let Shared { declaration, plan, expressions, .. } = &*self.0;
+        let variables = LazyCell::new(|| Variables::of(declaration, plan, Some(&sample_hosts(plan))));
+        for hook in expressions.after_start.iter().chain(&expressions.prepare) {
+            hook.validate_start(&variables.scope(Some(0), &[]))?;
+        }
+        let dial =
+            |node: &PlannedNode| Some((node.index, *node.peers.iter().find(|peer| **peer < node.index)?));
+        if let Some(connect) = &expressions.connect
+            && let Some((node, peer)) = plan.nodes.iter().find_map(dial)
+        {
+            connect.validate_start(&variables.scope(Some(node), &[("peer", variables.node(peer))]))?;
+        }
+        Ok(())
     }
 }
 

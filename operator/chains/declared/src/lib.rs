@@ -166,6 +166,7 @@ impl Chain for Declared {
     fn validate(&self) -> Result<(), ArtifactsError> {
         self.0.expressions.validate(&self.0.declaration, &self.0.variables, self.0.plan.nodes.len())?;
         self.validate_templates()?;
+        self.validate_hooks()?;
         self.validate_stake()?;
         self.validate_topology()
     }

@@ -92,16 +92,18 @@ fn json(
 ) -> Result<String, ArtifactsError> {
     let inner = |value| json(field, value, templates, scope);
     Ok(match value {
-        Json::String(template) => {
-            // This also refuses an undefined value, which `tojson` would turn into `null`.
-            let text = templates.text(field, template, scope)?;
-            match sole_expression(template) {
-                Some(expression) => {
-                    templates.text(field, &format!("{{{{ ({expression}) | tojson }}}}"), scope)?
-                }
-                None => Json::String(text).to_string(),
+        Json::String(template) => match sole_expression(template) {
+            Some(expression) => {
+                // This refuses an undefined value, which `tojson` would turn into `null`.
+                templates.text(
+                    field,
+                    &format!("{{{{ ({expression}) if ({expression}) is not none }}}}"),
+                    scope,
+                )?;
+                templates.text(field, &format!("{{{{ ({expression}) | tojson }}}}"), scope)?
             }
-        }
+            None => Json::String(templates.text(field, template, scope)?).to_string(),
+        },
         Json::Array(items) => {
             format!("[{}]", items.iter().map(inner).collect::<Result<Vec<_>, _>>()?.join(","))
         }

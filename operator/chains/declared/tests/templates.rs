@@ -197,3 +197,33 @@ fn the_chains_in_the_docs_and_scenarios_are_valid() {
         assert_eq!(validate_first(text), Ok(()));
     }
 }
+
+fn chain_with(field: &str) -> String {
+    format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: mine}}\nspec:\n  block: {{id: get('/id')}}\n  \
+         command: node {{{{ node.index > 0 }}}}\n  height: get('/')\n  {field}"
+    )
+}
+
+#[test]
+fn booleans_are_written_as_configuration_files_spell_them() {
+    let chain = chain_with(
+        "env: {A: '{% macro is_first(one) %}{{ one.index == 0 }}{% endmacro %}{{ is_first(node) }}'}",
+    );
+    assert_eq!(validate(&chain, "mine"), Ok(()));
+    let nodes = build(&chain, "mine").unwrap();
+    assert_eq!([&nodes[0].environment[0].1, &nodes[0].command[1]], ["true", "false"]);
+}
+
+#[test]
+fn validation_refuses_a_value_that_is_not_there_but_a_stored_testnet_starts() {
+    for (field, said) in [
+        ("env: {A: '{{ node.region }}'}", "spec.env.A: undefined value: the value is `none`"),
+        ("connect: rpc('dial', peer.ip, peer.identity)", "the field `identity` is missing"),
+        ("afterStart: rpc('unlock', node.wallet)", "the field `wallet` is missing"),
+    ] {
+        let error = validate(&chain_with(field), "mine").unwrap_err();
+        assert!(error.contains(said), "{error}");
+        build(&chain_with(field), "mine").unwrap();
+    }
+}

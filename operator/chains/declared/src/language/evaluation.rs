@@ -189,7 +189,8 @@ impl Evaluator {
             return outcome;
         }
         let job = Evaluate { text: expression.text.clone(), dialect, received: Some(received.clone()) };
-        let (scope, excesses) = (scope.clone(), Arc::clone(&self.excesses));
+        let scope = scope.clone();
+        let excesses = Arc::clone(&self.excesses);
         // This also records an excess if the caller has timed out in the meantime.
         let evaluated = tokio::task::spawn_blocking(move || {
             worker.run(&job, &scope, MAX_TIME).unwrap_or_else(|error| {

@@ -11,7 +11,7 @@ use super::{
     EXPRESSIONS, QUERY,
     calls::CALLS,
     did_you_mean,
-    evaluation::{Dialect, Inline, MAX_TIME},
+    evaluation::{Dialect, Inline, MAX_TIME, Outcome},
     explain, inline, rewrite,
     worker::{Job, JobKind, Worker},
 };
@@ -114,6 +114,11 @@ impl Expression {
     /// Checks for an unknown filter, test, function or argument. The error is a message for the user.
     pub fn validate(&self) -> Result<(), String> {
         self.analysis.mistake.clone().map_or(Ok(()), Err)
+    }
+
+    /// Checks that the expression can be evaluated up to its first call.
+    pub fn validate_start(&self, scope: &Scope) -> Result<(), ArtifactsError> {
+        if let Outcome::Failed(problem) = self.begin(scope) { Err(self.error(problem)) } else { Ok(()) }
     }
 
     pub(super) fn dialect(&self) -> Dialect {

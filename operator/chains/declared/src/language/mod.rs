@@ -19,7 +19,10 @@ pub(crate) mod worker;
 pub(crate) use self::numbers::number;
 use std::sync::LazyLock;
 
-use minijinja::{AutoEscape, Environment, Error, UndefinedBehavior, syntax::SyntaxConfig};
+use minijinja::{
+    AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value, escape_formatter,
+    syntax::SyntaxConfig, value::ValueKind,
+};
 use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::Declaration;
 
@@ -54,6 +57,13 @@ fn strict_environment() -> Environment<'static> {
     // The guards use fuel too, in proportion to the size of the values that pass through them.
     environment.set_fuel(Some(2 * FUEL));
     fields::add_to(&mut environment);
+    environment.set_formatter(|out, state, value| {
+        if value.is_none() {
+            let why = "the value is `none`: add `or 'a default'`, or `| tojson` to write `null`";
+            return Err(Error::new(ErrorKind::UndefinedError, why));
+        }
+        escape_formatter(out, state, &spelled(value))
+    });
     environment
 }
 
@@ -61,6 +71,7 @@ fn environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.set_formatter(|out, state, value| escape_formatter(out, state, &spelled(value)));
     environment.set_fuel(Some(FUEL));
     // In debug mode, errors name the undefined value.
     environment.set_debug(true);
@@ -70,6 +81,11 @@ fn environment() -> Environment<'static> {
     filters::add_to(&mut environment);
     calls::add_to(&mut environment);
     environment
+}
+
+/// Spells a boolean as configuration files do. MiniJinja would write `True`, which JSON and TOML refuse.
+fn spelled(value: &Value) -> Value {
+    if value.kind() == ValueKind::Bool { value.is_true().to_string().into() } else { value.clone() }
 }
 
 /// Formats an error without MiniJinja's name for its location, which would mean nothing to a user.

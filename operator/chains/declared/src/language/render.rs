@@ -7,7 +7,7 @@ use minijinja::{Environment, Error, ErrorKind, Value};
 use netsplit_patch::{Edit, Format};
 
 use super::{
-    EXPRESSIONS, MAX_ERROR_CHARS, TEMPLATES, environment, explain, rewrite,
+    EXPRESSIONS, MAX_ERROR_CHARS, TEMPLATES, environment, explain, rewrite, spelled,
     worker::{Job, JobKind},
 };
 use crate::variables::Scope;
@@ -27,7 +27,7 @@ static COMMANDS: LazyLock<Environment<'static>> = LazyLock::new(|| {
     let mut environment = environment();
     environment.set_formatter(|out, _, value| {
         // An `if` without an `else` gives no word.
-        let text = if value.is_undefined() { String::new() } else { protect(&value.to_string()) };
+        let text = if value.is_undefined() { String::new() } else { protect(&spelled(value).to_string()) };
         Ok(out.write_str(&text)?)
     });
     environment

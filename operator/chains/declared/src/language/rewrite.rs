@@ -8,13 +8,15 @@
 //!
 //! The *inline* form of an expression also has the size guards of [`super::inline`].
 
+mod statements;
+
 use std::collections::{BTreeSet, HashSet};
 
 use minijinja::{
     Error, Value,
     machinery::{
         self, Span,
-        ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, Stmt, UnaryOpKind},
+        ast::{self, BinOpKind, CallArg, CompareOpKind, Expr, UnaryOpKind},
     },
 };
 
@@ -39,6 +41,8 @@ pub(super) struct Rewritten {
     /// The variables and functions that are used outside of a sliced value, and those that are used in one.
     pub names: BTreeSet<String>,
     pub sliced_names: BTreeSet<String>,
+    /// The macros that the template has declared so far.
+    macros: BTreeSet<String>,
     has_size_guards: bool,
     /// Whether the source uses something for which size guards are not enough.
     needs_worker: bool,
@@ -245,6 +249,7 @@ impl Rewritten {
         let callee = self.base(&call.expr);
         self.needs_worker |= !CALLS.contains(&callee.as_str());
         match &call.expr {
+            Expr::Var(function) if self.macros.contains(function.id) => {}
             Expr::Var(function) => self.check(Kind::Function, function.id, &call.args, call.span()),
             Expr::GetAttr(method) if !matches!(callee.as_str(), "loop.cycle" | "loop.changed") => {
                 let problem = format!("unknown method `{}`: use a filter or a test instead", method.name);
@@ -295,93 +300,6 @@ impl Rewritten {
     fn report(&mut self, problem: String, span: Span) {
         self.wrong_call.get_or_insert((problem, span.start_line.into()));
     }
-
-    fn statement(&mut self, statement: &Stmt<'_>) {
-        match statement {
-            Stmt::Template(template) => template.children.iter().for_each(|child| self.statement(child)),
-            Stmt::EmitRaw(text) => self.write(text.span(), &format!("{{{{ {} }}}}", quoted(text.raw))),
-            Stmt::EmitExpr(emit) => {
-                let value = self.operand(&emit.expr);
-                self.write(emit.span(), &format!("{{{{ {value} }}}}"));
-            }
-            Stmt::ForLoop(each) => {
-                // The loop variable is guarded where it is used.
-                let items = self.print(&each.iter, Optional::Items, Binding::Filter);
-                let condition =
-                    each.filter_expr.as_ref().map(|condition| format!(" if {}", self.operand(condition)));
-                let recursive = if each.recursive { " recursive" } else { "" };
-                let head = format!(
-                    "{} in {items}{}{recursive}",
-                    target(&each.target),
-                    condition.unwrap_or_default()
-                );
-                self.block(each.span(), "for", &head, &each.body, &each.else_body);
-            }
-            Stmt::IfCond(choice) => {
-                let head = self.operand(&choice.expr);
-                self.block(choice.span(), "if", &head, &choice.true_body, &choice.false_body);
-            }
-            Stmt::WithBlock(with) => {
-                let assignments = with.assignments.iter().map(|(name, value)| self.assignment(name, value));
-                let head = assignments.collect::<Vec<_>>().join(", ");
-                self.block(with.span(), "with", &head, &with.body, &[]);
-            }
-            Stmt::Set(set) => {
-                let assignment = self.assignment(&set.target, &set.expr);
-                self.write(set.span(), &format!("{{% set {assignment} %}}"));
-            }
-            Stmt::SetBlock(set) => {
-                let filter = set.filter.as_ref().map(|filter| format!("|{}", self.operand(filter)));
-                self.block(
-                    set.span(),
-                    "set",
-                    &(target(&set.target) + &filter.unwrap_or_default()),
-                    &set.body,
-                    &[],
-                );
-            }
-            Stmt::AutoEscape(escape) => {
-                let head = self.operand(&escape.enabled);
-                self.block(escape.span(), "autoescape", &head, &escape.body, &[]);
-            }
-            Stmt::FilterBlock(filter) => {
-                let head = self.operand(&filter.filter);
-                self.block(filter.span(), "filter", &head, &filter.body, &[]);
-            }
-            Stmt::Do(run) => {
-                let call = self.call(&run.call);
-                self.write(run.span(), &format!("{{% do {call} %}}"));
-            }
-        }
-    }
-
-    fn assignment(&mut self, name: &Expr<'_>, value: &Expr<'_>) -> String {
-        format!("{} = {}", target(name), self.print(value, Optional::Value, Binding::Filter))
-    }
-
-    fn block(&mut self, span: Span, tag: &str, head: &str, body: &[Stmt<'_>], otherwise: &[Stmt<'_>]) {
-        self.write(span, &format!("{{% {tag} {head} %}}"));
-        for statement in body {
-            self.statement(statement);
-        }
-        if !otherwise.is_empty() {
-            self.write(span, "{% else %}");
-        }
-        for statement in otherwise {
-            self.statement(statement);
-        }
-        self.write(span, &format!("{{% end{tag} %}}"));
-    }
-
-    /// Appends text on the line of `span`. Line breaks are written inside comments, where they do not change
-    /// the output.
-    fn write(&mut self, span: Span, text: &str) {
-        while self.lines + 1 < usize::from(span.start_line) {
-            self.source.push_str("{#\n#}");
-            self.lines += 1;
-        }
-        self.source.push_str(text);
-    }
 }
 
 /// Returns the guard that an expression needs, if any, and how its error describes the missing value.
@@ -425,18 +343,6 @@ fn constant_text<'a>(expr: &'a Expr<'_>) -> Option<&'a str> {
 
 fn positional_text<'a>(argument: &'a CallArg<'_>) -> Option<&'a str> {
     if let CallArg::Pos(value) = argument { constant_text(value) } else { None }
-}
-
-/// Prints what is assigned to: a variable, a field of a namespace, or several of them.
-fn target(expr: &Expr<'_>) -> String {
-    match expr {
-        Expr::Var(variable) => variable.id.to_owned(),
-        Expr::GetAttr(get) => format!("{}.{}", target(&get.expr), get.name),
-        Expr::List(list) => {
-            format!("({})", list.items.iter().map(|item| target(item) + ",").collect::<String>())
-        }
-        _ => unreachable!("the parser accepts no other target"),
-    }
 }
 
 /// Returns a string literal. MiniJinja understands JSON's escapes.

@@ -16,7 +16,8 @@ impl Expression {
             Outcome::Wants(request) => Err(request.to_string()),
             Outcome::Failed(message) => Err(message),
         };
-        let (scope, dialect) = (scope_of(variables), self.dialect());
+        let scope = scope_of(variables);
+        let dialect = self.dialect();
         let full = result(Evaluate { text: self.text.clone(), dialect, received: None }.run(scope.clone()));
         if let Some(inline) = self.evaluate_inline(dialect, &scope, None) {
             assert_eq!(format!("{:?}", result(inline)), format!("{full:?}"), "{}", self.text);

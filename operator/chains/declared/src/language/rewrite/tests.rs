@@ -45,6 +45,8 @@ fn a_template_keeps_its_output() {
             {% set absent = m.absent %}{{ absent is defined }}{% set nothing = 1 if false %}{{ nothing }}
             {% set captured | upper | first %}text{% endset %}{{ captured }}{% with c = a, (d, e) = m.k.n %}{{ c + e }}{% endwith %}
             {% filter trim | upper %} {{ s }} {% endfilter %}{% autoescape true %}{{ '<' }}{% endautoescape %}{% do range(1) %}
+            {% macro outer(x, y=b) %}{{ inner(x + y) }}{{ caller(x) }}{% endmacro %}{% macro inner(x) %}{{ x }}{% endmacro %}
+            {% call(x) outer(a) %}{{ x }}{% endcall %}{% macro plain() %}{{ caller() }}{% endmacro %}{% call plain() %}!{% endcall %}
         "#;
     let rewritten = template(text).unwrap();
     assert_eq!(rewritten.wrong_call, None);
@@ -61,5 +63,6 @@ fn what_is_sliced_counts_as_used() {
     assert!(Expression::of_query("node.name[1:]").is_err());
     assert!(Expression::compile("block.id", "it.hash[2:]", &["it"]).is_ok());
     assert!(uses_node("{{ node.name[2:] }}"));
+    assert!(uses_node("{% macro own() %}{{ node.name[2:] }}{% endmacro %}{{ own() }}"));
     assert!(!uses_node("{% for node in nodes[1:] %}{{ node.name[2:] }}{% endfor %}"));
 }
