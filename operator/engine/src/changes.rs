@@ -41,10 +41,10 @@ pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String
 }
 
 /// Returns the fields in which the wanted testnet differs from the current one. The testnets' names are not
-/// compared. If the wanted testnet does not specify `rules`, it inherits the current ones.
+/// compared. Nor is what the wanted testnet [inherits](Testnet::inheriting).
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     let mut old = fields(current);
-    let mut new = fields(&wanted.clone().or_rules(current.rules));
+    let mut new = fields(&wanted.clone().inheriting(current));
     // In another folder, the same relative path refers to another program. A Kubernetes object has no folder.
     if current.folder.is_none() || wanted.folder.is_none() {
         old.remove("folder");
@@ -189,7 +189,7 @@ pub fn affects_topology(before: &Testnet, after: &Testnet) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_spec::Document;
+    use netsplit_spec::{Declaration, Document};
 
     use super::*;
 
@@ -255,6 +255,24 @@ mod tests {
         let changed = between(&with("denom: a"), &with("denom: b"));
         assert_eq!(list(&changed), "chain.parameters.denom (a -> b)");
         assert_eq!(changed[0].takes, Takes::Genesis);
+    }
+
+    #[test]
+    fn a_testnet_keeps_the_bundled_chain_of_an_earlier_release() {
+        let etcd = |edit: fn(&mut Declaration)| {
+            let mut declaration =
+                Declaration::clone(&netsplit_spec::bundled::find("etcd").unwrap().declaration());
+            edit(&mut declaration);
+            Testnet {
+                declaration: Some(declaration.into()),
+                ..testnet("chain: {name: etcd}, blockTime: 1s, nodes: [{name: v}]")
+            }
+        };
+        let earlier = etcd(|chain| chain.unsupported = None);
+        let edited = etcd(|chain| chain.version = None);
+        assert_eq!(between(&earlier, &etcd(|_| ())), []);
+        assert_eq!(between(&earlier, &edited)[0].takes, Takes::Genesis);
+        assert_eq!(between(&edited, &etcd(|_| ()))[0].takes, Takes::Genesis);
     }
 
     #[test]

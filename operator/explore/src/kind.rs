@@ -62,6 +62,17 @@ impl Kind {
             Self::FullDisk => "full-disk",
         }
     }
+
+    /// Returns the [key](FaultKind::key) of the faults that are drawn for this kind.
+    pub fn fault_key(self) -> &'static str {
+        match self {
+            Self::Halves | Self::Minority | Self::Bridge | Self::Flap => "partition",
+            Self::OneWay => "cut",
+            Self::Loss | Self::Latency => "link",
+            Self::SlowDisk | Self::FullDisk => "disk",
+            Self::Kill | Self::Pause | Self::Restart | Self::Join | Self::Clock => self.as_str(),
+        }
+    }
 }
 
 impl fmt::Display for Kind {

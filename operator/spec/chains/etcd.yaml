@@ -8,6 +8,9 @@ spec:
   ports: {peer: [2380/tcp], api: 2379}
   metricsPath: /metrics
   quorum: 1/2
+  unsupported:
+    faults: {join: a member that has lost its data must be removed from the cluster and added again}
+    roles: {full: every member votes}
   command: >-
     etcd --name {{ node.name }} --data-dir data/db
     --listen-peer-urls http://{{ node.bind | at(2380) }} --initial-advertise-peer-urls http://{{ node.host | at(2380) }}

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::{Declaration, Document};
+use crate::{Declaration, Document, Testnet};
 
 /// A bundled chain.
 #[derive(Debug)]
@@ -22,6 +22,10 @@ macro_rules! bundled {
 pub static ALL: [Bundled; 6] =
     bundled!("cosmos", "litecoin", "etcd", "cometbft", "cometbft-testnet", "clique");
 
+/// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
+/// chain, add its old digest here, so that the files of existing testnets still fit them.
+const EARLIER_DIGESTS: [(&str, &str); 1] = [("etcd", "606d29ff")];
+
 pub fn find(name: &str) -> Option<&'static Bundled> {
     ALL.iter().find(|one| one.name == name)
 }
@@ -33,5 +37,22 @@ impl Bundled {
             other => unreachable!("a test reads each bundled chain: {other:?}"),
         };
         Arc::clone(self.read.get_or_init(read))
+    }
+}
+
+impl Testnet {
+    /// Takes over from the existing testnet what a file leaves to the release: the rules of the built-in chain,
+    /// and the version of a bundled chain.
+    #[must_use]
+    pub fn inheriting(mut self, existing: &Self) -> Self {
+        if let (Some(own), Some(kept)) = (&self.declaration, &existing.declaration)
+            && EARLIER_DIGESTS.contains(&(own.name.as_str(), kept.digest().as_str()))
+            && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
+            && self.chain.parameters().keys().all(|name| kept.parameters.contains_key(name))
+        {
+            let folder = own.folder.clone();
+            self.declaration = Some(Arc::new(Declaration { folder, ..Declaration::clone(kept) }));
+        }
+        self.or_rules(existing.rules)
     }
 }

@@ -4,6 +4,7 @@
 use crate::check::MAX_VALIDATORS;
 use crate::declaration::{Declaration, Quorum};
 use crate::testnet::{Chain, Testnet};
+use crate::unsupported::Unsupported;
 
 /// A feature that only some chains have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +68,7 @@ pub struct Capabilities {
     pub quorum: Option<Quorum>,
     /// Under `bft`, the number of blocks that must follow a block before it is final.
     pub depth: u32,
+    pub(crate) unsupported: Unsupported,
 }
 
 impl Capabilities {
@@ -96,6 +98,7 @@ impl Capabilities {
             max_validators: None,
             quorum: declaration.quorum,
             depth: declaration.finality.depth(),
+            unsupported: declaration.unsupported.clone().unwrap_or_default(),
         }
     }
 }
@@ -113,10 +116,18 @@ impl Testnet {
                 max_validators: Some(MAX_VALIDATORS),
                 quorum: Some(Quorum::TWO_THIRDS),
                 depth: 0,
+                unsupported: Unsupported::default(),
             },
             None => {
                 let features = DECLARABLE.map(|(feature, _)| feature).into();
-                Capabilities { name, features, max_validators: None, quorum: None, depth: 0 }
+                Capabilities {
+                    name,
+                    features,
+                    max_validators: None,
+                    quorum: None,
+                    depth: 0,
+                    unsupported: Unsupported::default(),
+                }
             }
         }
     }

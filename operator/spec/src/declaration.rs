@@ -13,6 +13,7 @@ use crate::problem::Origin;
 use crate::read::declaration::{named, source};
 use crate::setup::{Setup, SetupCommand};
 use crate::software::{Sidecar, sidecars};
+use crate::unsupported::Unsupported;
 
 /// The maximum number of entries in each list or map of files, variables, keys, ports or commands.
 pub(crate) const MAX_ITEMS: usize = 64;
@@ -72,6 +73,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub staked: bool,
+    /// The faults and roles that netsplit refuses for this chain, each with a reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unsupported: Option<Unsupported>,
     /// A map from key names to `ed25519` or `secp256k1`. Each node gets these keys, derived from the
     /// testnet's seed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -54,6 +54,7 @@ mod topology;
 pub mod transfers;
 mod tree;
 pub mod units;
+pub mod unsupported;
 mod valid;
 pub mod wan;
 

@@ -149,7 +149,7 @@ impl Testnet {
     /// Applies the node counts of another spec. The load restarts on the new set of nodes.
     pub async fn scale(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
-        let wanted = wanted.or_rules(spec.rules);
+        let wanted = wanted.inheriting(&spec);
         if let Some(other) =
             changes::between(&spec, &wanted).iter().find(|other| other.takes == Takes::Genesis)
         {
@@ -241,7 +241,7 @@ impl Testnet {
     /// testnet.
     pub async fn change(&self, wanted: Spec) -> Result<()> {
         let mut spec = self.spec.lock().await;
-        let wanted = wanted.or_rules(spec.rules);
+        let wanted = wanted.inheriting(&spec);
         let differences = changes::between(&spec, &wanted);
         if let Some(difference) = differences.iter().find(|difference| difference.takes != Takes::Nothing) {
             bail!("this change cannot be applied to a running testnet: {difference}");

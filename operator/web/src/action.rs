@@ -29,12 +29,14 @@ impl Click {
             Self::Pause { nodes } => Shape::pause(testnet, &nodes)?,
             Self::Kill { nodes } => Shape::kill(testnet, &nodes)?,
             Self::Restart { node } if node_names(testnet).contains(&node) => {
+                testnet.capabilities().allows_fault("restart")?;
                 return Ok(Action::Restart(node));
             }
             Self::Restart { node } => return Err(format!("no node is called `{node}`")),
             Self::Heal => return Ok(Action::Heal),
         };
         shape.names_every_node(testnet)?;
+        testnet.capabilities().allows_fault(shape.kind().key())?;
         Ok(Action::Fault(shape))
     }
 }

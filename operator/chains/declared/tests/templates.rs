@@ -17,10 +17,11 @@ use serde_json::{Value, json};
 fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let parameters = bundled::find(name).map(|chain| json!(chain.declaration().example_parameters()));
     let parameters = parameters.unwrap_or_default();
+    let role = if name == "etcd" { "validator" } else { "full" };
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
          chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
-         nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: full}}]\n"
+         nodes: [{{name: validator, role: validator, count: 2}}, {{name: full, role: {role}}}]\n"
     );
     let mut documents = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;
     let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!() };

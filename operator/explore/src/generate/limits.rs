@@ -22,6 +22,12 @@ pub enum Refusal {
     FaultsOff(String),
     #[error("--kinds {kind} {why}: leave it out")]
     Kind { kind: Kind, why: &'static str },
+    #[error("--kinds {kind}: {why}: leave it out")]
+    Unsupported { kind: Kind, why: String },
+    #[error(
+        "the Chain `{0}` supports no fault that suits this testnet: add nodes, or shorten its `unsupported`"
+    )]
+    NoKinds(String),
     #[error("--lengths must be from 1s to 1h, with the shorter length first, such as `1s..5s`")]
     Lengths,
     #[error(
@@ -114,13 +120,18 @@ impl Limits {
         for kind in
             Kind::ALL.into_iter().filter(|kind| settings.kinds.is_empty() || settings.kinds.contains(kind))
         {
+            match chain.allows_fault(kind.fault_key()) {
+                Ok(()) => {}
+                Err(_) if settings.kinds.is_empty() => continue,
+                Err(why) => return Err(Refusal::Unsupported { kind, why }),
+            }
             match limits.obstacle(kind, chain.has(Feature::Admin)) {
                 None => limits.kinds.push(kind),
                 Some(_) if settings.kinds.is_empty() && kind != Kind::Kill => {}
                 Some(why) => return Err(Refusal::Kind { kind, why }),
             }
         }
-        Ok(limits)
+        if limits.kinds.is_empty() { Err(Refusal::NoKinds(chain.name)) } else { Ok(limits) }
     }
 
     fn obstacle(&self, kind: Kind, has_admin: bool) -> Option<&'static str> {
@@ -164,4 +175,39 @@ pub(crate) fn time_to_measure(kind: Kind, nodes: usize) -> Duration {
     let links = (nodes * nodes) as u64;
     let each_ms = PROBE_GAP_MS.max(links * 1_000 / PROBES_A_SECOND);
     Duration::from_secs(1 + (probes * each_ms).div_ceil(1_000))
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_spec::Document;
+
+    use super::*;
+    use crate::generate::Generator;
+
+    fn generator(faults: &str, count: u32, kinds: Vec<Kind>) -> Result<Generator, Refusal> {
+        let text = format!(
+            "---\n{{apiVersion: netsplit.dev/v1alpha1, kind: Chain, metadata: {{name: c}}, spec: {{command: node, \
+             height: get('/'), block: {{id: get('/')}}, unsupported: {{faults: {{{faults}}}}}}}}}\n---\n\
+             {{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: \
+             {{chain: {{name: c}}, blockTime: 1s, nodes: [{{name: n, count: {count}}}]}}}}"
+        );
+        let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "c.yaml").unwrap().pop() else {
+            unreachable!("the testnet comes last")
+        };
+        Generator::new(&testnet, Settings { kinds, ..Settings::default() })
+    }
+
+    #[test]
+    fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
+        for key in ["partition", "cut", "link", "kill", "pause", "restart"] {
+            let generator = generator(&format!("{key}: why"), 4, Vec::new()).unwrap();
+            let mut faults = (1..40).flat_map(|number| generator.draw(number, None).case.experiment.faults);
+            assert!(faults.all(|fault| fault.kind.key() != key), "{key}");
+        }
+        assert!(matches!(generator("kill: why", 4, vec![Kind::Kill]), Err(Refusal::Unsupported { .. })));
+        assert!(matches!(
+            generator("kill: a, pause: b, restart: c", 1, Vec::new()),
+            Err(Refusal::NoKinds(_))
+        ));
+    }
 }

@@ -36,6 +36,9 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         }
     }
     crate::transfers::check(report, chain);
+    if let Some(unsupported) = &chain.unsupported {
+        unsupported.check(report);
+    }
     let companions = [
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
         ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),

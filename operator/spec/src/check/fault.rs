@@ -43,6 +43,10 @@ pub(crate) fn check(
     chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
+    if let Err(refusal) = chain.allows_fault(kind.key()) {
+        report.problem(&format!("{path}.{}", kind.key()), format!("{refusal}: remove the fault"));
+        return None;
+    }
     match kind {
         FaultKind::Partition { partition, rest } => {
             partition_of(report, path, partition, rest.as_ref(), selection)

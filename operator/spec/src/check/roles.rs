@@ -12,6 +12,7 @@ const MAX_IDENTITIES: u64 = 100;
 const MIN_SNAPSHOT_LAG: u64 = 20;
 
 pub(super) fn check(report: &mut Report, testnet: &Testnet, table: &NodeTable) {
+    crate::unsupported::check_roles(report, testnet);
     let mut built_in = vec![
         ("dandelion".to_owned(), testnet.dandelion),
         ("snapshotLag".to_owned(), testnet.snapshot_lag.is_some()),

@@ -310,6 +310,7 @@ async fn state_of(
 }
 
 fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
+    let wanted = wanted.clone().inheriting(running);
     let both = running.declaration.as_ref().zip(wanted.declaration.as_ref());
     both.is_some_and(|(running, wanted)| running.digest() != wanted.digest())
 }

@@ -80,7 +80,7 @@ pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> 
         let kept = kept_spec(&dir)?;
         ensure_same_chain(&dir, &kept, &testnet)?;
         check_edit(&kept, &testnet)?;
-        testnet = testnet.or_rules(kept.rules);
+        testnet = testnet.inheriting(&kept);
     } else {
         check_new(&testnet)?;
         down::remove(&dir)?;
