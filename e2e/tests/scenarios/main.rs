@@ -29,6 +29,7 @@ mod soak;
 mod suites;
 mod topologies;
 mod upgrades;
+mod validators;
 mod validity;
 mod verdicts;
 mod wallet;

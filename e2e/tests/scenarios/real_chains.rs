@@ -33,8 +33,9 @@ fn the_commands_of_the_cosmos_guide_pass() {
 fn voting_power_that_differs_from_the_stakes_makes_the_run_invalid() {
     let lab = lab();
     // The SDK rounds down to millions, so the stakes 10 and 1 become the powers 15 and 1.
-    let spec =
-        read("examples/cosmos-stake.yaml").edited("denom: stake", "denom: stake, tokensPerStake: 1500000");
+    let spec = read("examples/cosmos-stake.yaml")
+        .edited("denom: stake", "denom: stake, tokensPerStake: 1500000")
+        .edited("for: 20s", "for: 11s");
     let (code, outcome) = lab.experiment(&lab.write("rounded.yaml", &spec));
     assert!(code == exit::INVALID && outcome.words().contains("voting power 15"), "{}", outcome.words());
 }

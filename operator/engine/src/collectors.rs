@@ -74,6 +74,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(CommonBlock),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
+        Box::new(crate::validators::Validators),
         Box::new(Attacks::default()),
         Box::new(LiveSelectors::new(session, valid)),
         Box::new(Tree::default()),

@@ -56,6 +56,7 @@ mod shutdown;
 pub mod software;
 mod standing;
 pub mod table;
+mod validators;
 
 pub use load::{LoadProgress, LoadSlot};
 pub use netsplit_observe::now_ms as unix_ms;

@@ -1,12 +1,9 @@
 //! The testnet's load. One generator runs at a time, since two would use the same nonces.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
-use netsplit_chain_api::{
-    ClientError, Complaint, Id, LoadConfig, LoadGenerator, LoadReport, LoadSource, Sender, load::Finals,
-};
+use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
 use netsplit_plan::experiment::Accepted;
 use parking_lot::Mutex as SyncMutex;
 use tokio::sync::{Mutex, mpsc, watch};
@@ -22,24 +19,6 @@ pub struct LoadProgress {
     pub done: bool,
 }
 
-/// A sender that records its last unusable answer. The load's report has neither the kind of an error nor its
-/// time.
-struct RecordingSender {
-    inner: Arc<dyn Sender>,
-    last_unusable: Arc<SyncMutex<Option<Complaint>>>,
-}
-
-#[async_trait]
-impl Sender for RecordingSender {
-    async fn send(&self, account: usize) -> Result<Id, ClientError> {
-        let sent = self.inner.send(account).await;
-        if let Err(error @ ClientError::Unusable { .. }) = &sent {
-            *self.last_unusable.lock() = Some(Complaint::of(error));
-        }
-        sent
-    }
-}
-
 pub struct LoadSlot {
     /// The source of transfers, or `None` for a chain that does not support load.
     source: Option<LoadSource>,
@@ -52,7 +31,6 @@ pub struct LoadSlot {
     by_hand: Mutex<()>,
     /// The reports of the load that was started last.
     newest: SyncMutex<Option<watch::Receiver<LoadReport>>>,
-    last_unusable: Arc<SyncMutex<Option<Complaint>>>,
 }
 
 impl std::fmt::Debug for LoadSlot {
@@ -62,16 +40,7 @@ impl std::fmt::Debug for LoadSlot {
 }
 
 impl LoadSlot {
-    pub fn new(mut source: Option<LoadSource>, time_to_finality: Duration) -> Self {
-        let last_unusable = Arc::default();
-        if let Some(LoadSource::Sent { senders, .. }) = &mut source {
-            for sender in senders {
-                *sender = Arc::new(RecordingSender {
-                    inner: Arc::clone(sender),
-                    last_unusable: Arc::clone(&last_unusable),
-                });
-            }
-        }
+    pub fn new(source: Option<LoadSource>, time_to_finality: Duration) -> Self {
         Self {
             source,
             time_to_finality,
@@ -79,7 +48,6 @@ impl LoadSlot {
             background: Mutex::new(None),
             by_hand: Mutex::new(()),
             newest: SyncMutex::default(),
-            last_unusable,
         }
     }
 
@@ -178,11 +146,6 @@ impl LoadSlot {
     pub fn newest_report(&self) -> Option<LoadReport> {
         let newest = self.newest.lock();
         newest.as_ref().map(|reports| reports.borrow().clone())
-    }
-
-    /// Returns the most recent error in evaluating a declared chain's `send`.
-    pub(crate) fn last_unusable(&self) -> Option<Complaint> {
-        self.last_unusable.lock().clone()
     }
 
     pub async fn end(&self) {

@@ -198,7 +198,8 @@ impl Session {
 
     /// Returns the most recent error in evaluating an expression of a declared chain, regardless of its age.
     pub fn last_unusable(&self) -> Option<Complaint> {
-        let all = self.complaints(&self.views()).into_iter().chain(self.load.last_unusable());
+        let of_load = self.extras.hooks.as_ref().and_then(|hooks| hooks.load_complaint());
+        let all = self.complaints(&self.views()).into_iter().chain(of_load);
         all.filter(|complaint| complaint.is_unusable).max_by_key(|complaint| complaint.at_ms)
     }
 

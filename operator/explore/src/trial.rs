@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::crash;
 
 /// The reasons that fail a run regardless of its expectations.
-const UNCONDITIONAL: [Reason; 4] =
-    [Reason::Fork, Reason::StatesDiffer, Reason::FinalBlocksLost, Reason::NodeExited];
+const UNCONDITIONAL: [Reason; 5] =
+    [Reason::Fork, Reason::StatesDiffer, Reason::FinalBlocksLost, Reason::Misbehaviour, Reason::NodeExited];
 
 /// What two runs have in common if they fail in the same way. It does not include a node, a height or a
 /// fault.
@@ -154,6 +154,8 @@ impl Trial {
                     | Reason::BlocksNotCompared
                     | Reason::StatesNotReported
                     | Reason::SeriesMissing
+                    | Reason::MisbehaviourNotJudged
+                    | Reason::QuorumUnknown
             )
         )
     }

@@ -1,8 +1,9 @@
-//! The newest final blocks over all nodes, and the forks among them.
+//! The newest final blocks over all nodes, the forks among them, and their evidence of misbehaviour.
 
 use std::collections::BTreeMap;
 
 use netsplit_chain_api::{BlockSeen, Id};
+use netsplit_plan::experiment::Accusation;
 
 /// The number of heights that are kept. A node that is further behind than this is not compared with the
 /// others.
@@ -35,9 +36,24 @@ pub(crate) struct ChainLog {
     /// The id of the second block at each height in `blocks` that has forked.
     rivals: BTreeMap<u64, Id>,
     forks: u64,
+    /// The newest accusation of each node. It outlives its block, so that no reader can miss it.
+    accusations: BTreeMap<Option<String>, Accusation>,
 }
 
 impl ChainLog {
+    /// Records a block's evidence. Call this before readers can see the block, or a run could end in between.
+    pub fn see_accusations(&mut self, block: &BlockSeen) {
+        for accusation in &block.accusations {
+            if self.accusations.get(&accusation.node).is_none_or(|known| known.height < accusation.height) {
+                self.accusations.insert(accusation.node.clone(), accusation.clone());
+            }
+        }
+    }
+
+    pub fn accusations(&self) -> Vec<Accusation> {
+        self.accusations.values().cloned().collect()
+    }
+
     pub fn see(&mut self, block: &BlockSeen, final_at_ms: u64) {
         let BlockSeen { height, id, transactions, .. } = *block;
         let new = ChainBlock { height, id, transactions, final_at_ms, is_forked: false };
@@ -83,6 +99,7 @@ mod tests {
                 final_at_ms: None,
                 poll_lag_ms: 0,
                 state_root: None,
+                accusations: Vec::new(),
                 transactions: 0,
                 transaction_ids: Vec::new(),
                 failed: Vec::new(),

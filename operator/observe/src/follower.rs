@@ -78,6 +78,7 @@ impl Follower {
         self.event(NodeEventKind::Connected { from: self.next_height });
         while let Some(block) = blocks.next().await {
             let block = block?;
+            self.shared.chain().see_accusations(&block);
             // A polling client sends a height again if the block at that height has changed.
             if block.height < self.next_height {
                 self.see_replaced(&block);

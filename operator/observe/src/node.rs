@@ -485,6 +485,7 @@ mod tests {
             final_at_ms: None,
             poll_lag_ms: 0,
             state_root: None,
+            accusations: Vec::new(),
             transactions: 0,
             transaction_ids: Vec::new(),
             failed: Vec::new(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use netsplit_chain_api::{ChainClient, Id};
-use netsplit_plan::experiment::{FaultObserved, FinalBlock, NodeObserved, Observed};
+use netsplit_plan::experiment::{Accusation, FaultObserved, FinalBlock, NodeObserved, Observed};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -66,8 +66,8 @@ pub(crate) struct Shared {
     pub nodes: Vec<Arc<Node>>,
     events: Mutex<Ring<NodeEvent>>,
     chain: Mutex<ChainLog>,
-    /// Signals the followers to start again at the first block.
-    pub new_chains: watch::Sender<()>,
+    /// Signals the followers to start again at the first block. The value is true once that has happened.
+    pub new_chains: watch::Sender<bool>,
     /// A counter that is incremented on every change.
     changed: watch::Sender<u64>,
 }
@@ -116,7 +116,7 @@ impl Observer {
             nodes: clients.iter().map(|(name, _)| Arc::new(Node::new(name, config.blocks_kept))).collect(),
             events: Mutex::new(Ring::new(config.events_kept)),
             chain: Mutex::default(),
-            new_chains: watch::Sender::new(()),
+            new_chains: watch::Sender::new(false),
             changed,
             config,
         });
@@ -149,6 +149,17 @@ impl Observer {
         self.shared.chain().view(blocks)
     }
 
+    /// Returns the height at which the observer began to read blocks.
+    pub fn first_height(&self) -> u64 {
+        let has_started_over = *self.shared.new_chains.borrow();
+        if has_started_over { 1 } else { self.shared.config.from_height }
+    }
+
+    /// Returns the newest evidence against each node in the blocks that have been read.
+    pub fn accusations(&self) -> Vec<Accusation> {
+        self.shared.chain().accusations()
+    }
+
     /// Returns the id of a block other than `id` that a node's stream has delivered at `height`, if that
     /// height is still kept.
     pub fn rival_of(&self, height: u64, id: Id) -> Option<Id> {
@@ -166,7 +177,7 @@ impl Observer {
     pub fn follow_new_chain(&self) {
         self.shared.nodes.iter().for_each(|node| node.forget_blocks());
         *self.shared.chain() = ChainLog::default();
-        self.shared.new_chains.send_replace(());
+        self.shared.new_chains.send_replace(true);
         self.shared.changed();
     }
 

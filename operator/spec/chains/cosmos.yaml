@@ -107,6 +107,16 @@ spec:
     results: (rpc('block_results', height=height | string).txs_results or []) | map(attribute='code', default=0)
     # Early versions of CometBFT 0.38 leave the hash out of the results. The header has that of the previous block.
     state: rpc('block_results', height=height | string).app_hash or it.header.app_hash
+    misbehaviour:
+      # This is the hash of an empty list, so a block without evidence needs no further call.
+      evidence: >-
+        [] if it.header.evidence_hash == 'E3B0C44298FC1C149AFBF4C8996FB92427AE41E4649B934CA495991B7852B855'
+        else rpc('block', height=height | string).block.evidence.evidence
+      accused: >-
+        item.value.vote_a.validator_address if item.value.vote_a is defined
+        else (item.value.ByzantineValidators or []) | map(attribute='address')
+      kind: "'double vote at height ' ~ item.value.vote_a.height if item.value.vote_a is defined else 'light client attack'"
+      validatorIds: (node.keys.validator.public | unhex | sha256)[:40] | upper
   identity: rpc('status').node_info.id
   expectedIdentity: (node.keys.node.public | unhex | sha256)[:40]
   peers: rpc('net_info').peers | map(attribute='node_info.id')

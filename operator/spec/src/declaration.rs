@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use crate::form::{HasForm as _, Written, between, list, text};
+use crate::misbehaviour::MisbehaviourFields;
 use crate::parameters::Parameter;
 use crate::patch::{Patch, patches};
 use crate::problem::Origin;
@@ -156,8 +157,8 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub mempool: Option<String>,
-    /// An expression for the node's own voting power. A run is invalid if the powers are not proportional to
-    /// the stakes.
+    /// An expression for the node's own voting power. If the powers are not proportional to the stakes, the
+    /// expectations that depend on a quorum are invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub voting_power: Option<String>,
@@ -430,4 +431,8 @@ pub struct BlockFields {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub state: Option<String>,
+    /// Expressions that read the block's evidence of misbehaviour, such as a double vote. Evidence against a
+    /// node fails the run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub misbehaviour: Option<MisbehaviourFields>,
 }

@@ -34,6 +34,7 @@ mod experiment;
 mod files;
 mod form;
 mod links;
+pub mod misbehaviour;
 mod overrides;
 mod parameters;
 mod parse;

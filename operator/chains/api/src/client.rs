@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use netsplit_plan::experiment::Replaced;
+use netsplit_plan::experiment::{Accusation, Replaced};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream to a node.
@@ -84,7 +84,7 @@ pub struct BlocksQuery {
     pub from: StartAt,
     /// Whether to fill in [`BlockSeen::transaction_ids`].
     pub transaction_ids: bool,
-    /// Whether to fill in [`BlockSeen::state_root`], if the node reports it.
+    /// Whether to fill in [`BlockSeen::state_root`] and [`BlockSeen::accusations`], which only a verdict needs.
     pub state_roots: bool,
 }
 
@@ -119,6 +119,8 @@ pub struct BlockSeen {
     pub transaction_ids: Vec<Id>,
     /// The indexes in `transaction_ids` of the transactions that failed, in ascending order.
     pub failed: Vec<u32>,
+    /// The block's evidence of misbehaviour, with at most one entry for each node and one that fits no node.
+    pub accusations: Vec<Accusation>,
 }
 
 /// The status that a node reports.
@@ -157,6 +159,8 @@ pub struct ConsensusState {
     pub height: u64,
     /// The address and the voting power of each validator.
     pub validators: Vec<(String, u64)>,
+    /// The value of a Chain's `votingPower`, or the reason why it has none.
+    pub own_power: Option<Result<u64, String>>,
     /// The proposers of `height` and of the following heights, as indexes into `validators`.
     pub proposers: Vec<u32>,
     /// The blocks above the final one, from all branches.

@@ -36,6 +36,10 @@ pub trait LifecycleHooks: Send + Sync {
 
     /// Returns the errors of the calls that have failed recently.
     fn complaints(&self) -> Vec<Complaint>;
+
+    /// Returns the latest unusable answer to an expression of the load. The load counts such answers itself, so
+    /// they do not invalidate a run.
+    fn load_complaint(&self) -> Option<Complaint>;
 }
 
 /// Identifies a node's running process. A later process of the same node has a different value.

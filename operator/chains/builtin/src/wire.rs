@@ -62,6 +62,7 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         consensus: ConsensusState {
             height: status.height,
             validators: status.validators.into_iter().map(|one| (one.address, one.power)).collect(),
+            own_power: None,
             proposers: status.proposers,
             unfinal: status.unfinal.into_iter().map(mined).collect::<Result<_, _>>()?,
             tip: (!status.tip_id.is_empty()).then(|| id("the tip's id", &status.tip_id)).transpose()?,
@@ -92,6 +93,7 @@ pub(super) fn block(block: &FinalBlock, expected: u64) -> Result<BlockSeen, Malf
         transactions: block.transaction_count,
         transaction_ids,
         failed: block.failed_transactions.clone(),
+        accusations: Vec::new(),
     })
 }
 

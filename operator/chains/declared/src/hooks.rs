@@ -256,4 +256,8 @@ impl LifecycleHooks for Hooks {
         let unusable = self.chain.unusable.lock().clone();
         unusable.into_iter().chain(self.state.lock().last_error_by_hook.values().cloned()).collect()
     }
+
+    fn load_complaint(&self) -> Option<Complaint> {
+        self.chain.load_complaint.lock().clone()
+    }
 }

@@ -12,6 +12,7 @@
 //! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
 //! * `node/client.rs` polls the nodes.
 //! * `transfers.rs` and `node/cosmos.rs` sign and submit the transfers of a signed load.
+//! * `node/misbehaviour.rs` reads the evidence in a block.
 //! * `node/history.rs` reads blocks again for the final audit.
 //!
 //! The fields of a Chain are defined in `operator/spec/src/declaration.rs`. If you change them, update
@@ -42,7 +43,7 @@ use parking_lot::Mutex;
 use self::{
     hooks::Hooks,
     language::{Evaluator, Expressions, Templates},
-    node::{Client, Node, Nodes},
+    node::{Client, Misbehaviour, Node, Nodes},
     transfers::Wallet,
     variables::Variables,
 };
@@ -72,7 +73,9 @@ struct Shared {
     names: Mutex<HashMap<String, String>>,
     /// The latest error that shows that `send`, `block.results` or a hook is declared incorrectly.
     unusable: Mutex<Option<Complaint>>,
-    powers: Mutex<stake::Powers>,
+    /// See [`netsplit_chain_api::LifecycleHooks::load_complaint`].
+    load_complaint: Mutex<Option<Complaint>>,
+    misbehaviour: Option<Misbehaviour>,
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
     prepared_height: Mutex<Option<u64>>,
@@ -100,6 +103,7 @@ impl Declared {
         };
         let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
         let wallet = Wallet::of(&declaration, plan, &variables)?;
+        let misbehaviour = Misbehaviour::of(&declaration, plan, &variables)?;
         let names = Mutex::default();
         Ok(Self(Arc::new(Shared {
             declaration,
@@ -111,7 +115,8 @@ impl Declared {
             wallet,
             expected,
             names,
-            powers: Mutex::default(),
+            load_complaint: Mutex::default(),
+            misbehaviour,
             unusable: Mutex::default(),
             prepared_height: Mutex::new(Some(0)),
             trace,

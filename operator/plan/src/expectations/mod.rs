@@ -334,9 +334,7 @@ impl Judge {
             && result.outcome == Outcome::Failed
             && is_later
         {
-            result.outcome = Outcome::Invalid;
-            result.reason = Some(problem.reason.clone());
-            result.detail = format!("{}; {}", problem.text, result.detail);
+            result.invalidate(problem);
         }
     }
 
@@ -344,6 +342,19 @@ impl Judge {
     /// phase.
     pub fn is_safety_property(&self) -> bool {
         matches!(self.rule, Rule::Agreement | Rule::Validity)
+    }
+
+    /// Returns whether the right result depends on which nodes have a quorum.
+    pub fn depends_on_quorum(&self) -> bool {
+        matches!(
+            self.rule,
+            Rule::Stall(_)
+                | Rule::Recover(_)
+                | Rule::Progress(_)
+                | Rule::Converge(_)
+                | Rule::Latency(_)
+                | Rule::Throughput { .. }
+        )
     }
 
     /// Returns whether this is the `latency` expectation.

@@ -131,3 +131,12 @@ impl Ruling {
         ExpectationResult { text: text.to_owned(), outcome, reason, detail, measured_ms }
     }
 }
+
+impl ExpectationResult {
+    /// Makes the result Invalid because of a problem that was found later.
+    pub(crate) fn invalidate(&mut self, problem: &Problem) {
+        self.outcome = Outcome::Invalid;
+        self.reason = Some(problem.reason.clone());
+        self.detail = format!("{}; {}", problem.text, self.detail);
+    }
+}

@@ -64,9 +64,11 @@ impl State {
         }
         self.acceptance.see(observed.accepted.as_ref());
         let height_before = self.nodes.height;
+        self.see_misbehaviour(log, observed);
         self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
         self.note_election(log, &observed.validators);
+        self.see_voting_powers(log, observed);
         if self.phase.is_after_baseline() {
             let top = if self.finality.depth > 0 { observed.branches.top } else { highest_head(observed) };
             self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);

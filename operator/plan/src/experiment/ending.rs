@@ -72,6 +72,8 @@ impl State {
             self.end_by_conflict(log, conflict);
         } else if self.ending.is_some() {
             // The outcome that was decided first stands.
+        } else if !self.misbehaviour.failures.is_empty() {
+            self.end_by_misbehaviour(log.now_ms, spoiled);
         } else if let Some(abort) = abort {
             let failure = match abort.reason {
                 Reason::Interrupted => None,
@@ -212,6 +214,7 @@ impl State {
     }
 
     pub(super) fn end(&mut self, end: End) {
+        self.invalidate_for_other_powers();
         let (phase, problems) = match end {
             End::Passed(Evidence { .. }) => (Phase::Passed, Vec::new()),
             End::Failed(problems) => (Phase::Failed, problems),
@@ -239,10 +242,13 @@ impl State {
 
     /// Derives the outcome from the expectations, all of which are judged.
     pub(super) fn conclude(&mut self, log: &mut Log) {
+        self.invalidate_for_other_powers();
+        self.invalidate_for_unknown_powers();
         let mut failed = self.problems_of(Outcome::Failed);
         let mut invalid = self.problems_of(Outcome::Invalid);
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
+        invalid.extend(self.misbehaviour.doubt.clone());
         for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {
                 None => {}

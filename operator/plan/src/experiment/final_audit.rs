@@ -149,6 +149,7 @@ fn rewrite(node: &str, Replaced { height, field, was, is }: &Replaced) -> Option
         BlockField::Transactions => (Reason::Fork, "transactions"),
         BlockField::Count => (Reason::Fork, "count"),
         BlockField::State => (Reason::StatesDiffer, "state"),
+        BlockField::Misbehaviour => (Reason::Misbehaviour, "misbehaviour.evidence"),
     };
     let text =
         format!("{node} has changed its final block {height}: `block.{name}` was {was}, and is now {is}");

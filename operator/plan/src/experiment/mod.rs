@@ -49,6 +49,7 @@ pub mod limits;
 pub(crate) mod load;
 pub(crate) mod log;
 mod made_blocks;
+mod misbehaviour;
 pub(crate) mod nodes;
 mod observed;
 mod others;
@@ -68,6 +69,7 @@ mod turns;
 pub(crate) mod unseen;
 pub(crate) mod validity;
 mod verdict;
+mod voting_power;
 
 pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
@@ -75,6 +77,7 @@ pub use checked::{
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use latency_histogram::LatencyHistogram;
+pub use misbehaviour::{Accusation, MisbehaviourObserved};
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
     Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
@@ -82,6 +85,7 @@ pub use observed::{
 };
 pub use reason::{Problem, Reason};
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
+pub use voting_power::{PowerObserved, Voter};
 
 use netsplit_spec::{Abort, Finality, Pick, ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
@@ -98,11 +102,13 @@ use laggards::Laggards;
 use late_links::LateLinks;
 use load::LoadSeen;
 use log::{Log, Timeline};
+use misbehaviour::Misbehaviour;
 use nodes::Nodes;
 use others::Others;
 use pace::Pace;
 use pressure::Pressure;
 use validity::Validity;
+use voting_power::VotingPowers;
 
 /// The state of a run. It is opaque to the caller, which persists it with serde and passes it back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -169,6 +175,10 @@ pub struct State {
     laggards: Laggards,
     #[serde(default, skip_serializing_if = "is_default")]
     falls: HeightRegressions,
+    #[serde(default, skip_serializing_if = "is_default")]
+    misbehaviour: Misbehaviour,
+    #[serde(default, skip_serializing_if = "is_default")]
+    powers: VotingPowers,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
@@ -246,6 +256,8 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         closing: FinalAudit::default(),
         laggards: Laggards::default(),
         falls: HeightRegressions::default(),
+        misbehaviour: Misbehaviour::default(),
+        powers: VotingPowers::default(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),

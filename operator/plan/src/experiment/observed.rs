@@ -48,6 +48,12 @@ pub struct Observed {
     /// The names of the current validators. The list is empty if they are not known.
     #[serde(default)]
     pub validators: Vec<String>,
+    /// Each node's latest answer, by the node's index. The list is empty unless the Chain has `votingPower`.
+    #[serde(default)]
+    pub voting_powers: Vec<Option<super::PowerObserved>>,
+    /// The evidence in the final blocks, if the Chain has `block.misbehaviour`.
+    #[serde(default)]
+    pub misbehaviour: Option<super::MisbehaviourObserved>,
     /// The answers of an audit that has ended since the last step. The caller must repeat the audit for as
     /// long as [`State::wants_audit`](super::State::wants_audit) is true.
     #[serde(default)]
@@ -289,6 +295,7 @@ pub enum BlockField {
     Transactions,
     Count,
     State,
+    Misbehaviour,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -210,7 +210,8 @@ impl State {
         // More blocks could not change the verdict.
         let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
         let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
-            && self.closing.lost_blocks(&record).is_none();
+            && self.closing.lost_blocks(&record).is_none()
+            && !self.awaits_voting_powers();
         let limit_ms = self.expect.iter().filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0);
         let gives_up = self.closing.gives_up(&record) && !self.laggards.may_catch_up(&record, limit_ms);
         let is_final = has_blocks || (has_failed && self.closing.is_audited()) || gives_up;

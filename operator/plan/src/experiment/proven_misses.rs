@@ -51,6 +51,7 @@ impl State {
         if let Some(Unsound { since_ms, problem }) = &unsound {
             self.expect.iter_mut().for_each(|judge| judge.invalidate_after(*since_ms, problem));
         }
+        self.invalidate_for_other_powers();
         let failed = self.problems_of(Outcome::Failed);
         (!failed.is_empty()).then(|| End::Failed([failed.as_slice(), problems].concat()))
     }

@@ -90,6 +90,7 @@ impl State {
     /// expectation.
     fn give_up(&mut self, log: &mut Log, problem: Problem) {
         self.judge(log, true);
+        self.invalidate_for_other_powers();
         let mut failed = self.problems_of(Outcome::Failed);
         if failed.is_empty() {
             self.end(End::Invalid(vec![problem]));

@@ -70,7 +70,7 @@ impl Job for Analyse {
 impl Expression {
     /// Compiles a field of a Chain. `own` lists the variables that it may use in addition to `node` and the
     /// testnet's variables.
-    pub(super) fn new(
+    pub fn new(
         chain: &Declaration,
         field: &'static str,
         text: &str,
@@ -125,7 +125,7 @@ impl Expression {
         if self.field == QUERY { Dialect::Query } else { Dialect::Strict }
     }
 
-    pub(super) fn error(&self, problem: String) -> ArtifactsError {
+    pub fn error(&self, problem: String) -> ArtifactsError {
         ArtifactsError::Declared { place: self.place.clone(), problem }
     }
 

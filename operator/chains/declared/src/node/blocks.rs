@@ -27,6 +27,8 @@ pub(super) struct Block {
     pub parent: Option<Id>,
     /// The digest of the block's transactions, or `None` if their list was not read.
     pub transactions: Option<Transactions>,
+    /// Whether the block was searched for evidence of misbehaviour, and had none.
+    pub is_without_evidence: bool,
 }
 
 impl Node {
@@ -66,6 +68,7 @@ impl Node {
             final_at_ms: None,
             poll_lag_ms: 0,
             state_root: None,
+            accusations: Vec::new(),
             transactions: 0,
             transaction_ids: Vec::new(),
             failed: Vec::new(),
@@ -87,11 +90,16 @@ impl Node {
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
             seen.state_root = Some(self.read(state, with, values::label).await?.0.into());
         }
+        let mut is_without_evidence = false;
+        if let Some(misbehaviour) = self.chain.misbehaviour.as_ref().filter(|_| query.state_roots) {
+            seen.accusations = misbehaviour.read(self, height, with).await?;
+            is_without_evidence = seen.accusations.is_empty();
+        }
         let parent = match expressions.parent.as_ref().filter(|_| height > 1) {
             Some(parent) => Some(self.read(parent, with, values::id).await?.0),
             None => None,
         };
-        Ok(Block { seen, parent, transactions: listed })
+        Ok(Block { seen, parent, transactions: listed, is_without_evidence })
     }
 
     /// Returns the indexes of the failed transactions in a block that has `count` transactions.

@@ -198,11 +198,12 @@ impl Inner {
             state.mempool = node.read(mempool, With::default(), values::number).await?.0;
         }
         if let Some(power) = node.chain.expressions.voting_power.as_ref().filter(|_| heights.last_final > 0) {
-            let (reported, _) = node.read(power, With::default(), values::number).await?;
-            // This makes a run invalid, but the node's status is still correct.
-            if let Err(why) = node.chain.powers.lock().see(&node.chain.plan.nodes, node.index, reported) {
-                *node.chain.unusable.lock() = Some(Complaint::of(&node.inconsistent(power.field, why)));
-            }
+            // Only some expectations need the power, so the rest of the status counts without it.
+            state.consensus.own_power = Some(match node.read(power, With::default(), values::number).await {
+                Ok((power, _)) => Ok(power),
+                Err(error @ ClientError::Unreachable { .. }) => return Err(error),
+                Err(error) => Err(error.with_causes()),
+            });
         }
         Ok(state)
     }
@@ -242,7 +243,8 @@ impl ChainClient for Client {
             let block = follower.block().await?;
             Ok(Some((block, follower)))
         });
-        // The observer does not read results, so it cannot report that they are declared incorrectly.
+        // The observer does not read results, so it cannot report that they are declared incorrectly. This
+        // invalidates a run, and therefore waits until the retries have failed.
         let chain = Arc::clone(&self.0.node.chain);
         let complain = move |error: &ClientError| {
             if matches!(error, ClientError::Unusable { call: "block.results", .. }) {

@@ -22,6 +22,9 @@ pub(super) struct Fields {
     count: Option<u64>,
     transactions: Option<Transactions>,
     state: Option<Arc<str>>,
+    /// The length of the list of evidence. It is kept only if it was 0, because any other evidence has been
+    /// reported already.
+    evidence: Option<usize>,
 }
 
 /// A digest of a list of transactions. Keeping thousands of the lists themselves would take too much memory.
@@ -55,12 +58,14 @@ impl Fields {
             count: Some(block.seen.transactions.into()),
             transactions: block.transactions,
             state: block.seen.state_root.clone(),
+            evidence: block.is_without_evidence.then_some(0),
         }
     }
 
     /// Returns the first field that has a different value in `now`. A block without transactions does not
     /// count as a difference, because a node that prunes block bodies may return that.
     fn difference(&self, height: u64, now: &Self) -> Option<Replaced> {
+        let evidence = |fields: &Self| fields.evidence.map(|length| format!("a list of {length}"));
         let transactions = now.transactions.filter(|list| list.count > 0);
         let (field, (was, is)) = [
             (BlockField::Id, changed(self.id, now.id)),
@@ -68,6 +73,7 @@ impl Fields {
             (BlockField::Transactions, changed(self.transactions, transactions)),
             (BlockField::Count, changed(self.count, now.count.filter(|count| *count > 0))),
             (BlockField::State, changed(self.state.as_deref(), now.state.as_deref())),
+            (BlockField::Misbehaviour, changed(evidence(self), evidence(now))),
         ]
         .into_iter()
         .find_map(|(field, change)| Some((field, change?)))?;
@@ -117,12 +123,14 @@ impl Node {
         let with = With { own: &own, ..With::default() };
         let list = expressions.transactions.as_ref().filter(|_| was.transactions.is_some());
         let state = expressions.state.as_ref().filter(|_| with_state && was.state.is_some());
+        let evidence = was.evidence.and(self.chain.misbehaviour.as_ref()).map(|it| &it.evidence);
         Ok(Fields {
             id: self.field(Some(&expressions.id), with, values::id).await?,
             parent: self.field(expressions.parent.as_ref().filter(|_| height > 1), with, values::id).await?,
             count: self.field(expressions.count.as_ref(), with, values::number).await?,
             transactions: self.field(list, with, values::ids).await?.map(|ids| Transactions::of(&ids)),
             state: self.field(state, with, values::label).await?.map(Arc::from),
+            evidence: self.field(evidence, with, values::items).await?.map(|items| items.len()),
         })
     }
 
@@ -165,6 +173,7 @@ mod tests {
             count: Some(2),
             transactions: Some(Transactions::of(&[id(1), id(2)])),
             state: Some("old".into()),
+            evidence: Some(0),
         }
     }
 
@@ -182,6 +191,7 @@ mod tests {
             (Fields { transactions, ..block() }, BlockField::Transactions),
             (Fields { count: Some(1), ..block() }, BlockField::Count),
             (Fields { state: Some("new".into()), ..block() }, BlockField::State),
+            (Fields { evidence: Some(1), ..block() }, BlockField::Misbehaviour),
         ] {
             assert_eq!(changed_field(&now), Some(field));
         }

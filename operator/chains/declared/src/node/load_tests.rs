@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use netsplit_chain_api::{
-    BlocksQuery, ChainClient as _, ClientError, Connector, Network, RefusalKind, StartAt,
+    BlocksQuery, ChainClient as _, ClientError, Connector, Network, NodeState, RefusalKind, StartAt,
     load::{AccountState, Admission, SequencedNode as _},
 };
 use netsplit_spec::Document;
@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use super::{Client, Node};
 use crate::{Declared, Rpc};
 
-const SPEC: &str = r"
+pub(super) const SPEC: &str = r"
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: mine}
@@ -54,13 +54,13 @@ impl Rpc for Always {
     }
 }
 
-fn chain(spec: &str) -> Result<Declared, String> {
+pub(super) fn chain(spec: &str) -> Result<Declared, String> {
     let mut documents = netsplit_spec::parse(spec, "c.yaml").map_err(|problems| problems.to_string())?;
     let Some(Document::Testnet(testnet)) = documents.pop() else { unreachable!("the testnet comes last") };
     Declared::new(&netsplit_plan::plan_testnet(&testnet), None).map_err(|error| error.to_string())
 }
 
-fn node(spec: &str, answer: Json) -> Node {
+pub(super) fn node(spec: &str, answer: Json) -> Node {
     let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
     let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
     Node::new(chain(spec).unwrap().0, 0, &network).with_rpc(Some(Arc::new(Always(answer)))).with_results()
@@ -155,10 +155,16 @@ async fn a_missing_result_is_an_unusable_answer_and_no_success() {
 #[tokio::test]
 async fn voting_power_that_is_not_proportional_to_the_stakes_is_reported() {
     let spec = SPEC.replace("  transfers:", "  quorum: 2/3\n  votingPower: rpc('block').power\n  transfers:");
-    for (own, other, is_reported) in [(70, 70, false), (70, 71, true), (0, 70, true)] {
-        let node = Arc::new(node(&spec, json!({ "height": 1, "ids": [], "results": [], "power": own })));
-        node.chain.powers.lock().see(&node.chain.plan.nodes, 1, other).unwrap();
-        Client::of_final_blocks(Arc::clone(&node)).status().await.unwrap();
-        assert_eq!(node.chain.unusable.lock().is_some(), is_reported, "{own} and {other}");
+    for (power, problem) in
+        [(json!(70), None), (json!(71), Some("power 71")), (json!("x"), Some("whole number"))]
+    {
+        let node = Arc::new(node(&spec, json!({ "height": 1, "ids": [], "results": [], "power": power })));
+        let own = Client::of_final_blocks(Arc::clone(&node)).status().await.unwrap();
+        let mut other = NodeState { name: "n-1".to_owned(), ..NodeState::default() };
+        other.consensus.own_power = Some(Ok(70));
+        let found = Declared(Arc::clone(&node.chain)).check_voting_powers([own, other].iter()).err();
+        assert_eq!(found.is_some(), problem.is_some(), "{found:?}");
+        assert!(found.unwrap_or_default().contains(problem.unwrap_or_default()));
+        assert!(node.chain.unusable.lock().is_none());
     }
 }

@@ -9,6 +9,7 @@ mod http;
 mod inspect;
 #[cfg(test)]
 mod load_tests;
+mod misbehaviour;
 mod values;
 
 use std::{
@@ -31,7 +32,7 @@ use tokio::time::timeout;
 
 use self::http::{Answer, Http, HttpError, MAX_ANSWER_BYTES};
 pub use self::inspect::Rpc;
-pub(crate) use self::{client::Client, inspect::Nodes, values::abbreviate};
+pub(crate) use self::{client::Client, inspect::Nodes, misbehaviour::Misbehaviour, values::abbreviate};
 use crate::{
     Shared,
     language::{Expression, Outcome, Received, Request, size, worker::Data},
@@ -192,6 +193,9 @@ impl Node {
             })
         });
         let converted = converted.map_err(|failure| self.error(expression, failure, &evaluated, with.source));
+        if let Err(error @ ClientError::Unusable { call: "send" | "block.transactions", .. }) = &converted {
+            *self.chain.load_complaint.lock() = Some(Complaint::of(error));
+        }
         if let Some(trace) = &self.chain.trace {
             trace(Step {
                 node: self.name().to_owned(),

@@ -73,6 +73,15 @@ fn list<T>(value: &Value, item: fn(&Value) -> Result<T, &'static str>) -> Option
     }
 }
 
+pub(super) fn items(value: &Value) -> Result<Vec<Value>, &'static str> {
+    list(value, |item| Ok(item.clone())).ok_or("a list")
+}
+
+/// Converts the ID of one validator, or a list of such IDs.
+pub(super) fn validators(value: &Value) -> Result<Vec<String>, &'static str> {
+    list(value, label).or_else(|| Some(vec![label(value).ok()?])).ok_or("an ID or a list of IDs")
+}
+
 pub(super) fn ids(value: &Value) -> Result<Vec<Id>, &'static str> {
     list(value, id).ok_or("a list of ids")
 }

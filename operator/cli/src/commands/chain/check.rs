@@ -247,6 +247,9 @@ impl Trial<'_> {
                     .push(format!("{place}: {other} and {name} are both `{}`", status.identity));
             }
         }
+        if let Err(why) = self.chain.check_voting_powers(answers.iter().flatten()) {
+            self.found.problems.push(format!("{}: {why}", self.declaration.place_of("votingPower")));
+        }
         self.note_failures(answers.iter().filter_map(|answer| answer.as_ref().err()))
     }
 
@@ -321,6 +324,10 @@ impl Trial<'_> {
         let read: Vec<_> =
             clients.iter().zip(read).filter_map(|(client, it)| Some((client.node(), it.ok()?))).collect();
         let Some(((first, expected), others)) = read.split_first() else { return };
+        if let Some(accusation) = expected.iter().find_map(|block| block.accusations.first()) {
+            let place = self.declaration.place_of("block.misbehaviour");
+            self.found.problems.push(format!("{place}: {accusation}, although there was no fault"));
+        }
         let difference = others.iter().find_map(|(node, blocks)| {
             let pairs = || expected.iter().zip(blocks);
             let by_id = pairs().find(|(one, other)| one.id != other.id).map(|(one, _)| ("block.id", one));

@@ -169,6 +169,7 @@ impl Client {
             final_at_ms: self.time(chain, at_ms),
             poll_lag_ms: 0,
             state_root: None,
+            accusations: Vec::new(),
             transactions: 0,
             transaction_ids: transfers.map(|transfer| id(transfer.account, transfer.nonce)).collect(),
             failed: Vec::new(),

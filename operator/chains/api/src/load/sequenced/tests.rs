@@ -172,6 +172,7 @@ impl ChainClient for Fake {
                 final_at_ms: None,
                 poll_lag_ms: 0,
                 state_root: None,
+                accusations: Vec::new(),
                 transactions,
                 transaction_ids,
                 failed: (0..transactions).filter(|_| fake.0.lock().fails_in_blocks).collect(),
