@@ -230,6 +230,9 @@ pub enum Command {
         #[arg(last = true)]
         words: Vec<String>,
     },
+    /// Patch the files that a node's `init` has written (runs in the node's pod)
+    #[command(name = netsplit_backend_kubernetes::patcher::COMMAND, hide = true)]
+    Patcher { folder: PathBuf },
     /// Write a node's files, run its `init` and supervise its processes (started by `__inner`)
     #[command(name = netsplit_backend_local::LAUNCH_COMMAND, hide = true)]
     Launch {

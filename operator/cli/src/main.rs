@@ -112,6 +112,10 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
             log_to_stderr();
             runtime()?.block_on(netsplit_supervisor::run(&dir, chains::of))?;
         }
+        Command::Patcher { folder } => {
+            log_to_stderr();
+            runtime()?.block_on(pod_agent::run_patcher(folder))?;
+        }
         Command::PodAgent(args) => {
             log_to_stderr();
             runtime()?.block_on(pod_agent::run(args))?;
@@ -221,6 +225,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Isolated { .. }
         | Command::InstallShim { .. }
         | Command::Completions(_)
+        | Command::Patcher { .. }
         | Command::PodAgent(_)
         | Command::PodEcho { .. }
         | Command::JoinFiles { .. }

@@ -1,4 +1,4 @@
-//! The entry point of the link agent's container in a pod.
+//! The entry points of the link agent and the other helper containers in a node's pod.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -99,6 +99,20 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
     };
     tokio::select! {
         ended = agent::run(options) => ended.context("the link agent failed"),
+        _ = interrupt.signalled() => Ok(()),
+    }
+}
+
+/// Runs the patcher until the container receives SIGTERM.
+pub async fn run_patcher(folder: PathBuf) -> Result<()> {
+    let interrupt = Interrupt::catch(&[Signal::Terminate])?;
+    let (sender, failed) = tokio::sync::oneshot::channel();
+    // Unlike a blocking task, a thread does not keep the runtime from shutting down.
+    std::thread::Builder::new()
+        .spawn(move || sender.send(netsplit_backend_kubernetes::patcher::serve(&folder)))
+        .context("cannot start a thread")?;
+    tokio::select! {
+        ended = failed => ended?.map(drop).context("the patcher failed"),
         _ = interrupt.signalled() => Ok(()),
     }
 }

@@ -23,6 +23,8 @@ use crate::{
     launch_error::LaunchError,
     launcher,
     member::Member,
+    patcher::Patcher,
+    patches::{self, PatchedFiles},
     processes, records,
     upgrade::{self, Upgrade},
 };
@@ -50,6 +52,8 @@ pub struct Launch {
     pub environment: Vec<(String, String)>,
     /// The commands that initialize a new folder.
     pub init: Vec<Vec<String>>,
+    /// The patches to apply after `init`, in order.
+    pub patches: Vec<Patch>,
     pub sidecars: Vec<Sidecar>,
     pub command: Vec<String>,
     /// Whether the backend has already prepared the node's folder, which may then be read-only.
@@ -73,6 +77,22 @@ pub struct File {
     pub path: String,
     pub mode: u32,
     pub contents: Vec<u8>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Patch {
+    /// Where the user wrote the patch.
+    pub place: String,
+    /// The file's path relative to the node's folder.
+    pub path: String,
+    /// The changes, which only a [`Patcher`] can decode.
+    pub edits: Vec<u8>,
+}
+
+impl Patch {
+    pub(crate) fn error(&self, why: impl std::fmt::Display) -> String {
+        format!("{}: cannot patch {}: {why}", self.place, self.path)
+    }
 }
 
 // The files are left out, because they may contain keys.
@@ -114,6 +134,11 @@ impl Launch {
         for (name, value) in &self.environment {
             record("variable", format!("{name}={value}").as_bytes());
         }
+        for patch in &self.patches {
+            record("patch", patch.path.as_bytes());
+            record("patch-place", patch.place.as_bytes());
+            record("patch-edits", &patch.edits);
+        }
         // The last command is the node's.
         for command in self.init.iter().chain([&self.command]) {
             record("command", &[]);
@@ -136,10 +161,10 @@ impl Launch {
                     launch.files.push(File { path: path.to_owned(), mode, contents: Vec::new() });
                 }
                 "contents" => launch.files.last_mut()?.contents = bytes.to_vec(),
-                "variable" => {
-                    let (name, value) = text()?.split_once('=')?;
-                    launch.environment.push((name.to_owned(), value.to_owned()));
-                }
+                "variable" => launch.environment.push(records::variable(bytes)?),
+                "patch" => launch.patches.push(Patch { path: text()?.to_owned(), ..Patch::default() }),
+                "patch-place" => launch.patches.last_mut()?.place = text()?.into(),
+                "patch-edits" => launch.patches.last_mut()?.edits = bytes.to_vec(),
                 "laid-out" => launch.is_laid_out = true,
                 "grace-ms" => launch.grace = Some(Duration::from_millis(text()?.parse::<u32>().ok()?.into())),
                 "sidecar" => {
@@ -172,7 +197,7 @@ impl Launch {
     }
 
     /// Prepares the folder, so that the node can start in it.
-    fn prepare(&self, folder: &Path) -> Result<(), LaunchError> {
+    pub(crate) fn prepare(&self, folder: &Path, patcher: Patcher) -> Result<(), LaunchError> {
         let cannot = |what: &'static str| {
             move |error: io::Error| format!("cannot {what} in {}: {error}", folder.display())
         };
@@ -183,13 +208,21 @@ impl Launch {
         for below in [RECORDS, "data"] {
             fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
-        for file in &self.files {
-            file.write(folder).map_err(|error| format!("cannot write {}: {error}", file.path))?;
+        let mut patched = PatchedFiles::read(folder).map_err(cannot("read which files are patched"))?;
+        for file in self.files.iter().filter(|file| !file.is_kept(folder)) {
+            let written = patched.forget(&file.path).and_then(|()| file.write(folder));
+            written.map_err(|error| format!("cannot write {}: {error}", file.path))?;
         }
-        if self.init.is_empty() || folder.join(READY).exists() {
-            return Ok(());
+        if !self.init.is_empty() && !folder.join(READY).exists() {
+            forget(folder).map_err(cannot("record the start of `init`"))?;
+            self.run_init(folder)?;
+            fs::rename(folder.join(WIPE_MARKER), folder.join(READY))
+                .map_err(cannot("record the end of `init`"))?;
         }
-        forget(folder).map_err(cannot("record the start of `init`"))?;
+        Ok(patched.update(&self.patches, patcher)?)
+    }
+
+    fn run_init(&self, folder: &Path) -> Result<(), LaunchError> {
         for words in &self.init {
             let status = self.command_of(words, folder)?.status();
             let status = status.map_err(|error| not_started(&words[0], &error))?;
@@ -198,8 +231,6 @@ impl Launch {
                 return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")).into());
             }
         }
-        fs::rename(folder.join(WIPE_MARKER), folder.join(READY))
-            .map_err(cannot("record the end of `init`"))?;
         Ok(())
     }
 
@@ -218,32 +249,39 @@ impl Launch {
 }
 
 impl File {
-    /// Writes the file into the node's folder. Changes that `init` or the node has made to it are kept until
-    /// the launch file specifies different contents. A private file is never overwritten, because it is a key
-    /// or the record of what the node has signed.
-    fn write(&self, folder: &Path) -> io::Result<()> {
-        let target = folder.join(&self.path);
+    /// Returns whether the file in the node's folder stays as it is. Changes that `init` or the node has made
+    /// to it are kept until the launch file specifies different contents. A private file is never overwritten,
+    /// because it is a key or the record of what the node has signed.
+    fn is_kept(&self, folder: &Path) -> bool {
         let specified = folder.join(SPECIFIED_FILES).join(&self.path);
-        let is_private = self.mode.trailing_zeros() >= 6;
-        if target.exists() && (is_private || fs::read(&specified).is_ok_and(|before| before == self.contents))
-        {
+        folder.join(&self.path).exists()
+            && (is_private(self.mode) || fs::read(specified).is_ok_and(|before| before == self.contents))
+    }
+
+    fn write(&self, folder: &Path) -> io::Result<()> {
+        write_atomically(folder, &folder.join(&self.path), self.mode, &self.contents)?;
+        if is_private(self.mode) {
             return Ok(());
         }
-        for path in [&target].into_iter().chain((!is_private).then_some(&specified)) {
-            fs::create_dir_all(path.parent().unwrap_or(folder))?;
-            // Write the file atomically, and never with wider permissions than its mode.
-            let new = folder.join(RECORDS).join("new");
-            remove(&new)?;
-            fs::File::options()
-                .write(true)
-                .create_new(true)
-                .mode(self.mode)
-                .open(&new)?
-                .write_all(&self.contents)?;
-            fs::rename(new, path)?;
-        }
-        Ok(())
+        write_atomically(folder, &folder.join(SPECIFIED_FILES).join(&self.path), self.mode, &self.contents)
     }
+}
+
+pub(crate) fn is_private(mode: u32) -> bool {
+    mode.trailing_zeros() >= 6
+}
+
+/// Replaces a file below the node's folder. The file never has wider permissions than `mode`.
+pub(crate) fn write_atomically(folder: &Path, path: &Path, mode: u32, contents: &[u8]) -> io::Result<()> {
+    fs::create_dir_all(path.parent().unwrap_or(folder))?;
+    let new = folder.join(RECORDS).join("new");
+    remove(&new)?;
+    fs::File::options().write(true).create_new(true).mode(mode).open(&new)?.write_all(contents)?;
+    fs::rename(new, path)
+}
+
+pub(crate) fn current_folder() -> Result<PathBuf, String> {
+    std::env::current_dir().map_err(|error| format!("cannot determine the node's folder: {error}"))
 }
 
 /// Returns whether a path is a file that at least one user may execute.
@@ -268,7 +306,7 @@ pub(crate) fn not_started(program: &str, error: &io::Error) -> LaunchError {
     LaunchError { message: format!("cannot start `{program}`: {error}"), is_program_missing: is_not_found }
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         Ok(found) if found.is_dir() => fs::remove_dir_all(path),
@@ -285,7 +323,9 @@ fn wipe(folder: &Path) -> io::Result<()> {
             remove(&entry.path())?;
         }
     }
-    [READY, SPECIFIED_FILES, WIPE_MARKER].into_iter().try_for_each(|record| remove(&folder.join(record)))
+    [READY, SPECIFIED_FILES, patches::RECORD, WIPE_MARKER]
+        .into_iter()
+        .try_for_each(|record| remove(&folder.join(record)))
 }
 
 /// Makes the node in this folder start without its data the next time.
@@ -296,14 +336,12 @@ pub fn forget(folder: &Path) -> io::Result<()> {
 
 /// Launches the node of a launch file in the current folder. If the node is killed by a signal, this process
 /// raises the same signal. Otherwise, the node's exit code is returned.
-pub fn run(file: &Path) -> Result<u8, LaunchError> {
+pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
     let mut launch = Launch::read(file)?;
-    let upgrade = Upgrade::decode(&std::env::var(upgrade::VARIABLE).unwrap_or_default());
-    launch.upgrade(upgrade.ok_or("the node's upgrade is malformed")?);
-    let folder =
-        std::env::current_dir().map_err(|error| format!("cannot determine the node's folder: {error}"))?;
+    launch.upgrade(Upgrade::from_environment()?);
+    let folder = current_folder()?;
     if !launch.is_laid_out {
-        launch.prepare(&folder)?;
+        launch.prepare(&folder, patcher)?;
     }
     let mut members = Vec::new();
     for Sidecar { name, command, port } in &launch.sidecars {
@@ -351,6 +389,7 @@ fn die_by(signal: Signal) -> nix::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::patches::tests::append;
 
     fn launch(config: &str, init: &str) -> Launch {
         let file = |path: &str, mode, text: &str| File { path: path.to_owned(), mode, contents: text.into() };
@@ -363,6 +402,7 @@ mod tests {
                 command: vec!["node".to_owned()],
                 port: Some(9),
             }],
+            patches: Vec::new(),
             is_laid_out: false,
             grace: Some(Duration::from_secs(90)),
             command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
@@ -397,16 +437,16 @@ mod tests {
             ["config/a b", "data/signed", "runs"].map(|path| fs::read_to_string(folder.join(path)).unwrap())
         };
         let init = "printf x >>runs; printf + >>'config/a b'";
-        let failed = launch("1", "printf half >>runs; false").prepare(folder).unwrap_err().message;
+        let failed = launch("1", "printf half >>runs; false").prepare(folder, append).unwrap_err().message;
         assert!(failed.contains("of `init` has failed"), "{failed}");
         for _ in 0..2 {
-            launch("1", init).prepare(folder).unwrap();
+            launch("1", init).prepare(folder, append).unwrap();
             assert_eq!(read(), ["1+", "1", "x"]);
         }
-        launch("2", init).prepare(folder).unwrap();
+        launch("2", init).prepare(folder, append).unwrap();
         assert_eq!(read(), ["2", "1", "x"]);
         forget(folder).unwrap();
-        launch("3", init).prepare(folder).unwrap();
+        launch("3", init).prepare(folder, append).unwrap();
         assert_eq!(read(), ["3+", "3", "x"]);
     }
 }

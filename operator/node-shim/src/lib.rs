@@ -18,6 +18,7 @@
 //! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `exits.rs` decides which exit is a crash.
+//! * `patches.rs` decides when a file is patched after `init`.
 //! * `cpu_wait.rs` measures how long a node has waited for a processor.
 
 pub mod control;
@@ -25,6 +26,7 @@ pub mod cpu_wait;
 pub mod direct_output;
 pub mod exits;
 mod fault;
+pub mod frame;
 pub mod kernel;
 pub mod launch;
 pub mod launch_error;
@@ -33,6 +35,8 @@ mod lease;
 mod log_file;
 mod member;
 pub mod output;
+pub mod patcher;
+mod patches;
 pub mod processes;
 mod reaper;
 mod records;

@@ -12,7 +12,7 @@ mod socket;
 
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
-use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError};
+use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher};
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags},
@@ -79,7 +79,7 @@ fn run() -> Result<u8, Failure> {
     };
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
         [flag, file] if flag == LAUNCH || flag == RUN => {
-            return launch::run(file.as_ref()).map_err(not_started);
+            return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
         }
         [flag, words @ ..] if flag == COMMAND => {
             let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();

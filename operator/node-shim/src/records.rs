@@ -18,3 +18,9 @@ pub(crate) fn split(mut rest: &[u8]) -> Option<Vec<(&str, &[u8])>> {
     }
     Some(all)
 }
+
+/// Parses the bytes of a record that has the form `NAME=VALUE`.
+pub(crate) fn variable(bytes: &[u8]) -> Option<(String, String)> {
+    let (name, value) = str::from_utf8(bytes).ok()?.split_once('=')?;
+    Some((name.to_owned(), value.to_owned()))
+}

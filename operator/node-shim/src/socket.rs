@@ -2,28 +2,21 @@
 //! the node nor other clients.
 
 use std::{
-    fs,
     io::{self, Read as _, Write as _},
     os::{
         fd::{AsFd, BorrowedFd},
-        unix::{
-            fs::PermissionsExt as _,
-            net::{UnixListener, UnixStream},
-        },
+        unix::net::{UnixListener, UnixStream},
     },
     path::Path,
 };
 
-use netsplit_node_shim::{MAX_LINE, Request, Status};
+use netsplit_node_shim::{MAX_LINE, Request, Status, frame};
 
 use super::Failure;
 
 /// The maximum number of connections. There is only one agent, and one that hangs must not lock out its
 /// successor, so the oldest connection is closed when the limit is reached.
 const MAX_CLIENTS: usize = 4;
-/// The socket's mode. The node's user owns the socket, and the agent runs as user 0 without capabilities, so
-/// permission bits apply to it. Only the pod's containers can reach the folder.
-const ALL_USERS: u32 = 0o666;
 
 #[derive(Debug)]
 pub(super) struct Socket {
@@ -38,22 +31,16 @@ struct Client {
     unfinished: Vec<u8>,
 }
 
+/// Listens at this path without blocking, and replaces the socket file of an earlier shim.
+pub(super) fn listen(path: &Path) -> Result<UnixListener, Failure> {
+    frame::listen(path).and_then(|listener| listener.set_nonblocking(true).map(|()| listener)).map_err(
+        |error| Failure::new(Failure::SYSTEM, format!("cannot listen at {}: {error}", path.display())),
+    )
+}
+
 impl Socket {
-    /// Listens at this path, and replaces the socket file of an earlier shim.
     pub(super) fn open(path: &Path) -> Result<Self, Failure> {
-        let open = || {
-            match fs::remove_file(path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                Ok(()) | Err(_) => {}
-            }
-            let listener = UnixListener::bind(path)?;
-            fs::set_permissions(path, fs::Permissions::from_mode(ALL_USERS))?;
-            listener.set_nonblocking(true)?;
-            Ok(listener)
-        };
-        let failed =
-            |error| Failure::new(Failure::SYSTEM, format!("cannot listen at {}: {error}", path.display()));
-        Ok(Self { listener: open().map_err(failed)?, clients: Vec::new() })
+        Ok(Self { listener: listen(path)?, clients: Vec::new() })
     }
 
     /// Returns the descriptors to poll for reading.

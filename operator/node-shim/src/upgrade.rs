@@ -38,14 +38,16 @@ impl Upgrade {
                 "id" => upgrade.id = text.parse().ok()?,
                 "program" => upgrade.program = Some(text.to_owned()),
                 "word" => upgrade.args.push(text.to_owned()),
-                "variable" => {
-                    let (name, value) = text.split_once('=')?;
-                    upgrade.environment.push((name.to_owned(), value.to_owned()));
-                }
+                "variable" => upgrade.environment.push(records::variable(bytes)?),
                 _ => return None,
             }
         }
         Some(upgrade)
+    }
+
+    /// Reads the upgrade that the parent process has passed in [`VARIABLE`].
+    pub(crate) fn from_environment() -> Result<Self, &'static str> {
+        Self::decode(&std::env::var(VARIABLE).unwrap_or_default()).ok_or("the node's upgrade is malformed")
     }
 
     /// Returns the node's own command after the upgrade.

@@ -38,7 +38,7 @@ pub use netsplit_node_shim::{
     ProcessFault,
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
-    launch::Sidecar,
+    launch::{Patch, Sidecar},
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
 };
 pub use refusal::Refusal;

@@ -26,6 +26,7 @@ mod config;
 mod dry_run;
 pub mod echo;
 pub mod parts;
+pub mod patcher;
 mod render;
 pub mod tables;
 mod tls;

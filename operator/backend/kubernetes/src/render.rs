@@ -87,6 +87,8 @@ pub struct Objects {
 
 /// The files of a group's nodes, by the object that contains them.
 struct GroupFiles<'a> {
+    /// Whether the launcher applies patches after `init`.
+    has_patches: bool,
     /// The path and key of each file in the ConfigMap.
     shared: Vec<(&'a Path, String)>,
     /// The path and key of each file in the group's Secret. The key does not include the pod's name.
@@ -202,7 +204,18 @@ fn group_files<'a>(
     let admin_socket = first.admin_socket.as_deref();
     let shutdown_limit =
         first.launch().filter(|launch| launch.grace.is_some()).map(|launch| launch.shutdown_limit());
-    Ok(Some(GroupFiles { shared, own, program, args, environment, admin_socket, shutdown_limit, digest }))
+    let has_patches = first.launch().is_some_and(|launch| !launch.patches.is_empty());
+    Ok(Some(GroupFiles {
+        has_patches,
+        shared,
+        own,
+        program,
+        args,
+        environment,
+        admin_socket,
+        shutdown_limit,
+        digest,
+    }))
 }
 
 /// Returns a digest of the nodes' files. A node reads its files only when it starts, so a changed digest

@@ -132,7 +132,7 @@ pub fn run_agent() -> Result<(), LocalError> {
 /// current directory is used.
 pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     let ended = if command.is_empty() {
-        launch::run(netsplit_backend::LAUNCH_FILE.as_ref())
+        launch::run(netsplit_backend::LAUNCH_FILE.as_ref(), netsplit_patch::apply_encoded)
     } else {
         launch::run_command(command)
     };

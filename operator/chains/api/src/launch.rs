@@ -172,6 +172,8 @@ pub enum Start {
     /// launcher then runs the `init` commands.
     Launched {
         init: Vec<Vec<String>>,
+        /// The patches that the launcher applies after `init`.
+        patches: Vec<crate::FilePatch>,
         /// The time that each process gets between SIGTERM and SIGKILL, or `None` for the default.
         grace: Option<Duration>,
     },

@@ -21,6 +21,11 @@ impl FilePatch {
         netsplit_patch::apply(self.format, contents, &self.edits).map_err(|error| self.error(error))
     }
 
+    /// Returns the format and the edits as a node's launch file contains them.
+    pub fn encoded_edits(&self) -> Vec<u8> {
+        netsplit_patch::encode(self.format, &self.edits)
+    }
+
     /// Patches the file among those of a node.
     pub fn apply_among(&self, files: &mut [ArtifactFile]) -> Result<(), ArtifactsError> {
         let file = self.find(files)?;

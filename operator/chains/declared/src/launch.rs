@@ -156,6 +156,7 @@ impl Declared {
                 files: chain.files.iter().map(file).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
+                    patches: patches::after_init(chain, plan, node, templates, &scope)?,
                     grace: chain.grace_period,
                 },
                 command: templates.command("command", &chain.command, &scope)?,

@@ -10,8 +10,31 @@ use serde_json::Value as Json;
 
 use crate::{ceremony, language::Templates, variables::Scope};
 
-/// Returns the Chain's patches for one node, followed by those of the node's group.
+/// Returns the patches that are applied before a node gets its files. There are none if the Chain has `init`,
+/// which may create or overwrite any file.
 pub(crate) fn of_node(
+    chain: &Declaration,
+    plan: &TestnetPlan,
+    node: &PlannedNode,
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<Vec<FilePatch>, ArtifactsError> {
+    if chain.init.is_empty() { all(chain, plan, node, templates, scope) } else { Ok(Vec::new()) }
+}
+
+/// Returns the patches that the node's launcher applies.
+pub(crate) fn after_init(
+    chain: &Declaration,
+    plan: &TestnetPlan,
+    node: &PlannedNode,
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<Vec<FilePatch>, ArtifactsError> {
+    if chain.init.is_empty() { Ok(Vec::new()) } else { all(chain, plan, node, templates, scope) }
+}
+
+/// Returns the Chain's patches for one node, followed by those of the node's group.
+fn all(
     chain: &Declaration,
     plan: &TestnetPlan,
     node: &PlannedNode,
@@ -21,12 +44,6 @@ pub(crate) fn of_node(
     let render_all = |patches: &[Patch], place_of: &dyn Fn(&str) -> String| {
         let one = |(n, patch)| {
             let field = format!("patches[{n}]");
-            // `init` runs in the node's launcher, which has no parsers, and could undo an earlier patch.
-            if !chain.init.is_empty() {
-                let problem =
-                    "a Chain with `init` cannot be patched: move its commands to `setup`, as `each`";
-                return Err(templates.error_at(&field, problem));
-            }
             render(place_of(&field), &field, patch, Path::new(""), templates, scope)
         };
         patches.iter().enumerate().map(one).collect::<Result<Vec<_>, _>>()

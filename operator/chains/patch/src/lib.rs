@@ -99,6 +99,18 @@ pub fn apply(format: Format, file: &[u8], edits: &[Edit]) -> Result<String, Erro
     }
 }
 
+/// Encodes edits for [`apply_encoded`], which may run in another process.
+pub fn encode(format: Format, edits: &[Edit]) -> Vec<u8> {
+    borsh::to_vec(&(format, edits)).expect("writing to memory cannot fail")
+}
+
+/// Works like [`apply`] for the result of [`encode`]. The error is a message for the user.
+pub fn apply_encoded(edits: &[u8], file: &[u8]) -> Result<Vec<u8>, String> {
+    let (format, edits): (Format, Vec<Edit>) =
+        borsh::from_slice(edits).map_err(|error| format!("the patch is malformed: {error}"))?;
+    apply(format, file, &edits).map(String::into_bytes).map_err(|error| error.to_string())
+}
+
 fn edited<S>(
     mut tree: Tree<S>,
     edits: &[Edit],

@@ -45,6 +45,7 @@ fn an_edit_that_cannot_have_its_effect_is_an_error() {
         (Format::Toml, "a = 1", add("a.b", "1"), "neither a map nor a list"),
         (Format::Toml, "a = 1", set("a", "58750000000000000000001"), "beyond 64 bits"),
         (Format::Toml, "a = 1\nb", set("a", "1"), "at line 2"),
+        (Format::Json, "{}", add("a.0.b", "1"), "could be a list or a map"),
         (Format::Json, "[1]", add("1", "1"), "a list of length 1"),
         (Format::Json, r#"{"a": 1, "a": 2}"#, set("a", "1"), "more than once"),
         (Format::Json, "{} x", add("a", "1"), "not valid JSON"),

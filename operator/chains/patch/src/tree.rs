@@ -27,22 +27,31 @@ impl<S> Tree<S> {
     pub fn find_or_create(&mut self, path: &[String]) -> Result<&mut Self, String> {
         let mut tree = self;
         for (depth, key) in path.iter().enumerate() {
-            let is_list = path.get(depth + 1).is_some_and(|next| next == "-");
-            let empty = if is_list { Self::List(Vec::new()) } else { Self::Map(Vec::new()) };
+            let empty = || Self::parent_for(path.get(depth + 1).map_or("", String::as_str));
             let mut key = key.clone();
             match tree {
                 Self::Map(entries) if entries.iter().all(|(other, _)| other.name != key) => {
-                    entries.push((key.clone().into(), empty));
+                    entries.push((key.clone().into(), empty()?));
                 }
                 Self::List(items) if key == "-" => {
                     key = items.len().to_string();
-                    items.push(empty);
+                    items.push(empty()?);
                 }
                 _ => {}
             }
             tree = tree.child(&key)?;
         }
         Ok(tree)
+    }
+
+    /// Returns the empty list or map to create for a key whose parent is missing.
+    fn parent_for(key: &str) -> Result<Self, String> {
+        if key.parse::<usize>().is_ok() {
+            return Err(format!(
+                "the value before `{key}` is missing, and could be a list or a map: add it as a whole"
+            ));
+        }
+        Ok(if key == "-" { Self::List(Vec::new()) } else { Self::Map(Vec::new()) })
     }
 
     pub fn remove(&mut self, path: &[String]) -> Result<(), String> {

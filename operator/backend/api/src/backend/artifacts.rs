@@ -45,11 +45,12 @@ pub const LAUNCH_FILE: &str = ".netsplit/launch";
 
 impl NodeArtifacts {
     /// Converts the node into one that the launcher starts. If the node's directory is new, the launcher runs
-    /// the `init` commands first.
+    /// the `init` commands first, and then applies the `patches`.
     #[must_use]
     pub fn launched(
         self,
         init: Vec<Vec<String>>,
+        patches: Vec<launch::Patch>,
         sidecars: Vec<launch::Sidecar>,
         grace: Option<Duration>,
     ) -> Self {
@@ -65,6 +66,7 @@ impl NodeArtifacts {
             files,
             environment,
             init,
+            patches,
             sidecars,
             command: self.command,
             is_laid_out: false,

@@ -94,6 +94,7 @@ pub(super) fn template(
         joining.replace_volume(&mut volumes);
         first.push(joining.container(config, group));
     }
+    first.extend(files.has_patches.then(|| own_image::patcher(config, group)));
     first.extend(config.faults.then(|| agent(config, group, files)));
     let mut node = node(config, group, files);
     if let Some(own) = &config.own_image {

@@ -84,7 +84,6 @@ fn what_would_have_no_effect_is_refused() {
     for (chain, group, words) in [
         ("", patch, "group `b`: patches[0]: cannot patch a.json: neither `files` nor `setup`"),
         ("files: {a.json: '{}'}", patch, "there is no key `key`"),
-        ("init: [node init]", patch, "a Chain with `init` cannot be patched"),
         ("patches: [{file: a.conf, set: {a: 1}}]", "", "set `format`"),
         ("patches: [{file: a.json}]", "", "changes nothing"),
         ("patches: [{file: a.json, set: {a: null}}]", "", "expected a value"),
@@ -139,4 +138,16 @@ fn templates_quorums_and_selectors_use_the_same_stakes() {
     assert!(matches!(&valid.faults[0].kind, FaultKind::Kill { kill, .. } if kill == &[3]));
     assert!(valid.faults[0].live.is_none());
     assert!(kill("leader:next").is_err());
+}
+
+#[test]
+fn with_init_all_patches_are_left_to_the_launcher() {
+    for setup in ["", ", setup: {commands: [node]}"] {
+        let chain = "init: [node init], patches: [{file: a.json, set: {a: 1}}]".to_owned() + setup;
+        let (nodes, ceremony) = render(&chain, "", "patches: [{file: b.toml, set: {b: 2}}]").unwrap();
+        let netsplit_chain_api::Start::Launched { patches, .. } = &nodes[3].start else { unreachable!() };
+        let paths: Vec<_> = patches.iter().map(|patch| patch.path.to_str().unwrap()).collect();
+        assert_eq!(paths, ["a.json", "b.toml"]);
+        assert!(ceremony.iter().flat_map(|ceremony| &ceremony.patches).all(Vec::is_empty));
+    }
 }

@@ -101,3 +101,14 @@ pub(super) fn installer(config: &KubernetesConfig, group: &GroupSpec) -> Contain
         ..Container::default()
     }
 }
+
+/// Builds the container of the [patcher](crate::patcher). It keeps running, because `init` runs again whenever
+/// the node has lost its data.
+pub(super) fn patcher(config: &KubernetesConfig, group: &GroupSpec) -> Container {
+    Container {
+        name: "patcher".to_owned(),
+        args: Some(vec![crate::patcher::COMMAND.to_owned(), SHIM_FOLDER.to_owned()]),
+        restart_policy: Some("Always".to_owned()),
+        ..installer(config, group)
+    }
+}

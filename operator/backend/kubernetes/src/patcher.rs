@@ -1,0 +1,22 @@
+//! The patcher, a container that parses and patches files for the launcher of its pod.
+//!
+//! It is separate from the agent, because a pod with `faults: off` has no agent, and because the parsers need
+//! neither the agent's token nor its capability.
+
+use std::{convert::Infallible, io, path::Path};
+
+use netsplit_node_shim::{frame, patcher};
+
+/// The hidden subcommand of `netsplit` that must call [`serve`].
+pub const COMMAND: &str = "__patcher";
+
+/// Answers launchers at a socket in this folder, one at a time. It returns only on an error.
+pub fn serve(folder: &Path) -> io::Result<Infallible> {
+    let listener = frame::listen(&folder.join(patcher::SOCKET))?;
+    loop {
+        let (launcher, _) = listener.accept()?;
+        if let Err(error) = patcher::answer(launcher, netsplit_patch::apply_encoded) {
+            tracing::warn!(%error, "cannot answer the node's launcher");
+        }
+    }
+}
