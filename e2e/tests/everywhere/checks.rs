@@ -1,14 +1,14 @@
 //! Custom checks on the built-in chain, in a single run in which some are met, some are missed, and some
 //! cannot be judged.
 
-use netsplit_e2e::exit;
+use netsplit_e2e::{Outcome, exit};
 
 use super::Place;
 
 /// An expectation, its expected outcome, and a text that its detail must contain.
 pub type Case<'a> = [&'a str; 3];
 
-const CASES: [Case<'static>; 12] = [
+const CASES: [Case<'static>; 13] = [
     ["log: {never: panicked}", "Passed", "no such line on 3 nodes"],
     // Each node logs this line when it starts, but only the start after the kill happens during the run.
     ["log: {never: node starts, of: [validator]}", "Passed", "2 nodes"],
@@ -33,6 +33,7 @@ const CASES: [Case<'static>; 12] = [
     ["query: {equal: \"rpc('GetBlock', height=2).block.id\"}", "Passed", "on 3 nodes"],
     ["query: {equal: \"rpc('GetStatus').name\", within: 1s}", "Failed", "validator-1 gives \"validator-1\""],
     ["query: {equal: \"rpc('GetStatus').nmae\", within: 1s}", "Invalid", "it gives nothing"],
+    ["script: {in: [full], run: $(NETSPLIT_PROGRAM) --version}", "Passed", "in full-0: netsplit-node"],
     ["durability: {}", "Passed", "each once on 3 nodes"],
 ];
 
@@ -40,7 +41,7 @@ const CASES: [Case<'static>; 12] = [
 /// additional cases.
 pub fn each_check_gets_its_result(place: &impl Place, load_script: &str, scripts: &[Case<'_>]) {
     let lab = place.lab();
-    let cases: Vec<&Case<'_>> = CASES.iter().chain(scripts).collect();
+    let cases: Vec<Case<'_>> = CASES.iter().chain(scripts).copied().collect();
     let expect: Vec<&str> = cases.iter().map(|[check, ..]| *check).collect();
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1
@@ -67,15 +68,15 @@ spec:
         expect.join("\n    - ")
     );
     let (code, outcome) = lab.experiment(&lab.write("checks.yaml", &text));
-    assert_eq!(
-        (code, outcome.verdict.expectations.len()),
-        (exit::FAILED, cases.len()),
-        "{}",
-        outcome.words()
-    );
+    assert_eq!(code, exit::FAILED, "{}", outcome.words());
+    assert_results(&outcome, &cases);
+    place.nothing_left();
+}
+
+pub fn assert_results(outcome: &Outcome, cases: &[Case<'_>]) {
+    assert_eq!(outcome.verdict.expectations.len(), cases.len(), "{}", outcome.words());
     for (result, [check, expected, words]) in outcome.verdict.expectations.iter().zip(cases) {
         let is_right = result.outcome == *expected && result.detail.contains(words);
         assert!(is_right, "{check}:\n{}", outcome.words());
     }
-    place.nothing_left();
 }

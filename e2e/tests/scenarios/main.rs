@@ -18,6 +18,7 @@ mod extended;
 mod files;
 mod fork;
 mod here;
+mod inside_nodes;
 mod leases;
 mod links;
 mod machine;

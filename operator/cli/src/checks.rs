@@ -53,6 +53,8 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
                     inspector.as_ref().ok()?.check(query.holds.as_ref().or(query.equal.as_ref())?).err()?;
                 FieldError { field: field.to_owned(), message }
             }
+            // The program may be one that only the node has, so it cannot be looked up here.
+            Expectation::Script(check) if check.inside.is_some() => return None,
             Expectation::Script(check) => script_error("script", &check.script, folder, place)?,
             _ => return None,
         };

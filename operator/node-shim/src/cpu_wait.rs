@@ -107,13 +107,15 @@ impl Meter {
         self.totals
     }
 
-    /// Measures all descendants of this process, and writes the totals into the folder. It does nothing if
-    /// the last sample is recent. Only the shim calls this.
-    pub fn publish(&mut self, folder: &Path, now: Instant) -> io::Result<()> {
+    /// Measures all descendants of this process except the families of `scripts`, and writes the totals into
+    /// the folder. It does nothing if the last sample is recent. Only the shim calls this.
+    pub fn publish(&mut self, folder: &Path, scripts: &[Pid], now: Instant) -> io::Result<()> {
         if self.last.as_ref().is_some_and(|(then, _)| now < *then + PUBLISH_EVERY) {
             return Ok(());
         }
-        let below = kernel::ProcessTable::read().families([Pid::this()]).into_iter().skip(1);
+        let table = kernel::ProcessTable::read();
+        let of_scripts = table.families(scripts.iter().copied());
+        let below = table.families([Pid::this()]).into_iter().skip(1).filter(|pid| !of_scripts.contains(pid));
         let resident_bytes: u64 = below.clone().filter_map(kernel::resident_bytes).sum();
         let CpuWait { measured_ms, waited_ms } = self.sample(below, now);
         processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))?;
@@ -220,7 +222,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(read(folder.path()).unwrap(), None);
         let totals = CpuWait { measured_ms: 900, waited_ms: 40 };
-        Meter { last: None, totals }.publish(folder.path(), Instant::now()).unwrap();
+        Meter { last: None, totals }.publish(folder.path(), &[], Instant::now()).unwrap();
         assert_eq!(read(folder.path()).unwrap(), Some(totals));
     }
 
@@ -234,7 +236,7 @@ mod tests {
         command.args(["-c", "echo; read line"]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-        Meter::default().publish(folder.path(), Instant::now()).unwrap();
+        Meter::default().publish(folder.path(), &[], Instant::now()).unwrap();
         child.wait().unwrap();
         assert!(read_memory(folder.path()).unwrap() > Some(0));
     }

@@ -184,7 +184,7 @@ impl Launch {
 
     /// Applies an upgrade. A new program also replaces the node's program in `init` and in the sidecars, so
     /// that the same version creates and reads the data.
-    fn upgrade(&mut self, upgrade: Upgrade) {
+    pub(crate) fn upgrade(&mut self, upgrade: Upgrade) {
         let usual = self.command.first().cloned();
         self.command = upgrade.command(&self.command);
         let others = self.init.iter_mut().chain(self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command));
@@ -234,7 +234,7 @@ impl Launch {
         Ok(())
     }
 
-    fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
+    pub(crate) fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
         let (program, arguments) = words.split_first().ok_or("a command has no program")?;
         let mut command = Command::new(find(program));
         // Many programs write below HOME, which must not be the user's own.
@@ -291,7 +291,7 @@ pub fn is_program(file: &Path) -> bool {
 
 /// Searches for a program in `PATH` and then in the root directory. An image with a single program may keep
 /// it there, outside of `PATH`.
-fn find(program: &str) -> PathBuf {
+pub(crate) fn find(program: &str) -> PathBuf {
     let search = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&search).chain(["/".into()]);
     let found = folders.map(|folder| folder.join(program)).find(|file| is_program(file));

@@ -18,6 +18,7 @@
 //! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `exits.rs` decides which exit is a crash.
+//! * `subreaper.rs` runs a user's script, inside a node or on the host.
 //! * `patches.rs` decides when a file is patched after `init`.
 //! * `cpu_wait.rs` measures how long a node has waited for a processor.
 
@@ -42,7 +43,9 @@ mod reaper;
 mod records;
 pub mod redirection;
 mod relays;
+pub mod script;
 mod shutdown_evidence;
+pub mod subreaper;
 mod tails;
 pub mod upgrade;
 mod watched_log;

@@ -8,11 +8,14 @@
 mod args;
 mod node;
 mod program;
+mod script_socket;
 mod socket;
 
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
-use netsplit_node_shim::{cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher};
+use netsplit_node_shim::{
+    cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher, subreaper,
+};
 use nix::{
     errno::Errno,
     poll::{PollFd, PollFlags},
@@ -23,7 +26,7 @@ use nix::{
     },
 };
 
-use self::{args::Args, node::Node, program::Program, socket::Socket};
+use self::{args::Args, node::Node, program::Program, script_socket::ScriptSocket, socket::Socket};
 
 /// The flag that runs this program as a node's launcher instead of as the shim. A launch file follows it.
 const LAUNCH: &str = "--launch";
@@ -31,6 +34,8 @@ const LAUNCH: &str = "--launch";
 const RUN: &str = "--run";
 /// Like [`LAUNCH`], for a node without a launch file. The node's command follows the flag.
 const COMMAND: &str = "--command";
+/// The flag that runs this program as the parent of a script. The subreaper's arguments follow it.
+const SCRIPT: &str = "--script";
 
 /// An error that ends the shim, with the exit code to use.
 #[derive(Debug)]
@@ -81,8 +86,12 @@ fn run() -> Result<u8, Failure> {
         [flag, file] if flag == LAUNCH || flag == RUN => {
             return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
         }
-        [flag, words @ ..] if flag == COMMAND => {
+        [flag, words @ ..] if flag == COMMAND || flag == SCRIPT => {
             let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+            if flag == SCRIPT {
+                let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run a script: {error}"));
+                return subreaper::run(&words).map(|()| 0).map_err(failed);
+            }
             return launch::run_command(&words).map_err(not_started);
         }
         _ => {}
@@ -99,6 +108,7 @@ fn run() -> Result<u8, Failure> {
     prctl::set_child_subreaper(true).map_err(Failure::system("become the reaper of the node's orphans"))?;
     let folder = socket.parent().unwrap_or(&socket).to_owned();
     let mut meter = Some(Meter::default());
+    let mut scripts = ScriptSocket::open(&folder)?;
     let mut socket = Socket::open(&socket)?;
     let mut node = Node::new(program, Instant::now());
     loop {
@@ -108,25 +118,34 @@ fn run() -> Result<u8, Failure> {
             if let Ok(signal @ (Signal::SIGTERM | Signal::SIGINT)) =
                 Signal::try_from(info.ssi_signo.cast_signed())
             {
+                scripts.stop();
                 node.terminate(signal);
             }
         }
         socket.serve(|request| node.handle(request, Instant::now()))?;
-        if let Some(code) = node.advance(Instant::now())? {
+        scripts.serve(&node.program);
+        if let Some(code) = node.advance(Instant::now(), &mut scripts.subreapers)? {
             return Ok(code);
         }
         // The agent's requests wake this loop every second. Without the measurement, the node can still run.
-        if let Some(Err(error)) = meter.as_mut().map(|meter| meter.publish(&folder, Instant::now())) {
+        if let Some(Err(error)) =
+            meter.as_mut().map(|meter| meter.publish(&folder, &scripts.subreapers, Instant::now()))
+        {
             say(format_args!("cannot report how long the node waits for a processor: {error}"));
             meter = None;
         }
-        wait(&signals, &socket, node.next_deadline())?;
+        wait(&signals, &socket, &scripts, node.next_deadline())?;
     }
 }
 
 /// Waits for a signal, a request or the deadline.
-fn wait(signals: &SignalFd, socket: &Socket, until: Option<Instant>) -> Result<(), Failure> {
+fn wait(
+    signals: &SignalFd,
+    socket: &Socket,
+    scripts: &ScriptSocket,
+    until: Option<Instant>,
+) -> Result<(), Failure> {
     let mut fds = vec![PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
-    fds.extend(socket.fds().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
+    fds.extend(socket.fds().chain([scripts.fd()]).map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
     poll_until(&mut fds, until).map(drop).map_err(Failure::system("wait"))
 }

@@ -67,18 +67,10 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    #[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
     pub fn new(name: &str, mut command: Command, port: Option<u16>) -> Result<Self, String> {
         let output = capture_output(&mut command)
             .map_err(|error| format!("cannot make a pipe for the output of `{name}`: {error}"))?;
-        let prepare = || -> io::Result<()> {
-            SigSet::empty().thread_set_mask()?;
-            Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)
-        };
-        // SAFETY: the closure runs in the forked child and only makes system calls: no allocation, no lock.
-        unsafe {
-            command.pre_exec(prepare);
-        }
+        tie_to_parent(&mut command);
         Ok(Self {
             name: name.to_owned(),
             command,
@@ -228,6 +220,19 @@ impl Member {
     }
 }
 
+/// Makes the command start without blocked signals, and be killed when this process exits.
+#[allow(unsafe_code, reason = "std offers no other way to unblock signals in the child")]
+pub(crate) fn tie_to_parent(command: &mut Command) {
+    let prepare = || -> io::Result<()> {
+        SigSet::empty().thread_set_mask()?;
+        Ok(prctl::set_pdeathsig(Signal::SIGKILL)?)
+    };
+    // SAFETY: the closure runs in the forked child and only makes system calls: no allocation, no lock.
+    unsafe {
+        command.pre_exec(prepare);
+    }
+}
+
 fn write_to_log(bytes: &[u8]) {
     let mut log = io::stdout();
     // A full disk must not end the node, and the log is the only place where the error could be reported.
@@ -236,7 +241,7 @@ fn write_to_log(bytes: &[u8]) {
 
 /// Sends both output streams into one pipe, which preserves their order. The command keeps the writing end,
 /// and reuses it for each start.
-fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
+pub(crate) fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
     let (reader, writer) = io::pipe()?;
     fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
     command.stdout(writer.try_clone()?).stderr(writer);

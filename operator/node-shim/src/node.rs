@@ -32,7 +32,7 @@ struct Suspension {
 
 #[derive(Debug)]
 pub(super) struct Node {
-    program: Program,
+    pub(super) program: Program,
     /// The running launcher, which exits with the status of the node.
     child: Option<Pid>,
     /// The latest launcher, even after it has exited.
@@ -196,7 +196,12 @@ impl Node {
     }
 
     /// Reaps processes and handles expired deadlines. Returns the exit code once the node has ended for good.
-    pub(super) fn advance(&mut self, now: Instant) -> Result<Option<u8>, Failure> {
+    /// The shim's `other_children` are reaped too, and are then removed from that list.
+    pub(super) fn advance(
+        &mut self,
+        now: Instant,
+        other_children: &mut Vec<Pid>,
+    ) -> Result<Option<u8>, Failure> {
         if self.first_request_by.is_some_and(|until| until <= now) {
             say("no request from the pod's agent: starting the node without it");
             self.first_request_by = None;
@@ -211,7 +216,7 @@ impl Node {
         if self.kill_at.take_if(|at| *at <= now).is_some() {
             self.signal(Signal::SIGKILL);
         }
-        let has_ended = self.reap();
+        let has_ended = self.reap(other_children);
         let is_wanted = self.terminated_by.is_none() && (self.needs_start || !has_ended);
         if self.child.is_none() && !is_wanted {
             return Ok(Some(self.exit_code()));
@@ -222,7 +227,7 @@ impl Node {
 
     /// Reaps every child that has exited, including the node's orphans. Returns whether the node was among
     /// them.
-    fn reap(&mut self) -> bool {
+    fn reap(&mut self, other_children: &mut Vec<Pid>) -> bool {
         let mut is_node = false;
         loop {
             let (pid, state) = match waitpid(None::<Pid>, Some(WaitPidFlag::WNOHANG)) {
@@ -231,6 +236,7 @@ impl Node {
                 Ok(WaitStatus::StillAlive) | Err(Errno::ECHILD) => return is_node,
                 Ok(_) | Err(_) => continue,
             };
+            other_children.retain(|other| *other != pid);
             if self.child.take_if(|child| *child == pid).is_some() {
                 is_node = true;
                 if let Err(error) = netsplit_node_shim::exits::account_for_launcher(&self.program.folder) {

@@ -7,13 +7,13 @@ use std::{
     fs, io,
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Stdio},
     time::Duration,
 };
 
 use netsplit_node_shim::{
     launch::{Launch, is_program},
-    processes,
+    processes, subreaper,
     upgrade::{self, Upgrade},
 };
 use nix::{
@@ -110,6 +110,19 @@ impl Program {
             command.envs(upgrade.environment.iter().cloned());
         }
         command.arg0(LAUNCHER_NAME).env(processes::FOLDER_VARIABLE, &self.folder);
+        Ok(command)
+    }
+
+    /// Builds the command that starts the parent of a script inside the node.
+    pub(super) fn subreaper(&self) -> Result<Command, Failure> {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0("netsplit-script").arg(super::SCRIPT).env(upgrade::VARIABLE, self.upgrade()?.encode());
+        match self.launch_file() {
+            Some(file) => command.arg(subreaper::WITH_LAUNCH_FILE).arg(file),
+            None => command.arg(subreaper::WITH_PROGRAM).arg(&self.name),
+        };
+        // The shim's own output is the node's log.
+        command.stdout(Stdio::null()).stderr(Stdio::null());
         Ok(command)
     }
 

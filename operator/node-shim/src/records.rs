@@ -1,5 +1,5 @@
-//! The encoding of launch files, upgrades and exits. Each record consists of a word, a space, a length, a
-//! line feed, and that many bytes.
+//! The encoding of launch files, upgrades, scripts and exits. Each record consists of a word, a space, a
+//! length, a line feed, and that many bytes.
 
 pub(crate) fn push(all: &mut Vec<u8>, word: &str, bytes: &[u8]) {
     all.extend_from_slice(format!("{word} {}\n", bytes.len()).as_bytes());

@@ -15,6 +15,7 @@ use std::{
 use netsplit_node_shim::{
     ProcessFault, Request, State, Status,
     launch::{Launch, Sidecar},
+    script::{self, Script},
 };
 use nix::{
     sys::{
@@ -345,4 +346,45 @@ fn orphans_of_a_node_are_reaped() {
         list.split_whitespace().count()
     };
     until("only the node is left", || (children() == 1).then_some(()));
+}
+
+/// Starts a script inside the node, and returns its connection and the process that it has left in the
+/// background.
+fn start_script(fixture: &Fixture) -> (UnixStream, Pid) {
+    let text = "setsid sleep 600 & echo of the script >&2; echo $! >background; wait";
+    let script = Script { words: ["sh", "-c", text].map(str::to_owned).to_vec(), environment: Vec::new() };
+    let mut connection = UnixStream::connect(fixture.folder.path().join(script::SOCKET)).unwrap();
+    connection.set_read_timeout(Some(LIMIT)).unwrap();
+    connection.write_all(&script.encode()).unwrap();
+    let file = fixture.folder.path().join("background");
+    let background = until("the script runs", || fs::read_to_string(&file).ok()?.trim().parse().ok());
+    (connection, Pid::from_raw(background))
+}
+
+#[test]
+fn a_script_outlives_a_kill_of_the_node_but_not_its_client() {
+    let fixture = Fixture::started(&graceful());
+    let (connection, background) = start_script(&fixture);
+    fixture.suspend(ProcessFault::Killed, LONG);
+    fixture.until("the node is down", |status| status.state != State::Running);
+    let restarted = fixture.send(Request::Free);
+    kill(background, None).unwrap();
+    drop(connection);
+    until("the script's child is gone", || kill(background, None).err());
+    assert_eq!(fixture.send(Request::Status), restarted);
+}
+
+#[test]
+fn a_script_has_no_exit_code_if_the_container_stops() {
+    let fixture = Fixture::started(&graceful());
+    let (mut connection, _) = start_script(&fixture);
+    fixture.signal(Signal::SIGTERM);
+    let mut events = Vec::new();
+    std::io::Read::read_to_end(&mut connection, &mut events).unwrap();
+    let events = String::from_utf8_lossy(&events);
+    assert!(
+        events.contains("of the script") && events.contains("stopped before it had finished"),
+        "{events}"
+    );
+    assert!(!fixture.ended().1.contains("of the script"));
 }

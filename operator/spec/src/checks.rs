@@ -179,6 +179,16 @@ pub struct ScriptCheck {
     /// When the program starts, measured like a fault's `at`. The default is the end of the run.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub at: Option<Duration>,
+    /// The nodes or groups inside which the program runs, once in each node's folder. By default, it runs
+    /// once, outside the nodes.
+    #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
+    #[field(name = "in", form = selectors())]
+    pub inside: Option<Vec<String>>,
+}
+
+impl ScriptCheck {
+    /// The variables that a script inside a node can use in its command, as `$(NAME)`.
+    pub const NODE_VARIABLES: [&str; 3] = ["NETSPLIT_NODE", "NETSPLIT_TESTNET", "NETSPLIT_PROGRAM"];
 }
 
 /// A check whose names are resolved. `of` is never empty.
@@ -240,4 +250,7 @@ pub struct ValidScript {
     pub within: Duration,
     #[serde(with = "units::serde_duration_option")]
     pub at: Option<Duration>,
+    /// The nodes inside which the script runs. If the list is empty, it runs once, outside the nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inside: Vec<NodeIndex>,
 }

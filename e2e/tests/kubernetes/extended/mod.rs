@@ -12,6 +12,7 @@ mod edits;
 mod evicted;
 mod experiments;
 mod images;
+mod inside_nodes;
 mod limits;
 mod mock_chain;
 mod neighbours;

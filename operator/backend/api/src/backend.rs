@@ -363,6 +363,18 @@ pub trait Backend: Send + Sync + fmt::Debug {
         sink: &dyn ScriptSink,
     ) -> Result<ScriptExit, BackendError>;
 
+    /// Works like [`Self::run_script`] inside a node, with the node's folder, network, user and environment.
+    /// The script starts at most once, and is killed when it has run for `within`.
+    async fn run_script_in(
+        &self,
+        _node: &str,
+        _script: &crate::Script,
+        _within: Duration,
+        _output: &crate::ScriptTail,
+    ) -> Result<ScriptExit, BackendError> {
+        Err(BackendError::Refused("this backend cannot run a script inside a node".to_owned()))
+    }
+
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError>;
 
     /// Shuts a node down if it is running (SIGTERM, then SIGKILL at the deadline), and starts it again with

@@ -11,6 +11,7 @@
 //! * [`Applier`] applies the parts of a desired state in the right order.
 //! * [`NodeSetting`] applies a fault's settings to a node over its admin socket.
 //! * [`rpc`] exchanges messages with a link agent or a sandbox.
+//! * [`subreaper`] runs a user's script over a connection to its parent process.
 //! * [`translate`] converts between node names and the addresses that link agents use.
 //!
 //! The order in which the parts of a desired state are applied is defined in `desired.rs`.
@@ -20,9 +21,11 @@ mod checks;
 mod desired;
 mod refusal;
 pub mod rpc;
+mod script_tail;
 mod serde_fault;
 mod settings;
 mod software;
+pub mod subreaper;
 pub mod translate;
 mod words;
 
@@ -40,8 +43,10 @@ pub use netsplit_node_shim::{
     exits::{Cause as ExitCause, Exit},
     launch::{Patch, Sidecar},
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
+    script::Script,
 };
 pub use refusal::Refusal;
+pub use script_tail::ScriptTail;
 pub use settings::NodeSetting;
 pub use software::{ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits};
 pub use words::first_few;

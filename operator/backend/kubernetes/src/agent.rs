@@ -5,6 +5,7 @@
 
 mod follow;
 mod links;
+mod scripts;
 mod settings;
 mod shim;
 mod startup;

@@ -366,6 +366,18 @@ impl Backend for KubernetesBackend {
         script::run(&self.pod_api(), &self.config(), script, sink).await
     }
 
+    async fn run_script_in(
+        &self,
+        node: &str,
+        script: &netsplit_backend::Script,
+        within: Duration,
+        output: &netsplit_backend::ScriptTail,
+    ) -> Result<ScriptExit, BackendError> {
+        let why = "this testnet has `faults: off`, so its pods have no agent that could start a script";
+        let links = self.links.as_ref().ok_or_else(|| BackendError::Refused(why.to_owned()))?;
+        links.run_script(node, script, within, output).await
+    }
+
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {
         match signal {
             NodeSignal::Kill => {

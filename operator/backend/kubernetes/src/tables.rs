@@ -10,6 +10,7 @@
 
 mod pairs;
 mod review;
+mod script;
 mod serve;
 mod testnet;
 pub(crate) mod wire;

@@ -58,7 +58,7 @@ type AppliedBase = (Arc<[LinkRequest]>, Arc<[LinkEntry]>);
 #[derive(Debug)]
 pub struct LocalBackend {
     pub(super) config: LocalConfig,
-    client: Arc<Client>,
+    pub(super) client: Arc<Client>,
     reader: AbortHandle,
     sandbox_pid: u32,
     rootless: bool,
@@ -444,6 +444,16 @@ impl Backend for LocalBackend {
         sink: &dyn ScriptSink,
     ) -> Result<ScriptExit, BackendError> {
         super::script::run(self, script, sink).await
+    }
+
+    async fn run_script_in(
+        &self,
+        node: &str,
+        script: &netsplit_backend::Script,
+        within: Duration,
+        output: &netsplit_backend::ScriptTail,
+    ) -> Result<ScriptExit, BackendError> {
+        super::script::run_inside(self, node, script, within, output).await
     }
 
     async fn signal(&self, node: &str, signal: NodeSignal) -> Result<(), BackendError> {

@@ -5,14 +5,20 @@ use std::os::{
     unix::process::ExitStatusExt as _,
 };
 
-use netsplit_backend::ExecExit;
+use netsplit_backend::{ExecExit, LAUNCH_FILE};
+use netsplit_node_shim::{
+    subreaper::{WITH_LAUNCH_FILE, WITH_PROGRAM},
+    upgrade,
+};
 use nix::{
     sys::signal::{Signal, killpg},
     unistd::Pid,
 };
 
 use super::{
+    SCRIPT_COMMAND,
     process::Node,
+    script::start_subreaper,
     spawn::{Group, confine},
     wire::Failure,
 };
@@ -45,6 +51,22 @@ pub(super) async fn exec(
         .map_err(|error| Failure::Failed(format!("cannot wait for {:?}: {error}", argv[0])))?;
     drop(group);
     Ok(ExecExit { code: status.code(), signal: status.signal() })
+}
+
+/// Starts the parent of a script inside the node. `fds` contains the socket that it serves.
+pub(super) fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), String> {
+    let socket = fds.pop().ok_or("a script needs a socket")?;
+    let startup = node.startup();
+    let [kind, value] =
+        if startup.has_launcher { [WITH_LAUNCH_FILE, LAUNCH_FILE] } else { [WITH_PROGRAM, &startup.program] };
+    let mut command =
+        node.command(&["/proc/self/exe", SCRIPT_COMMAND, "--", kind, value].map(str::to_owned))?;
+    command.env(upgrade::VARIABLE, startup.upgrade.of_command().encode());
+    let started = node.namespace.try_clone().and_then(|namespace| {
+        confine(&mut command, namespace, Group::Own);
+        start_subreaper(command, socket)
+    });
+    started.map(drop).map_err(|error| format!("cannot start the script's parent process: {error}"))
 }
 
 /// Kills what remains of a command's process group, also when the call is cancelled.

@@ -23,7 +23,7 @@
 //! * `suspensions.rs` suspends nodes, which means that it kills or pauses them.
 //! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
 //! * `follow.rs` follows the nodes' logs.
-//! * `script.rs` and `subreaper.rs` run a user's script.
+//! * `script.rs` runs a user's script.
 //! * `memory.rs` measures a node's memory.
 
 mod agents;
@@ -53,7 +53,6 @@ mod script;
 mod settings;
 mod software;
 mod spawn;
-mod subreaper;
 mod suspensions;
 mod topology;
 mod trials;
@@ -76,7 +75,6 @@ pub use orphan_killer::run_orphan_killer;
 pub use preflight::{Demand, preflight};
 pub use sandbox::run_sandbox;
 pub use software::digest;
-pub use subreaper::run_subreaper;
 pub use watchdog::run_watchdog;
 
 /// The hidden subcommand that must call [`run_sandbox`].
@@ -126,6 +124,11 @@ pub fn run_agent() -> Result<(), LocalError> {
     let Some(options) = options else { return Ok(()) };
     let options = frame::decode(&options.bytes).map_err(LocalError::Message)?;
     Ok(netsplit_links::agent::run(&control, options)?)
+}
+
+/// Runs the script that arrives on standard input, and then kills all its processes.
+pub fn run_subreaper(arguments: &[String]) -> Result<(), LocalError> {
+    netsplit_node_shim::subreaper::run(arguments).map_err(LocalError::system("run a script"))
 }
 
 /// Runs a node until it exits, and returns its exit code. If `command` is empty, the launch file in the

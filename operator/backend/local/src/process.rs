@@ -98,6 +98,10 @@ impl Node {
         self.current.lock().startup.upgrade = to;
     }
 
+    pub(super) fn startup(&self) -> Startup {
+        self.current.lock().startup.clone()
+    }
+
     pub(super) fn name(&self) -> &str {
         &self.spec.name
     }
@@ -136,7 +140,7 @@ impl Node {
             .open(&spec.log)
             .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
-        let startup = self.current.lock().startup.clone();
+        let startup = self.startup();
         let upgrade = startup.upgrade.of_command();
         let mut words =
             if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };

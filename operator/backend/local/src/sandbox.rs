@@ -196,6 +196,10 @@ impl Sandbox {
                     .map_err(|_| Failure::Invalid("a command needs three standard streams".to_owned()))?;
                 Response::Exited(super::exec::exec(&node, &argv, stdio, tty).await?)
             }
+            Request::Subreaper { node } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                super::exec::subreaper(&node, fds).map(|()| Response::Done).map_err(Failure::Failed)?
+            }
             Request::Signal { node, signal } => {
                 let node = self.nodes.lock().await.get(&node)?;
                 process::signal(&node, signal).map(|()| Response::Done)?

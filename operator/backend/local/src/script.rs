@@ -1,5 +1,7 @@
 //! Runs a user's script on this machine, in the host's network. The script reaches each node through loopback
 //! ports that stay open while it runs, so it does not need root and no fault affects it.
+//!
+//! A script inside a node is started by the sandbox instead, and uses the node's network.
 
 use std::{
     net::Ipv4Addr,
@@ -9,32 +11,37 @@ use std::{
 };
 
 use futures::{StreamExt as _, future::join_all};
-use netsplit_backend::{Backend as _, BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink};
+use netsplit_backend::{
+    Backend as _, BackendError, Reached, Script, ScriptExit, ScriptRequest, ScriptSink, subreaper,
+};
 use netsplit_node_shim::{
     cpu_wait::{CpuWait, Meter},
     kernel::ProcessTable,
 };
 use nix::unistd::Pid;
 use tokio::{
-    io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, BufReader, copy_bidirectional},
-    net::{TcpListener, TcpStream},
+    io::copy_bidirectional,
+    net::{TcpListener, TcpStream, UnixStream},
     process::Command,
-    time::{sleep, timeout},
+    sync::Semaphore,
+    time::sleep,
 };
 use tokio_stream::wrappers::TcpListenerStream;
 
-use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, subreaper::ReaperEvent};
+use super::{LocalBackend, SCRIPT_COMMAND, client::io_error, wire::Request};
 
 /// The maximum number of concurrent connections to one port. Further connections wait.
 const MAX_CONNECTIONS: usize = 256;
-/// The time that the subreaper has to kill all processes, and that their last output has to arrive.
-const END_LIMIT: Duration = Duration::from_secs(5);
 /// The pause after a failed accept, which keeps the loop from spinning when, for example, file descriptors
 /// run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// The interval between measurements of a script that overruns its deadline. It is short because the commands
 /// of a shell script may be short-lived.
 const SAMPLE_PAUSE: Duration = Duration::from_millis(250);
+
+/// Limits the concurrent requests for subreapers, so that a script in hundreds of nodes leaves the sandbox room
+/// for other calls.
+static STARTS: Semaphore = Semaphore::const_new(8);
 
 pub(super) async fn run(
     backend: &LocalBackend,
@@ -83,62 +90,60 @@ async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port
     TcpListenerStream::new(listener).for_each_concurrent(MAX_CONNECTIONS, serve).await;
 }
 
-/// Runs the script under the [subreaper](super::subreaper), which kills the script when the subreaper's
-/// standard input is closed.
 async fn run_script(
     script: &ScriptRequest,
     reached: &[Reached],
     sink: &dyn ScriptSink,
 ) -> Result<ScriptExit, BackendError> {
-    let (output, written) = std::io::pipe().map_err(io_error("make a pipe"))?;
+    let (ours, theirs) = socket_pair()?;
     let mut command = std::process::Command::new("/proc/self/exe");
-    command
-        .arg0("netsplit")
-        .args([SCRIPT_COMMAND, "--"])
-        .args(&script.words)
-        .envs(script.environment(reached));
+    command.arg0("netsplit").arg(SCRIPT_COMMAND);
     // The subreaper gets its own process group, so that Ctrl-C does not kill it before it has cleaned up.
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(written).process_group(0);
+    command.process_group(0);
     let folder =
         script.folder.as_deref().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(".".as_ref());
     command.current_dir(folder);
-    let mut subreaper = Command::from(command)
-        .spawn()
+    let pid = start_subreaper(command, theirs)
         .map_err(io_error(format!("start a script in {}", folder.display())))?;
-    let stdin_guard = subreaper.stdin.take();
-    let mut events = BufReader::new(subreaper.stdout.take().expect("it is a pipe")).lines();
-    let mut next = async || {
-        let line = events.next_line().await.map_err(io_error("read from the script's parent process"))?;
-        match line.and_then(|line| serde_json::from_str(&line).ok()) {
-            Some(ReaperEvent::Started) => Ok(None),
-            Some(ReaperEvent::Ended(code)) => Ok(Some(code)),
-            Some(ReaperEvent::NotStarted(why)) => Err(BackendError::Failed(why)),
-            None => Err(BackendError::Failed("the script's parent process was killed".to_owned())),
-        }
-    };
-    let output = tokio::net::unix::pipe::Receiver::from_owned_fd(OwnedFd::from(output))
-        .map_err(io_error("use a pipe"))?;
-    let mut copying = std::pin::pin!(futures::future::maybe_done(copy(output, sink)));
+    let encoded = Script { words: script.words.clone(), environment: script.environment(reached) }.encode();
+    subreaper::run_until(ours, &encoded, expire(script.deadline, pid, sink), sink).await
+}
 
-    next().await?;
-    sink.started();
-    let ended = tokio::select! {
-        biased;
-        ended = next() => Some(ended),
-        never = async { copying.as_mut().await; std::future::pending().await } => never,
-        expired = expire(script.deadline, subreaper.id(), sink) => expired.map(|()| None)?,
-    };
-    drop(stdin_guard);
-    let (gone, ()) = timeout(END_LIMIT, async { tokio::join!(subreaper.wait(), copying) })
-        .await
-        .map_err(|_| BackendError::Failed("a process of the script could not be killed".to_owned()))?;
-    gone.map_err(io_error("wait for the script's parent process"))?;
-    match ended {
-        Some(code) => code?
-            .map(ScriptExit::Code)
-            .ok_or_else(|| BackendError::Failed("the script started twice".to_owned())),
-        None => Ok(ScriptExit::Late),
+pub(super) async fn run_inside(
+    backend: &LocalBackend,
+    node: &str,
+    script: &Script,
+    within: Duration,
+    sink: &dyn ScriptSink,
+) -> Result<ScriptExit, BackendError> {
+    let (ours, theirs) = socket_pair()?;
+    {
+        let _turn = STARTS.acquire().await;
+        backend.client.call(Request::Subreaper { node: node.to_owned() }, vec![theirs]).await?;
     }
+    subreaper::run(ours, &script.encode(), within, sink).await
+}
+
+/// Starts a subreaper that serves this socket, and returns its process id. It exits when the socket's other end
+/// is closed, and reports its errors there.
+pub(super) fn start_subreaper(
+    command: std::process::Command,
+    socket: OwnedFd,
+) -> std::io::Result<Option<u32>> {
+    let mut child =
+        Command::from(command).stdin(socket).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+    let pid = child.id();
+    tokio::spawn(async move { child.wait().await });
+    Ok(pid)
+}
+
+/// Returns the client's and the subreaper's end of a new connection.
+fn socket_pair() -> Result<(UnixStream, OwnedFd), BackendError> {
+    let pair = std::os::unix::net::UnixStream::pair().and_then(|(ours, theirs)| {
+        ours.set_nonblocking(true)?;
+        Ok((UnixStream::from_std(ours)?, theirs.into()))
+    });
+    pair.map_err(io_error("make a socket for a script"))
 }
 
 /// Returns when the script has to be killed. If the script may overrun its deadline, this function measures
@@ -163,16 +168,5 @@ async fn expire(
             .map_err(|error| BackendError::Failed(format!("cannot read the script's threads: {error}")))?;
         sink.overruns(waited);
         sleep(SAMPLE_PAUSE).await;
-    }
-}
-
-async fn copy(mut output: impl AsyncRead + Unpin, sink: &dyn ScriptSink) {
-    let mut piece = vec![0; 16 << 10];
-    loop {
-        match output.read(&mut piece).await {
-            Ok(0) => return,
-            Ok(read) => sink.wrote(&piece[..read]),
-            Err(error) => return sink.wrote(format!("\n(the rest cannot be read: {error})\n").as_bytes()),
-        }
     }
 }

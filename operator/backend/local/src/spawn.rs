@@ -48,18 +48,6 @@ pub(super) fn confine(command: &mut Command, namespace: OwnedFd, group: Group) {
     }
 }
 
-/// Makes the command start in its own process group, and be killed when the thread that spawns it ends.
-#[allow(unsafe_code, reason = "std offers no other way to request the parent-death signal")]
-pub(super) fn tie_to_parent(command: &mut Command) {
-    use std::os::unix::process::CommandExt;
-
-    command.process_group(0);
-    // SAFETY: the closure runs in the forked child and makes one system call.
-    unsafe {
-        command.pre_exec(|| Ok(set_pdeathsig(Signal::SIGKILL)?));
-    }
-}
-
 #[allow(unsafe_code, reason = "an ioctl without a safe wrapper")]
 fn take_terminal() -> io::Result<()> {
     // SAFETY: TIOCSCTTY takes a number and touches no memory of ours.

@@ -108,6 +108,10 @@ pub(super) enum Request {
         argv: Vec<String>,
         tty: bool,
     },
+    /// Starts the parent of a script inside a node. The socket that it serves is attached to the request.
+    Subreaper {
+        node: String,
+    },
     Signal {
         node: String,
         signal: NodeSignal,

@@ -109,10 +109,12 @@ fn errors_in_checks(spec: &netsplit_spec::Experiment, session: &Session) -> Vec<
         session.chain.inspector(&session.plan, &netsplit_engine::network(&session.backend))
     });
     let error_in = |(index, expectation): (usize, &Expectation)| match expectation {
-        Expectation::Script(check) if check.script.image.is_none() => Some(format!(
-            "spec.expect[{index}].script: the script runs in a pod, so it needs an `image` that contains \
+        Expectation::Script(check) if check.inside.is_none() && check.script.image.is_none() => {
+            Some(format!(
+                "spec.expect[{index}].script: the script runs in a pod, so it needs an `image` that contains \
              its program"
-        )),
+            ))
+        }
         Expectation::Query(query) => {
             let expression = query.holds.as_ref().or(query.equal.as_ref())?;
             let check =

@@ -82,7 +82,9 @@ impl Check {
                 within,
                 of,
             }),
-            Kind::Script => ValidCheck::Script(ValidScript { script, folder: None, within, at: None }),
+            Kind::Script => {
+                ValidCheck::Script(ValidScript { script, folder: None, within, at: None, inside: Vec::new() })
+            }
             Kind::Durability => ValidCheck::Durability,
         }
     }

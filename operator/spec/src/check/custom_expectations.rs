@@ -38,7 +38,7 @@ impl Place<'_> {
             Expectation::Log(log) => return self.log(report, log),
             Expectation::Metric(metric) => self.metric(report, metric),
             Expectation::Query(query) => self.query(report, query),
-            Expectation::Script(script) => Some(self.script(report, script)),
+            Expectation::Script(script) => self.script(report, script),
             Expectation::Durability {} => self.durability(report),
             _ => None,
         };
@@ -187,15 +187,43 @@ impl Place<'_> {
         }))
     }
 
-    fn script(&self, report: &mut Report, check: &ScriptCheck) -> ValidCheck {
-        script(report, self.path, &check.script);
+    fn script(&self, report: &mut Report, check: &ScriptCheck) -> Option<ValidCheck> {
         bounded(report, &self.field("at"), check.at, (self.experiment.experiment.baseline(), LATEST_START));
-        ValidCheck::Script(ValidScript {
+        let inside = if let Some(selectors) = &check.inside {
+            self.script_in_nodes(report, &check.script, selectors)?
+        } else {
+            script(report, self.path, &check.script);
+            Vec::new()
+        };
+        Some(ValidCheck::Script(ValidScript {
             script: check.script.clone(),
             folder: self.experiment.experiment.folder.clone(),
             within: check.within.unwrap_or(SCRIPT_WITHIN),
             at: check.at,
-        })
+            inside,
+        }))
+    }
+
+    /// Checks a script that runs inside nodes, and returns these nodes.
+    fn script_in_nodes(
+        &self,
+        report: &mut Report,
+        written: &Script,
+        selectors: &[String],
+    ) -> Option<Vec<NodeIndex>> {
+        let unused = [("image", written.image.is_some()), ("user", written.user.is_some())];
+        for (name, _) in unused.into_iter().filter(|(_, is_given)| *is_given) {
+            report.problem(
+                &self.field(name),
+                format!("with `in`, the script has the node's {name}: remove it"),
+            );
+        }
+        // These variables look like a shell's syntax, but need no shell.
+        let replace = |run: String, name: &str| run.replace(&format!("$({name})"), name);
+        let run = ScriptCheck::NODE_VARIABLES.into_iter().fold(written.run.clone(), replace);
+        script(report, self.path, &Script { run, image: None, user: None });
+        let mut selection = NodeSelector::new(self.context?.table, &self.experiment.experiment.name);
+        fault::selected(report, &self.field("in"), selectors, &mut selection)
     }
 
     fn durability(&self, report: &mut Report) -> Option<ValidCheck> {

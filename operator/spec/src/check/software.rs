@@ -185,6 +185,16 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
                 _ => {}
             }
         }
+        for (n, expectation) in experiment.expect.iter().enumerate() {
+            let is_inside =
+                matches!(expectation, crate::Expectation::Script(check) if check.inside.is_some());
+            if is_inside && matches!(place, Place::Pods) && !testnet.faults {
+                report.problem(
+                    &format!("spec.expect[{n}].script.in"),
+                    "a script inside a node needs the pod's agent: remove `faults: off` from the testnet",
+                );
+            }
+        }
         problems.append(&mut report.take_problems());
     }
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }

@@ -35,6 +35,7 @@ fn errors_are_named() {
         ("", fault("at: 1s, upgrade: [a]"), "to: is missing"),
         ("", fault("at: 1s, kill: [a]"), "for: is missing"),
         ("", fault("for: 1s, kill: [a]"), "at: is missing"),
+        ("", "expect: [script: {run: x, in: [a], image: y}]".to_owned(), "has the node's image"),
         ("", fault("height: 0, for: 1s, kill: [a]"), "the first block has height 1"),
         ("", fault("at: 1s, upgrade: ['leader:next'], inTurn: 1s, to: {}"), "known before the run"),
         ("", fault("at: 1s, upgrade: [a], to: {}, every: 9s, repeat: 2"), "would do nothing"),

@@ -7,6 +7,7 @@ mod leases;
 mod memory;
 mod observe;
 mod refused;
+mod scripts;
 mod succession;
 mod upgrades;
 mod waiting;

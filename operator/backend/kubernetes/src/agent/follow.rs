@@ -20,7 +20,9 @@ use tonic::{
     transport::{Certificate, ClientTlsConfig, Endpoint},
 };
 
-use super::{AgentOptions, PodAgentError, links::Links, settings::PodSetting, shim::NodeShim};
+use super::{
+    AgentOptions, PodAgentError, links::Links, scripts::Scripts, settings::PodSetting, shim::NodeShim,
+};
 use crate::tables::wire;
 
 /// The initial pause between two rounds of connection attempts. It doubles up to `LAST_PAUSE`, and each pause
@@ -65,6 +67,7 @@ pub(super) struct Follower {
     shim: NodeShim,
     setting: PodSetting,
     limitations: Limitations,
+    scripts: Scripts,
     boot: u32,
     ready: watch::Sender<bool>,
     started: Instant,
@@ -117,6 +120,7 @@ impl Follower {
             shim,
             setting,
             limitations,
+            scripts: Scripts::new(options.shim.with_file_name(netsplit_node_shim::script::SOCKET)),
             boot: rand::random(),
             ready,
             started: Instant::now(),
@@ -204,7 +208,9 @@ impl Follower {
     }
 
     async fn follow(&mut self, address: SocketAddr) -> End {
-        match self.stream(address).await {
+        let ended = self.stream(address).await;
+        self.scripts.kill_all();
+        match ended {
             Ok(()) => End::Stream("the operator ended the stream".to_owned()),
             Err(end) => end,
         }
@@ -272,6 +278,10 @@ impl Follower {
                     reported = Instant::now();
                 }
                 () = self.setting.changed() => {
+                    self.report(&reports, None).await?;
+                    reported = Instant::now();
+                }
+                () = self.scripts.changed() => {
                     self.report(&reports, None).await?;
                     reported = Instant::now();
                 }
@@ -344,6 +354,7 @@ impl Follower {
         if refused.is_none() || self.links.is_none() {
             self.ready.send_replace(true);
         }
+        self.scripts.apply(&message.scripts);
         self.refused = refused.map(|reason| Refusal { version, reason });
         self.send(reports, None)
     }
@@ -374,6 +385,7 @@ impl Follower {
         message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
         message.resident_bytes = self.shim.resident_bytes().unwrap_or(0);
         message.setting = self.setting.seen().map(wire::setting::seen);
+        message.scripts = Some(self.scripts.report());
         message.refused.clone_from(&self.refused);
         match reports.try_send(message) {
             // A full queue drains when the operator reads again. If it never does, the stream ends.

@@ -9,6 +9,7 @@ mod compose;
 mod cuts;
 mod ends;
 mod evidence;
+mod scripts;
 mod settings;
 mod shaped;
 mod software;
@@ -34,6 +35,7 @@ use tokio::sync::watch;
 pub(super) use self::awaited::Awaited;
 use self::{
     compose::SentTable,
+    scripts::Scripts,
     settings::AppliedSettings,
     shaped::Shaped,
     software::Software,
@@ -131,6 +133,7 @@ struct Agent {
     /// How long the node has waited for a processor in total, as the shim last reported it.
     cpu_wait: Option<CpuWait>,
     resident_bytes: Option<u64>,
+    scripts: Scripts,
     /// The setting that the node reported last.
     setting: Option<SettingSeen>,
     /// The time of the agent's last report.
@@ -342,6 +345,7 @@ impl TestnetState {
             exits,
             cpu_wait: None,
             resident_bytes: None,
+            scripts: Scripts::default(),
             setting: None,
             reported_at: now,
             deadlines: known_report.map(|agent| agent.deadlines.clone()).unwrap_or_default(),
@@ -364,6 +368,7 @@ impl TestnetState {
     pub(super) fn leave(&mut self, node: &str, stream: u64) {
         if let Some(agent) = self.agent_on(node, stream) {
             agent.stream = None;
+            agent.scripts = Scripts::default();
             self.report_count.send_modify(|count| *count += 1);
         }
     }
@@ -377,6 +382,7 @@ impl TestnetState {
         let agent = self.nodes.get_mut(node).and_then(|node| node.agent.as_mut());
         let Some(agent) = agent.filter(|agent| agent.stream == Some(stream)) else { return };
         agent.refused = message.refused.as_ref().map(|refusal| refusal.reason.clone());
+        agent.scripts.record(message.scripts.as_ref());
         let shim = message.node;
         agent.processes.clone_from(&message.processes);
         if agent.exits != message.exits {

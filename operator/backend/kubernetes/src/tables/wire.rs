@@ -68,6 +68,7 @@ pub(crate) fn table(table: &Table, node: &str, peers: Vec<wire::Peer>) -> wire::
             .collect(),
         shaping: Some(shaped::shaping(&table.shaping)),
         hold: None,
+        scripts: std::collections::HashMap::new(),
         upgrade: String::new(),
         process_holds: std::collections::HashMap::new(),
         moment: table.moment.map(|moment| wire::Moment {
@@ -113,6 +114,7 @@ pub(crate) fn read_table(message: &wire::LinkTable) -> Result<Table, WireError> 
 pub(crate) fn report(report: &Report) -> wire::AgentReport {
     wire::AgentReport {
         hello: None,
+        scripts: None,
         applied: report.applied.map(version),
         refused: None,
         cuts: report

@@ -37,6 +37,7 @@ pub(super) struct SentTable {
     upgrade: String,
     processes: BTreeMap<String, ProcessFault>,
     awaits_image: bool,
+    scripts: Vec<u64>,
 }
 
 impl TestnetState {
@@ -97,6 +98,7 @@ impl TestnetState {
                 upgrade: self.software.upgrade_message(&name),
                 processes: self.software.suspensions_of(&name),
                 awaits_image: self.software.awaits_image(&name),
+                scripts: agent.scripts.ids(),
             };
             let has_node_fault = sent_table.suspension.is_some()
                 || sent_table.setting.is_some()
@@ -129,6 +131,7 @@ impl TestnetState {
                 upgrade: sent_table.upgrade.clone(),
                 process_holds: self.software.suspensions_message(&name, end, now),
                 setting: settings.message(&name, end, now),
+                scripts: agent.scripts.message(),
                 ..convert::table(&table, &name, peers.collect())
             };
             if let Some(agent) = self.nodes.get_mut(&name).and_then(|node| node.agent.as_mut()) {

@@ -1,0 +1,182 @@
+//! The subreaper is the parent of a user's script. Its standard input is a socket, on which it speaks the
+//! [protocol for scripts](crate::script). It adopts every process that the script leaves behind, even one in
+//! its own session, and kills them all when the script has exited or the client is gone.
+//!
+//! Inside a node, the subreaper is a sibling of the launcher. No signal of a fault reaches the script, and the
+//! launcher sees neither its output nor its exit.
+
+use std::{
+    io::{self, ErrorKind, PipeReader, Read as _, Write as _},
+    os::{
+        fd::AsFd as _,
+        unix::{
+            net::UnixStream,
+            process::{CommandExt as _, ExitStatusExt as _},
+        },
+    },
+    process::{Command, Stdio},
+};
+
+use nix::{
+    errno::Errno,
+    libc::SIGKILL,
+    poll::{PollFd, PollFlags},
+    sys::{
+        prctl,
+        signal::{SigSet, Signal, kill, killpg},
+        signalfd::{SfdFlags, SignalFd},
+        wait::wait,
+    },
+    unistd::Pid,
+};
+
+use crate::{
+    BY_SIGNAL, kernel,
+    launch::{self, Launch},
+    member, reaper,
+    script::{Event, MAX_EVENT_BYTES, Script},
+    upgrade::{self, Upgrade},
+};
+
+/// The first argument for a script inside a node that has a launch file. The file's path follows.
+pub const WITH_LAUNCH_FILE: &str = "launch-file";
+/// The first argument for a script inside any other node. The node's program follows.
+pub const WITH_PROGRAM: &str = "program";
+/// The maximum number of events that are relayed at a time. They empty the largest pipe.
+const MAX_RELAYED_EVENTS: usize = 16;
+
+/// Runs one script in the current folder. Without arguments, the script does not belong to a node. Otherwise,
+/// [`upgrade::VARIABLE`] contains the node's upgrade.
+pub fn run(arguments: &[String]) -> io::Result<()> {
+    let mut client = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let signals = SigSet::from_iter([Signal::SIGCHLD, Signal::SIGTERM]);
+    signals.thread_set_mask()?;
+    let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
+    prctl::set_child_subreaper(true)?;
+    let mut command = match command(Script::read(&client)?, arguments) {
+        Ok(command) => command,
+        Err(why) => return client.write_all(&Event::NotRun(why).encode()),
+    };
+    // The command keeps the pipe's writing end, so the pipe is ready only if there is output.
+    let output = member::capture_output(&mut command)?;
+    member::tie_to_parent(&mut command);
+    let earlier_kills = kernel::out_of_memory_kills().filter(|_| !arguments.is_empty());
+    let script = match command.stdin(Stdio::null()).process_group(0).spawn() {
+        Ok(child) => Pid::from_raw(child.id().cast_signed()),
+        Err(error) => {
+            let error = launch::not_started(&command.get_program().to_string_lossy(), &error);
+            return client.write_all(&Event::NotRun(error.message).encode());
+        }
+    };
+    let mut subreaper = Subreaper { client, signals, script, output, earlier_kills };
+    let reported = subreaper.supervise().and_then(|end| subreaper.send(&end));
+    kill_descendants(script)?;
+    reported?;
+    subreaper.relay_output()?;
+    subreaper.send(&Event::Finished)
+}
+
+fn command(mut script: Script, arguments: &[String]) -> Result<Command, String> {
+    const EMPTY: &str = "the script has no program";
+    let [kind, value] = arguments else {
+        let (program, arguments) = script.words.split_first().ok_or(EMPTY)?;
+        let mut command = Command::new(program);
+        command.args(arguments).envs(script.environment);
+        return Ok(command);
+    };
+    let has_launch_file = kind == WITH_LAUNCH_FILE;
+    let mut node = if has_launch_file {
+        Launch::read(value.as_ref())?
+    } else {
+        Launch { command: vec![value.clone()], ..Launch::default() }
+    };
+    node.upgrade(Upgrade::from_environment()?);
+    let program = launch::find(node.command.first().ok_or("the node has no program")?);
+    script.environment.push(("NETSPLIT_PROGRAM".to_owned(), program.to_string_lossy().into_owned()));
+    script.expand();
+    node.environment.extend(script.environment);
+    if has_launch_file {
+        return node.command_of(&script.words, &launch::current_folder()?);
+    }
+    let (program, arguments) = script.words.split_first().ok_or(EMPTY)?;
+    let mut command = Command::new(launch::find(program));
+    command.args(arguments).env_remove(upgrade::VARIABLE).envs(node.environment);
+    Ok(command)
+}
+
+struct Subreaper {
+    client: UnixStream,
+    signals: SignalFd,
+    script: Pid,
+    output: PipeReader,
+    /// [`kernel::out_of_memory_kills`] at the start, if the script shares the memory of a node.
+    earlier_kills: Option<u64>,
+}
+
+impl Subreaper {
+    fn send(&mut self, event: &Event) -> io::Result<()> {
+        self.client.write_all(&event.encode())
+    }
+
+    /// Relays the output until the script has exited or has to be killed, and returns the event for that.
+    fn supervise(&mut self) -> io::Result<Event> {
+        self.send(&Event::Started)?;
+        loop {
+            let fds = [self.client.as_fd(), self.signals.as_fd(), self.output.as_fd()];
+            let mut fds = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+            kernel::poll_until(&mut fds, None)?;
+            // The client sends nothing after the script, so this is the end of its stream.
+            let mut must_stop = fds[0].any().unwrap_or(true);
+            while let Some(signal) = self.signals.read_signal()? {
+                must_stop |= signal.ssi_signo == Signal::SIGTERM as u32;
+            }
+            if must_stop {
+                return Ok(Event::NotRun("the script was stopped before it had finished".to_owned()));
+            }
+            if let Some((_, status)) = reaper::reap()?.exits.into_iter().find(|(pid, _)| *pid == self.script)
+            {
+                let code = status.code().unwrap_or(BY_SIGNAL + status.signal().unwrap_or_default());
+                let has_new_kills = |earlier| kernel::out_of_memory_kills() > Some(earlier);
+                if code == BY_SIGNAL + SIGKILL && self.earlier_kills.is_some_and(has_new_kills) {
+                    return Ok(Event::NotRun("the script was killed for lack of memory".to_owned()));
+                }
+                return Ok(Event::Exited(code));
+            }
+            self.relay_output()?;
+        }
+    }
+
+    fn relay_output(&mut self) -> io::Result<()> {
+        let mut buffer = vec![0; MAX_EVENT_BYTES];
+        for _ in 0..MAX_RELAYED_EVENTS {
+            match self.output.read(&mut buffer) {
+                Ok(count) => self.send(&Event::Output(buffer[..count].to_vec()))?,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Kills all remaining processes of the script. A process that starts meanwhile is killed in the next round.
+fn kill_descendants(group: Pid) -> nix::Result<()> {
+    // Usually the group is empty.
+    killpg(group, Signal::SIGKILL).ok();
+    loop {
+        reaper::reap()?;
+        let descendants = kernel::family_of(Pid::this()).split_off(1);
+        if descendants.is_empty() {
+            return Ok(());
+        }
+        // Kill as many as possible, even if one belongs to another user.
+        let errors: Vec<Errno> =
+            descendants.iter().filter_map(|pid| kill(*pid, Signal::SIGKILL).err()).collect();
+        if let Some(errno) = errors.into_iter().find(|errno| *errno != Errno::ESRCH) {
+            return Err(errno);
+        }
+        if wait() == Err(Errno::ECHILD) {
+            return Ok(());
+        }
+    }
+}
