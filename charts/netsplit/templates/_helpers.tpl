@@ -126,15 +126,15 @@ namespace leaves its ClusterRoles behind, so another release counts only if its 
 - apiGroups: [""]
   resources: [services, configmaps]
   verbs: [list, watch, create, patch, delete]
-# delete: secrets of removed groups.
+# list: also reads the result of a Chain's `setup`. delete: secrets of removed groups.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [list, watch, create, patch, delete]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch, create, patch, delete]
-# create: the pods of scripts, and a dry run, which shows whether the namespace admits the agent.
-# delete: the pods of scripts, and pods that never ran and whose spec is outdated.
+# create: the pods of scripts and of `setup`, and a dry run, which shows whether the namespace admits the agent.
+# delete: the pods of scripts and of `setup`, and pods that never ran and whose spec is outdated.
 # patch: the image of a node's container, in an upgrade.
 - apiGroups: [""]
   resources: [pods]

@@ -47,6 +47,23 @@ spec:
     - ports: [{port: api}, {port: http}]
   egress: [{}]
 ---
+# The pods of a Chain's `setup`, which have no network access, as on one machine. The operator fetches their results.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ printf "%s-setup" (include "netsplit.fullname" .) | quote }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "netsplit.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/name: netsplit-setup}
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels: {{- include "netsplit.selector" . | nindent 14 }}
+      ports: [{port: 26605}]
+---
 # The scripts of checks and of `loadScript`, which have to reach DNS and the nodes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,6 +1,7 @@
 //! Scenarios on a real Kubernetes.
 //!
-//! `make test` runs the module `essentials`. `make test-all` adds `extended`, and `make soak` adds `soak`.
+//! `make test` runs the modules `essentials` and `setup`. `make test-all` adds `extended`, and `make soak` adds
+//! `soak`.
 
 mod essentials;
 #[path = "../everywhere/mod.rs"]
@@ -8,6 +9,7 @@ mod everywhere;
 mod extended;
 mod installed;
 mod namespaced;
+mod setup;
 mod soak;
 mod turns;
 

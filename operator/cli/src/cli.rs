@@ -258,6 +258,9 @@ pub enum Command {
         #[arg(long)]
         ask: bool,
     },
+    /// Lead a setup ceremony in its pod (started by Kubernetes)
+    #[command(name = netsplit_backend_kubernetes::setup::in_pod::COMMAND, hide = true)]
+    PodSetup { address: std::net::IpAddr, max_bytes: usize },
     /// Reassemble the files that a pod receives in parts (started by Kubernetes)
     #[command(name = netsplit_backend_kubernetes::parts::COMMAND, hide = true)]
     JoinFiles { from: PathBuf, to: PathBuf, prefix: Option<String> },

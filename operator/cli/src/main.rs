@@ -33,6 +33,7 @@ mod examples;
 mod folders;
 mod overrides;
 mod pod_agent;
+mod pod_setup;
 mod preflight;
 mod problem;
 mod report_folder;
@@ -122,6 +123,9 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         }
         Command::PodEcho { address, ask: false } => runtime()?.block_on(echo::serve(address))?,
         Command::PodEcho { address, ask: true } => runtime()?.block_on(echo::ask(address))?,
+        Command::PodSetup { address, max_bytes } => {
+            runtime()?.block_on(pod_setup::run(address, max_bytes))?
+        }
         Command::JoinFiles { from, to, prefix } => {
             netsplit_backend_kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;
         }
@@ -228,6 +232,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::Patcher { .. }
         | Command::PodAgent(_)
         | Command::PodEcho { .. }
+        | Command::PodSetup { .. }
         | Command::JoinFiles { .. }
         | Command::Supervisor { .. }
         | Command::Sandbox

@@ -44,6 +44,7 @@ mod records;
 pub mod redirection;
 mod relays;
 pub mod script;
+pub mod setup;
 mod shutdown_evidence;
 pub mod subreaper;
 mod tails;

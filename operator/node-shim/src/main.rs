@@ -86,6 +86,10 @@ fn run() -> Result<u8, Failure> {
         [flag, file] if flag == LAUNCH || flag == RUN => {
             return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
         }
+        [flag, socket] if flag == netsplit_node_shim::setup::FLAG => {
+            let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run `setup`: {error}"));
+            return netsplit_node_shim::setup::serve(socket.as_ref()).map(|()| 0).map_err(failed);
+        }
         [flag, words @ ..] if flag == COMMAND || flag == SCRIPT => {
             let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
             if flag == SCRIPT {

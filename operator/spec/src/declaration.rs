@@ -91,8 +91,7 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(ChainFile::in_any_form), or = BTreeMap::new())]
     pub files: BTreeMap<String, ChainFile>,
-    /// A ceremony that prepares the folders of all nodes, once for each testnet. It is not supported on
-    /// Kubernetes.
+    /// A ceremony that prepares the folders of all nodes, once for each testnet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Setup>,
     /// Commands that run in a node's folder before its first start, and again after a `join` fault.

@@ -18,8 +18,8 @@ pub struct Setup {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub folder: Option<String>,
-    /// If true, a group's `program` also replaces the chain's program in the ceremony. Commands outside the
-    /// nodes' folders use the program of the first validator.
+    /// If true, a group's `program` and `image` also apply to the ceremony. Commands outside the nodes'
+    /// folders use those of the first validator.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub use_group_program: bool,
@@ -62,6 +62,15 @@ pub struct SetupStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub run: Option<String>,
+    /// A template for the container image in which the command runs on Kubernetes. The default is the image
+    /// of the first validator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub image: Option<String>,
+    /// A template for advice that is shown if the command fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub hint: Option<String>,
     /// A template for the path of a file or folder to copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]

@@ -228,7 +228,7 @@ fn the_api_server_accepts_every_object_of_the_chart() {
         fs::write(&path, text).expect("a temporary file can be written");
         path
     };
-    for (values, count) in [("", 12), (EVERYTHING, 15)] {
+    for (values, count) in [("", 12), (EVERYTHING, 16)] {
         let mut template = helm(cluster, &["template", name, "--namespace", name], &[]);
         let made = checked_output(template.arg("--values").arg(file("values.yaml", values)));
         let mut apply = cluster.kubectl(&["apply", "--dry-run=server", "--validate=strict", "--filename"]);

@@ -1,7 +1,7 @@
 //! Applies rendered objects to the API server. It never changes an object that does not belong to the
 //! testnet.
 
-mod holder;
+pub(crate) mod holder;
 
 use std::{collections::BTreeSet, fmt::Debug};
 
@@ -25,7 +25,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use self::holder::{Holder, find, holder};
 pub use self::holder::{Names, names, recorded_rules};
 use super::{
-    config::{KubernetesConfig, MANAGER, TESTNET_LABEL},
+    config::{KubernetesConfig, MANAGER, SETUP_LABEL, TESTNET_LABEL},
     render::Objects,
     versions::{Version, Versions, version_of},
 };
@@ -127,7 +127,7 @@ fn is_settled(set: &StatefulSet) -> bool {
     Some(observed) >= set.metadata.generation && status.current_revision == status.update_revision
 }
 
-async fn put<K>(api: &Api<K>, owner: &OwnerReference, object: &K) -> Result<K, BackendError>
+pub(super) async fn put<K>(api: &Api<K>, owner: &OwnerReference, object: &K) -> Result<K, BackendError>
 where
     K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
 {
@@ -165,7 +165,7 @@ fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
     ))
 }
 
-/// Deletes this testnet's objects that are not in `kept`.
+/// Deletes this testnet's objects that are not in `kept`, except those of its ceremony, which are not rendered.
 async fn delete_others<K>(
     api: &Api<K>,
     owner: &OwnerReference,
@@ -175,7 +175,7 @@ where
     K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
 {
     let kept: BTreeSet<String> = kept.iter().map(kube::ResourceExt::name_any).collect();
-    let ours = format!("{TESTNET_LABEL}={}", owner.name);
+    let ours = format!("{TESTNET_LABEL}={},!{SETUP_LABEL}", owner.name);
     delete_ours(api, owner, &ours, &kept).await
 }
 

@@ -24,6 +24,8 @@ pub const GROUP_LABEL: &str = "netsplit.dev/group";
 /// The label with the revision of the chain's rules for an object's files or data. It is omitted for the
 /// first revision.
 pub(super) const RULES_LABEL: &str = "netsplit.dev/rules";
+/// The label of a ceremony's pod and Secrets. Its value is the testnet's name.
+pub(super) const SETUP_LABEL: &str = "netsplit.dev/setup-of";
 /// The audience of the agents' tokens.
 pub const TOKEN_AUDIENCE: &str = "netsplit.dev/tables";
 /// The port on which an agent reports whether its pod's node may start, and receives the leader's

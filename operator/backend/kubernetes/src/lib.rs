@@ -7,6 +7,7 @@
 //! * [`KubernetesBackend`] implements [`Backend`](netsplit_backend::Backend) with both.
 //! * [`agent`] is the link agent in the pods.
 //! * [`echo`] is what the pods of `netsplit doctor` run.
+//! * [`setup`] runs a chain's setup ceremony in a pod, and stores its result.
 //! * [`parts`] carries files that are too large for one object.
 //!
 //! # Where to change what
@@ -28,6 +29,7 @@ pub mod echo;
 pub mod parts;
 pub mod patcher;
 mod render;
+pub mod setup;
 pub mod tables;
 mod tls;
 mod versions;
@@ -43,7 +45,7 @@ pub use config::{
     TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
 };
 pub use dry_run::would_take;
-pub use render::{Objects, RenderError, render};
+pub use render::{Objects, RenderError, render, setup_pod};
 pub use tables::{AgentStatus, ApiReviewer, PodIdentity, ReviewError, TableHub, TokenReviewer};
 pub use tls::TablesTls;
 pub use versions::{PutBack, Version, Versions, is_untouched, put_back};

@@ -28,6 +28,8 @@ use k8s_openapi::{
 use kube::ResourceExt as _;
 use netsplit_backend::{NodeArtifacts, NodeFile};
 
+pub(crate) use self::files::MAX_OBJECT;
+pub use self::pod::setup_pod;
 use self::{
     files::PartNames,
     names::{check_names, key_of},

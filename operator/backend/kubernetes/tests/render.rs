@@ -12,7 +12,7 @@ use k8s_openapi::{
 use netsplit_backend::{NodeArtifacts, NodeFile};
 use netsplit_backend_kubernetes::{
     Addresses, GroupSpec, Images, KubernetesConfig, NodePorts, Objects, OwnImage, RenderError, TablesAddress,
-    render,
+    render, setup::Job, setup_pod,
 };
 use netsplit_links::Family;
 
@@ -332,4 +332,24 @@ fn large_files_come_in_parts_that_a_pod_joins_first() {
     };
     assert_eq!(first(0), ["join-shared", "join-own", "agent"]);
     assert_eq!(first(1), ["join-shared", "agent"]);
+}
+
+#[test]
+fn the_pod_of_a_ceremony_has_one_user_no_token_and_a_container_for_each_image() {
+    let job = Job { bytes: b"", images: &["node", "tool"], fingerprint: "f", max_result_bytes: 1 };
+    for (user, expected) in [(None, 65_532), (Some(0), 0)] {
+        let config = KubernetesConfig { own_image: Some(OwnImage { user, metrics_path: None }), ..config() };
+        let pod = json(&setup_pod(&config, "pod", &job, &["pod.job-0".to_owned()]));
+        assert_eq!(pod["metadata"]["labels"]["app.kubernetes.io/name"], "netsplit-setup");
+        assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
+        assert!(!pod["spec"]["volumes"].to_string().contains("serviceAccountToken"));
+        assert_eq!(pod["spec"]["imagePullSecrets"][0]["name"], "registry");
+        for (number, image) in ["netsplit:test", "node", "tool"].into_iter().enumerate() {
+            let container = &pod["spec"]["containers"][number];
+            assert_eq!(container["image"], image);
+            assert_eq!(container["securityContext"]["runAsUser"], expected);
+            assert_eq!(container["securityContext"]["runAsNonRoot"], expected > 0);
+            assert_eq!(container["volumeMounts"].to_string().contains("job"), number == 0);
+        }
+    }
 }

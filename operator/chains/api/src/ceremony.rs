@@ -1,12 +1,20 @@
 //! A rendered setup ceremony. It is plain data, so whatever runs it needs neither templates nor a shell.
 
+mod encoding;
+mod job;
+#[cfg(test)]
+mod tests;
+
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
+pub use self::job::{CeremonyError, CeremonyJob, CommandRunner};
 use crate::{ArtifactFile, FilePatch};
 
 /// A setup ceremony, whose steps run once per testnet and work on the folders of all nodes. The files that
 /// they leave in a node's folder replace the node's files.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ceremony {
     /// The folder of each node, relative to the ceremony's folder.
     pub folders: Vec<PathBuf>,
@@ -16,13 +24,9 @@ pub struct Ceremony {
 }
 
 /// One step. All of its paths are relative to the ceremony's folder, and lie inside it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CeremonyStep {
-    Run {
-        folder: PathBuf,
-        command: Vec<String>,
-        environment: Vec<(String, String)>,
-    },
+    Run(CeremonyCommand),
     /// Copies a file, or merges the files of a folder into another folder.
     Copy {
         from: PathBuf,
@@ -32,11 +36,39 @@ pub enum CeremonyStep {
     Patch(FilePatch),
 }
 
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CeremonyCommand {
+    /// The working directory, which is also the command's `HOME`.
+    pub folder: PathBuf,
+    /// The program and its arguments, which may contain keys.
+    pub words: Vec<String>,
+    pub environment: Vec<(String, String)>,
+    /// The beginning of the command's template. It identifies the command without revealing a derived key.
+    pub template: String,
+    /// The container image. Every command has one if the chain can run in pods.
+    pub image: Option<String>,
+    /// The advice to show if the command fails.
+    pub hint: Option<String>,
+}
+
 impl Ceremony {
+    /// Returns the distinct images of the commands, in the order of their first use.
+    pub fn images(&self) -> Vec<&str> {
+        let mut images = Vec::new();
+        for step in &self.steps {
+            if let CeremonyStep::Run(CeremonyCommand { image: Some(image), .. }) = step
+                && !images.contains(&image.as_str())
+            {
+                images.push(image.as_str());
+            }
+        }
+        images
+    }
+
     /// Returns the commands among the steps.
     pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
         self.steps.iter_mut().filter_map(|step| match step {
-            CeremonyStep::Run { command, .. } => Some(command),
+            CeremonyStep::Run(command) => Some(&mut command.words),
             _ => None,
         })
     }

@@ -189,7 +189,7 @@ pub enum Pods {
 }
 
 /// One file of a node.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ArtifactFile {
     /// The file's path, relative to the node's folder.
     pub path: PathBuf,

@@ -19,7 +19,7 @@ mod patch;
 
 use std::sync::Arc;
 
-pub use ceremony::{Ceremony, CeremonyStep};
+pub use ceremony::{Ceremony, CeremonyCommand, CeremonyError, CeremonyJob, CeremonyStep, CommandRunner};
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, HeightStream,
     Id, Io, MinedBlock, Network, NodeState, PeerState, StartAt,

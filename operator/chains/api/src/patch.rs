@@ -6,7 +6,7 @@ use netsplit_patch::{Edit, Format};
 
 use crate::{ArtifactFile, ArtifactsError};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FilePatch {
     /// Where the user wrote the patch. Error messages begin with this.
     pub place: String,

@@ -3,7 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use netsplit_chain_api::{
-    ArtifactFile, ArtifactsError, Ceremony, CeremonyStep, NodeHost,
+    ArtifactFile, ArtifactsError, Ceremony, CeremonyCommand, CeremonyStep, NodeHost,
     launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -16,6 +16,9 @@ use crate::{
     patches,
     variables::{Scope, Variables},
 };
+
+/// The number of characters of a command's template that a message quotes.
+const QUOTED_CHARACTERS: usize = 400;
 
 pub(crate) fn render(
     declared: &Declared,
@@ -101,20 +104,32 @@ impl Renderer<'_> {
             }
         }
         Ok(Some(match step {
-            SetupStep { run: Some(command), .. } => {
-                let mut command = templates.command(field, command, &scope)?;
-                self.use_group_program(field, &mut command[0], node)?;
+            SetupStep { run: Some(template), .. } => {
+                let mut words = templates.command(field, template, &scope)?;
+                self.use_group_program(field, &mut words[0], node)?;
                 let mut variables = Vec::new();
                 for (name, value) in &self.chain.env {
                     if node.is_some() || templates.is_common(&format!("env.{name}"), value, &scope)? {
                         variables.push((name, value));
                     }
                 }
-                let environment = environment(variables, templates, &scope)?;
-                CeremonyStep::Run { folder: folder.to_owned(), command, environment }
+                let optional = |key, template: Option<&str>| {
+                    let Some(template) = template else { return Ok(None) };
+                    let text = templates.text(&at(key), template, &scope);
+                    text.map(|text| Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
+                };
+                CeremonyStep::Run(CeremonyCommand {
+                    folder: folder.to_owned(),
+                    words,
+                    environment: environment(variables, templates, &scope)?,
+                    template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
+                    image: optional("image", step.image.as_deref())?.or_else(|| self.default_image(node)),
+                    hint: optional("hint", step.hint.as_deref())?,
+                })
             }
             SetupStep { copy: Some(from), to: Some(to), .. } => {
-                let (from, to) = (path("copy", from)?, path("to", to)?);
+                let from = path("copy", from)?;
+                let to = path("to", to)?;
                 // This lets a step copy one node's file to all nodes.
                 if from == to {
                     return Ok(None);
@@ -134,6 +149,13 @@ impl Renderer<'_> {
             }
             _ => return Err(templates.error_at(field, "needs one of `run`, `copy`, `write` and `patch`")),
         }))
+    }
+
+    /// Returns the first validator's image, or that of the node if the Chain has opted in.
+    fn default_image(&self, node: Option<&PlannedNode>) -> Option<String> {
+        let first = self.plan.validators().chain(&self.plan.nodes).next();
+        let owner = node.filter(|_| self.setup.use_group_program).or(first)?;
+        owner.software.image.as_ref().or(self.chain.image.as_ref()).cloned()
     }
 
     /// Replaces the chain's program by that of the node's group, if the Chain has opted in.

@@ -48,12 +48,6 @@ impl Launch for Declared {
     fn pods(&self) -> Result<Pods, String> {
         let chain = &self.0.declaration;
         let name = &chain.name;
-        if chain.setup.is_some() {
-            return Err(format!(
-                "spec.chain: the Chain `{name}` has a `setup`, which runs on one machine only: \
-                 provide its result as `files`"
-            ));
-        }
         let missing_image = || {
             format!(
                 "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"

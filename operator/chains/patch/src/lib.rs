@@ -13,12 +13,16 @@ mod yaml;
 
 use std::{fmt, str::FromStr};
 
+use serde::{Deserialize, Serialize};
+
 use self::tree::Tree;
 
 /// The deepest nesting of a file, a value or a path. It bounds every recursion.
 const MAX_DEPTH: usize = 64;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, borsh::BorshSerialize, borsh::BorshDeserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, borsh::BorshSerialize, borsh::BorshDeserialize,
+)]
 pub enum Format {
     Json,
     Toml,
@@ -26,7 +30,9 @@ pub enum Format {
 }
 
 /// One change of a file. New values are JSON text, whatever the file's format is.
-#[derive(Clone, Debug, PartialEq, Eq, borsh::BorshSerialize, borsh::BorshDeserialize)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, Serialize, Deserialize, borsh::BorshSerialize, borsh::BorshDeserialize,
+)]
 pub enum Edit {
     /// Replaces a value that must exist.
     Set(KeyPath, String),
@@ -38,7 +44,9 @@ pub enum Edit {
 
 /// The keys and list indices that lead to a value, written as `a.0.b`. A backslash escapes the next
 /// character.
-#[derive(Clone, Debug, PartialEq, Eq, borsh::BorshSerialize, borsh::BorshDeserialize)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, Serialize, Deserialize, borsh::BorshSerialize, borsh::BorshDeserialize,
+)]
 pub struct KeyPath(Vec<String>);
 
 impl FromStr for KeyPath {

@@ -76,14 +76,14 @@ pub async fn wait_for_first_final(
         let next = tokio::time::timeout_at(deadline.at, launched.states.try_next()).await;
         let Ok(next) = next else {
             spinner.finish_and_clear();
-            let why = if problem.is_empty() { problem } else { format!("{problem}\n") };
+            let diagnosis = launched.handle.diagnosis().await;
+            let why = if diagnosis.contains(&problem) { String::new() } else { format!("{problem}\n") };
             // The spec is only needed for a hint, so an error is ignored.
             let testnet = launched.handle.current_spec().await.ok();
             bail!(
-                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{}",
+                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{diagnosis}",
                 (deadline.at - began).as_secs(),
                 testnet.as_ref().map(narrow_links).unwrap_or_default(),
-                launched.handle.diagnosis().await
             );
         };
         let Some(state) = next? else {
@@ -132,6 +132,9 @@ fn early_exit(node: &Node) -> Option<String> {
 }
 
 fn progress(state: &State) -> String {
+    if state.nodes.is_empty() {
+        return format!("{}: no node has started yet", state.name);
+    }
     let running = state.nodes.iter().filter(|node| node.state == "running").count();
     let with_block = state.nodes.iter().filter(|node| node.final_height > state.resumed_height).count();
     let total = state.nodes.len();

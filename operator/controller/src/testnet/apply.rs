@@ -18,11 +18,7 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    APPLY_AGAIN, Error,
-    build::{Built, build},
-    facts::Facts,
-    failed_builds::FIRST_BACKOFF,
-    load, status,
+    APPLY_AGAIN, Error, build::Built, build_whole, facts::Facts, failed_builds::FIRST_BACKOFF, load, status,
     validate::Valid,
 };
 use crate::{
@@ -109,10 +105,10 @@ async fn put(context: &Context, valid: &Valid, followed: &Followed, built: &Buil
 
 /// Builds and applies the objects of a running testnet. If the build fails, its nodes and session continue.
 async fn put_again(context: &Context, valid: &Valid, followed: &Followed) -> Result<Action, Error> {
-    match build(valid, context) {
+    match Box::pin(build_whole(context, valid)).await? {
         Ok(built) => Box::pin(put(context, valid, followed, &built)).await,
-        Err(problem) => {
-            followed.facts.send_modify(|facts| facts.unapplied = Some(problem));
+        Err(refusal) => {
+            followed.facts.send_modify(|facts| facts.unapplied = Some(refusal.text()));
             Ok(Action::requeue(FIRST_BACKOFF))
         }
     }

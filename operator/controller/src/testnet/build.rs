@@ -6,7 +6,7 @@ use netsplit_backend::NodeArtifacts;
 use netsplit_backend_kubernetes::{
     Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render,
 };
-use netsplit_chain_api::{AdminPlace, Chain, NodeHost, Pods};
+use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost, Pods};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};
@@ -22,7 +22,28 @@ pub struct Built {
     pub nodes: Vec<NodeArtifacts>,
     /// The Kubernetes objects that are rendered from `config` and `nodes`, without the Secrets' data.
     pub objects: Objects,
-    _budget: FileBudget,
+    /// The chain's ceremony, if it has one. Until it is [complete](Self::complete), nothing may be applied.
+    pub ceremony: Option<(CeremonyJob, Vec<netsplit_chain_api::NodeArtifacts>)>,
+    pub budget: FileBudget,
+}
+
+impl Built {
+    /// Replaces the files of each node by its part of the ceremony's result.
+    pub fn complete(&mut self, result: Vec<Vec<ArtifactFile>>) -> Result<(), String> {
+        let nodes = self.ceremony.take().into_iter().flat_map(|(_, nodes)| nodes);
+        let with_files = |(node, files)| for_backend(netsplit_chain_api::NodeArtifacts { files, ..node });
+        self.nodes = nodes.zip(result).map(with_files).collect();
+        self.objects = without_secret_data(&self.config, &self.nodes)?;
+        Ok(())
+    }
+}
+
+fn without_secret_data(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Result<Objects, String> {
+    let mut objects = render(config, nodes).map_err(|error| error.to_string())?;
+    for secret in &mut objects.secrets {
+        secret.data = None;
+    }
+    Ok(objects)
 }
 
 fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
@@ -106,10 +127,9 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     let hosts: Vec<NodeHost> = config.node_names().map(host).collect();
     let artifacts = chain.build(&plan, &hosts).map_err(|error| error.to_string())?;
     budget.admit(&artifacts)?;
+    let ceremony = chain.ceremony(&plan, &hosts).map_err(|error| error.to_string())?;
+    let ceremony = ceremony.map(|ceremony| (CeremonyJob::new(ceremony, &artifacts), artifacts.clone()));
     let nodes: Vec<NodeArtifacts> = artifacts.into_iter().map(for_backend).collect();
-    let mut objects = render(&config, &nodes).map_err(|error| error.to_string())?;
-    for secret in &mut objects.secrets {
-        secret.data = None;
-    }
-    Ok(Built { plan, chain, config, nodes, objects, _budget: budget })
+    let objects = without_secret_data(&config, &nodes)?;
+    Ok(Built { plan, chain, config, nodes, objects, ceremony, budget })
 }

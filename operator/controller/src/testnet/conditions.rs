@@ -16,7 +16,7 @@ const LINKS_SUPPORTED: &str = "LinksSupported";
 const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
 /// The reasons for not being ready that the cluster may resolve by itself, for example by adding a machine or
 /// provisioning a volume. All other reasons need a user's intervention.
-const TRANSIENT_REASONS: [&str; 6] =
+pub const TRANSIENT_REASONS: [&str; 6] =
     ["NodesNotReady", "Unschedulable", "VolumePending", "PodMissing", "PodsUnknown", "MachineLost"];
 /// The maximum number of nodes that a message names.
 const NAMED: usize = 5;

@@ -44,7 +44,8 @@ impl FileBudget {
         self.admit_bytes(nodes.iter().flat_map(|node| &node.files).map(|file| file.bytes.len()).sum())
     }
 
-    fn admit_bytes(&mut self, bytes: usize) -> Result<(), String> {
+    /// Admits files of this total size.
+    pub fn admit_bytes(&mut self, bytes: usize) -> Result<(), String> {
         if bytes > self.max_bytes {
             return Err(format!(
                 "the files of all nodes together need {} MiB of memory, but the operator has room for {} MiB: \

@@ -5,6 +5,8 @@
 //! to be *followed*. For as long as it is followed, [`status`] reports its state, including the
 //! [`conditions`].
 //!
+//! If the chain has a ceremony, nothing is applied until [`setup`] has stored its result.
+//!
 //! After a [`refusal`] of the newest spec, the spec that was accepted before goes through the same steps.
 
 mod apply;
@@ -22,6 +24,7 @@ mod nodes;
 mod owned;
 mod refusal;
 mod rules;
+mod setup;
 mod status;
 mod validate;
 
@@ -37,7 +40,7 @@ use kube::{
     runtime::{Controller, controller::Action, reflector::Store},
 };
 use netsplit_backend::BackendError;
-use netsplit_backend_kubernetes::{Names, delete_earlier, names};
+use netsplit_backend_kubernetes::{Names, Trouble, delete_earlier, names};
 use netsplit_spec::crd::{Experiment, Testnet};
 
 pub use self::{facts::Facts, failed_builds::FailedBuilds};
@@ -138,9 +141,9 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
     if let Some(followed) = apply::current(context, valid) {
         return apply::maintain(context, valid, &followed).await.map(Attempt::Applied);
     }
-    let built = match valid.check_size().and_then(|()| build::build(valid, context)) {
+    let built = match Box::pin(build_whole(context, valid)).await? {
         Ok(built) => built,
-        Err(problem) => return Ok(Attempt::Refused(not_built(valid, problem))),
+        Err(refusal) => return Ok(Attempt::Refused(refusal)),
     };
     // The names are checked before the nodes are followed, because the nodes of an earlier testnet have the
     // same names.
@@ -161,6 +164,27 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
         return Ok(Attempt::Refused(refusal));
     }
     apply::apply(context, valid, &built).await.map(Attempt::Applied)
+}
+
+/// Builds a testnet's objects, with the result of its ceremony if it has one.
+async fn build_whole(context: &Context, valid: &Valid) -> Result<Result<build::Built, Refusal>, Error> {
+    let build = || {
+        valid
+            .check_size()
+            .and_then(|()| build::build(valid, context))
+            .map_err(|problem| not_built(valid, problem))
+    };
+    if valid.spec.declaration.as_ref().is_none_or(|chain| chain.setup.is_none()) {
+        return Ok(build());
+    }
+    match setup::complete(context, valid, build).await {
+        Ok(built) => Ok(Ok(built)),
+        Err(setup::Incomplete::Refused(refusal)) => Ok(Err(refusal)),
+        Err(setup::Incomplete::Api(BackendError::Refused(why) | BackendError::Invalid(why))) => {
+            Ok(Err(Refusal::blocked(Trouble { reason: "NotApplied", message: why }, CHECK_TAKEN)))
+        }
+        Err(setup::Incomplete::Api(error)) => Err(error.into()),
+    }
 }
 
 /// Returns the refusal of a spec that cannot be built.

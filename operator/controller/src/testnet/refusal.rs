@@ -4,8 +4,10 @@
 use std::time::Duration;
 
 use kube::{Api, Resource as _, ResourceExt as _, runtime::events::EventType};
+use netsplit_backend_kubernetes::Trouble;
 use netsplit_spec::crd::{Condition, Progress, Testnet, TestnetStatus, set_condition, set_progress};
 
+use super::conditions::TRANSIENT_REASONS;
 use crate::{
     context::{Context, Written, condition, known_status, write_status},
     fleet::Guarded,
@@ -18,24 +20,34 @@ pub struct Refusal {
     pub reason: &'static str,
     /// The problems, each as a sentence.
     problems: Vec<String>,
-    /// Whether the refusal is temporary: the spec is valid, and will be applied without a user's
-    /// intervention.
+    /// Whether the refusal is temporary: the spec is valid, and will be applied as it is.
     is_temporary: bool,
+    /// Whether a user has to act.
+    is_stalled: bool,
     /// The delay before the next attempt. If it is `None`, the next attempt is made when the object changes.
     pub again: Option<Duration>,
 }
 
 impl Refusal {
     pub fn invalid(problems: Vec<String>) -> Self {
-        Self { reason: "Invalid", problems, is_temporary: false, again: None }
+        Self { reason: "Invalid", problems, is_temporary: false, is_stalled: true, again: None }
     }
 
     pub fn taken(why: String, again: Duration) -> Self {
-        Self { reason: "NameTaken", problems: vec![why], is_temporary: false, again: Some(again) }
+        Self::failed("NameTaken", why, again)
+    }
+
+    pub fn failed(reason: &'static str, why: String, again: Duration) -> Self {
+        Self { reason, again: Some(again), ..Self::invalid(vec![why]) }
+    }
+
+    /// Describes an obstacle in the cluster, which a user may have to remove.
+    pub fn blocked(Trouble { reason, message }: Trouble, again: Duration) -> Self {
+        Self { is_stalled: !TRANSIENT_REASONS.contains(&reason), ..Self::temporary(reason, message, again) }
     }
 
     pub fn temporary(reason: &'static str, why: String, again: Duration) -> Self {
-        Self { reason, problems: vec![why], is_temporary: true, again: Some(again) }
+        Self { reason, problems: vec![why], is_temporary: true, is_stalled: false, again: Some(again) }
     }
 
     /// Returns all problems, one per line.
@@ -44,7 +56,7 @@ impl Refusal {
     }
 
     pub fn progress(&self) -> Progress {
-        if self.is_temporary { Progress::Reconciling } else { Progress::Stalled }
+        if self.is_stalled { Progress::Stalled } else { Progress::Reconciling }
     }
 }
 
@@ -66,7 +78,7 @@ pub async fn write(context: &Context, object: &Guarded<Testnet>, refusal: &Refus
     let api = Api::<Testnet>::namespaced(context.client.clone(), &object.namespace().unwrap_or_default());
     let uid = object.uid().unwrap_or_default();
     if write_status(&api, &object.name_any(), &uid, &status).await? == Written::Yes {
-        let type_ = if refusal.is_temporary { EventType::Normal } else { EventType::Warning };
+        let type_ = if refusal.is_stalled { EventType::Warning } else { EventType::Normal };
         context.publish_event(&object.object_ref(&()), type_, refusal.reason, refusal.text()).await;
     }
     Ok(())

@@ -186,6 +186,9 @@ fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep>
         }
         (true, None) => "needs a destination: write for example `to: config/genesis.json`",
         (false, Some(_)) => "only `copy` and `write` have a `to`: remove it",
+        _ if step.run.is_none() && (step.image.is_some() || step.hint.is_some()) => {
+            "only `run` has an `image` or a `hint`: remove it"
+        }
         _ => return Some(step),
     };
     report.problem(path, why);

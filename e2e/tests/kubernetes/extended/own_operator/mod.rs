@@ -8,6 +8,7 @@ mod memory;
 mod observe;
 mod refused;
 mod scripts;
+mod setup;
 mod succession;
 mod upgrades;
 mod waiting;

@@ -31,7 +31,7 @@ const CLAIM: &str = "data-";
 
 /// The owner of an object whose name the testnet needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Holder {
+pub(crate) enum Holder {
     /// The object belongs to this testnet. The value is the object's UID.
     Ours(String),
     /// The object belongs to an earlier testnet with this name, so Kubernetes will delete it.
@@ -57,7 +57,7 @@ pub enum Names {
 ///
 /// An object without an owner also counts as the testnet's if it has all our labels and was applied by us. In
 /// that case, its Testnet was deleted with `--cascade=orphan`, or the owner reference was removed.
-pub(super) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
+pub(crate) fn holder(meta: &ObjectMeta, testnet: &OwnerReference) -> Holder {
     let owners = || meta.owner_references.iter().flatten();
     let group = |one: &OwnerReference| one.api_version.split('/').next().map(str::to_owned);
     let is_of_that_name = |one: &OwnerReference| {

@@ -51,7 +51,7 @@ impl Trouble {
     }
 
     /// Describes a pod or volume claim that the API server would refuse. `why` is the server's message.
-    pub(super) fn refused(pod: &str, why: &str) -> Self {
+    pub(crate) fn refused(pod: &str, why: &str) -> Self {
         let reason = if why.contains("exceeded quota") { "QuotaExceeded" } else { "PodRefused" };
         let what = if is_of_a_claim(why) { "gets no volume" } else { "is refused" };
         Self::new(reason, pod, format_args!("{what} ({why})"), after_refusal(why))
@@ -64,7 +64,7 @@ impl Trouble {
     }
 
     /// Returns the problem of an existing pod, or `None` if the pod only needs more time.
-    pub(super) fn of(pod: &Pod) -> Option<Self> {
+    pub(crate) fn of(pod: &Pod) -> Option<Self> {
         Self::of_containers(pod).or_else(|| unscheduled(pod))
     }
 

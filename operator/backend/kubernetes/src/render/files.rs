@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The API server's size limit for a ConfigMap or Secret, minus room for names and the certificate.
-const MAX_OBJECT: usize = 1_000_000;
+pub(crate) const MAX_OBJECT: usize = 1_000_000;
 /// The maximum total size of the shared files, and of one group's files. Each pod mounts both, which uses its
 /// machine's memory.
 const MAX_IN_PARTS: usize = 32 * MAX_OBJECT;

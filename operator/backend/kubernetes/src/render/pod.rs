@@ -3,6 +3,7 @@
 
 mod joining;
 mod own_image;
+mod setup;
 
 use std::collections::BTreeMap;
 
@@ -22,6 +23,7 @@ use k8s_openapi::{
 };
 
 use self::joining::Joining;
+pub use self::setup::setup_pod;
 use super::{
     GroupFiles,
     files::{CA_KEY, PartNames},

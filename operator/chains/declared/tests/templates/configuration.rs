@@ -88,6 +88,7 @@ fn what_would_have_no_effect_is_refused() {
         ("patches: [{file: a.json}]", "", "changes nothing"),
         ("patches: [{file: a.json, set: {a: null}}]", "", "expected a value"),
         ("patches: [{file: a.json, set: {a: '{{ node.absent }}'}}]", "", "undefined value"),
+        ("setup: {commands: [{copy: a, to: b, image: c}]}", "", "only `run` has an `image`"),
         ("setup: {commands: [{copy: a}]}", "", "needs a destination"),
         ("setup: {commands: [{run: a, copy: b, to: c}]}", "", "exactly one of"),
         ("setup: {commands: [{copy: a, to: a/b}]}", "", "inside the folder that is copied"),
@@ -111,8 +112,8 @@ fn a_ceremony_runs_the_program_of_a_group_only_if_the_chain_opts_in() {
         );
         let steps = render(&chain, "", "program: newer").unwrap().1.unwrap().steps;
         let steps = steps.iter().map(|step| {
-            let CeremonyStep::Run { folder, command, environment } = step else { panic!("{step:?}") };
-            format!("{}: {}, {} variables", folder.display(), command[0], environment.len())
+            let CeremonyStep::Run(run) = step else { panic!("{step:?}") };
+            format!("{}: {}, {} variables", run.folder.display(), run.words[0], run.environment.len())
         });
         assert_eq!(steps.collect::<Vec<_>>(), [": node, 1 variables", "a-0: node, 2 variables", of_b]);
     }
@@ -149,5 +150,16 @@ fn with_init_all_patches_are_left_to_the_launcher() {
         let paths: Vec<_> = patches.iter().map(|patch| patch.path.to_str().unwrap()).collect();
         assert_eq!(paths, ["a.json", "b.toml"]);
         assert!(ceremony.iter().flat_map(|ceremony| &ceremony.patches).all(Vec::is_empty));
+    }
+}
+
+#[test]
+fn a_command_runs_in_its_own_image_or_in_that_of_a_validator() {
+    for (opts_in, images) in [(false, &["usual", "tool-t"][..]), (true, &["usual", "newer", "tool-t"])] {
+        let chain = format!(
+            "image: usual, setup: {{useGroupProgram: {opts_in}, \
+             commands: [node, {{each: node}}, {{run: tool, image: 'tool-{{{{ testnet }}}}'}}]}}"
+        );
+        assert_eq!(render(&chain, "", "image: newer").unwrap().1.unwrap().images(), images);
     }
 }

@@ -58,6 +58,9 @@ const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::
 /// How long to retry while the API server does not respond.
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
+/// How long the operator may take to accept or refuse a change.
+const ACCEPTED_WITHIN: Duration = Duration::from_mins(2);
+
 /// The testnets of one namespace of a cluster.
 pub struct Kubernetes(Cluster);
 
@@ -151,6 +154,7 @@ impl Target for Kubernetes {
         }
         interrupt.unless_signalled(operator::ensure(&self.0)).await??;
         if there.is_some() {
+            interrupt.unless_signalled(ensure_replaceable(&self.0, &name)).await??;
             interrupt.unless_signalled(self.take_down(&name, false)).await??;
         }
         let object = crd::Testnet::of(testnet).map_err(|error| {
@@ -309,6 +313,18 @@ async fn state_of(
     }
 }
 
+/// Fails if the testnet only lacks the result of its `setup`. Its nodes still have their data, and the result
+/// can be restored.
+async fn ensure_replaceable(cluster: &Cluster, name: &str) -> Result<()> {
+    let object = cluster.testnets().get_opt(name).await;
+    let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
+    let conditions = object.and_then(|object| object.status).unwrap_or_default().conditions;
+    match conditions.iter().find(|condition| condition.reason == "SetupLost") {
+        Some(lost) => bail!("testnet `{name}` exists, but {}", lost.message),
+        None => Ok(()),
+    }
+}
+
 fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
     let wanted = wanted.clone().inheriting(running);
     let both = running.declaration.as_ref().zip(wanted.declaration.as_ref());
@@ -342,6 +358,18 @@ impl Applied {
             running: OnceLock::new(),
             recorder: Mutex::default(),
         })
+    }
+
+    /// Reads the object, and fails if the operator refuses its newest spec.
+    async fn unless_refused(&self) -> Result<crd::Testnet> {
+        let found = self.cluster.testnets().get(&self.name).await;
+        let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
+        if let Some(why) = object.refusal() {
+            let why =
+                format!("the operator refuses the change, and the testnet keeps running unchanged: {why}");
+            return Err(Usage(why).into());
+        }
+        Ok(object)
     }
 
     fn spec(&self) -> Result<&Testnet> {
@@ -390,20 +418,28 @@ impl Handle for Applied {
         object_size::check(wanted)
             .map_err(|why| Usage(format!("testnet `{}` cannot be changed: {why}", self.name)))?;
         // The API server rejects changes to immutable fields, with the messages from the schema.
-        self.cluster.change(wanted).await
+        self.cluster.change(wanted).await?;
+        if wanted.declaration.is_none() {
+            return Ok(());
+        }
+        // Only the operator can tell whether a change fits a Chain's parameters and the result of its `setup`.
+        let deadline = Instant::now() + ACCEPTED_WITHIN;
+        loop {
+            let object = self.unless_refused().await?;
+            if object.status.and_then(|status| status.observed_generation) == object.metadata.generation {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                bail!("no operator has accepted the change: {}", operator::state(&self.cluster).await);
+            }
+            tokio::time::sleep(LOOK_EVERY.0).await;
+        }
     }
 
     async fn scale(&self, wanted: &Testnet) -> Result<()> {
         self.cluster.change(&Testnet { rules: self.named_rules, ..wanted.clone() }).await?;
         loop {
-            let found = self.cluster.testnets().get(&self.name).await;
-            let object = found.map_err(|error| self.cluster.explain(error, "cannot read the testnet"))?;
-            if let Some(why) = object.refusal() {
-                return Err(Usage(format!(
-                    "the operator refuses the change, and the testnet keeps running unchanged: {why}"
-                ))
-                .into());
-            }
+            let object = self.unless_refused().await?;
             let is_ready = |condition: &crd::Condition| {
                 condition.type_ == "Ready"
                     && condition.status == crd::ConditionStatus::True

@@ -36,26 +36,13 @@ impl<'a> Joining<'a> {
     /// Replaces the volume with an empty one for the joined files, and adds a volume for the parts. The
     /// volume keeps its name and its keys, so the node mounts it in the same way.
     pub fn replace_volume(&self, volumes: &mut Vec<Volume>) {
-        let source = |name: &String| VolumeProjection {
-            secret: Some(SecretProjection { name: name.clone(), ..SecretProjection::default() }),
-            ..VolumeProjection::default()
-        };
-        let sources = Some(self.secrets.iter().map(source).collect());
         volumes.retain(|volume| volume.name != self.volume);
         volumes.push(Volume {
             name: self.volume.to_owned(),
             empty_dir: Some(EmptyDirVolumeSource::default()),
             ..Volume::default()
         });
-        volumes.push(Volume {
-            name: self.parts_volume(),
-            projected: Some(ProjectedVolumeSource {
-                default_mode: Some(0o440),
-                sources,
-                ..ProjectedVolumeSource::default()
-            }),
-            ..Volume::default()
-        });
+        volumes.push(volume_of_secrets(self.parts_volume(), self.secrets));
     }
 
     pub fn container(&self, config: &KubernetesConfig, group: &GroupSpec) -> Container {
@@ -79,5 +66,22 @@ impl<'a> Joining<'a> {
             security_context: Some(restricted()),
             ..Container::default()
         }
+    }
+}
+
+/// Returns a volume with the entries of all these Secrets.
+pub(super) fn volume_of_secrets(name: String, secrets: &[String]) -> Volume {
+    let source = |name: &String| VolumeProjection {
+        secret: Some(SecretProjection { name: name.clone(), ..SecretProjection::default() }),
+        ..VolumeProjection::default()
+    };
+    Volume {
+        name,
+        projected: Some(ProjectedVolumeSource {
+            default_mode: Some(0o440),
+            sources: Some(secrets.iter().map(source).collect()),
+            ..ProjectedVolumeSource::default()
+        }),
+        ..Volume::default()
     }
 }

@@ -17,11 +17,11 @@ use crate::config::{
     GroupSpec, INSTALL_COMMAND, KubernetesConfig, NODE_FOLDER, OwnImage, SHIM_FOLDER, SHIM_PROGRAM,
 };
 
-const TMP_VOLUME: &str = "tmp";
+pub(super) const TMP_VOLUME: &str = "tmp";
 /// The mount path of the launch file. It is outside the node's folder, which belongs entirely to the node.
 const LAUNCH_PATH: &str = "/netsplit-launch";
 
-fn mount(volume: &str, path: &str) -> VolumeMount {
+pub(super) fn mount(volume: &str, path: &str) -> VolumeMount {
     VolumeMount { name: volume.to_owned(), mount_path: path.to_owned(), ..VolumeMount::default() }
 }
 
@@ -74,7 +74,7 @@ fn launcher_command(config: &KubernetesConfig) -> Vec<String> {
     if config.faults { shim_command(&launcher) } else { vec![launcher] }
 }
 
-fn empty(name: &str) -> Volume {
+pub(super) fn empty(name: &str) -> Volume {
     Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Volume::default() }
 }
 

@@ -1,0 +1,203 @@
+//! Runs a ceremony in a folder and collects its result, in the same way on one machine and in a pod.
+
+use std::{
+    fs,
+    io::{self, ErrorKind, Write as _},
+    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use serde::{Deserialize, Serialize};
+
+use super::{Ceremony, CeremonyCommand, CeremonyStep};
+use crate::{ArtifactFile, ArtifactsError, NodeArtifacts};
+
+const COMMAND_LIMIT: Duration = Duration::from_mins(5);
+/// The maximum size of one node's part of the result.
+const MAX_NODE_BYTES: usize = 64 << 20;
+/// The bytes that each file counts in addition to its path and contents, so that empty files are limited too.
+const FILE_OVERHEAD: usize = 128;
+
+/// A ceremony together with the files from which it starts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CeremonyJob {
+    pub ceremony: Ceremony,
+    /// The name and the files of each node.
+    pub(super) nodes: Vec<(String, Vec<ArtifactFile>)>,
+}
+
+/// Starts the commands of a ceremony.
+#[async_trait]
+pub trait CommandRunner: Send {
+    /// Returns the text by which an error message names a command.
+    fn describe(&self, command: &CeremonyCommand) -> String;
+
+    /// Runs a command in this absolute folder. The error says how the command ended.
+    async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()>;
+}
+
+/// The reason why a ceremony has no result. It never quotes a file.
+#[derive(Debug, thiserror::Error)]
+pub enum CeremonyError {
+    #[error("{command} of `setup` has failed: {why}")]
+    Command { command: String, why: String },
+    #[error("`setup` cannot {what}")]
+    Io { what: String, source: io::Error },
+    #[error(transparent)]
+    Patch(#[from] ArtifactsError),
+    #[error("`setup` has left nothing in {} for {node}: see `setup.folder`", folder.display())]
+    Empty { node: String, folder: PathBuf },
+    #[error(
+        "`setup` has left more than {} MiB for {whom}: keep the files that a node does not need outside its folder",
+        limit >> 20
+    )]
+    TooLarge { whom: String, limit: usize },
+    #[error("the data of `setup` cannot be encoded or decoded")]
+    Encoding(#[from] postcard::Error),
+}
+
+fn cannot(what: String) -> impl FnOnce(io::Error) -> CeremonyError {
+    move |source| CeremonyError::Io { what, source }
+}
+
+impl CeremonyJob {
+    pub fn new(ceremony: Ceremony, nodes: &[NodeArtifacts]) -> Self {
+        Self { ceremony, nodes: nodes.iter().map(|node| (node.node.clone(), node.files.clone())).collect() }
+    }
+
+    /// Runs all steps in the folder `root`, which it empties first.
+    pub async fn run(&self, root: &Path, runner: &mut dyn CommandRunner) -> Result<(), CeremonyError> {
+        self.lay_out(root).map_err(cannot(format!("prepare {}", root.display())))?;
+        for step in &self.ceremony.steps {
+            match step {
+                CeremonyStep::Run(command) => run_command(command, root, runner).await?,
+                CeremonyStep::Copy { from, to } => copy(&root.join(from), &root.join(to))
+                    .map_err(cannot(format!("copy {} to {}", from.display(), to.display())))?,
+                CeremonyStep::Write(file) => {
+                    write(root, file).map_err(cannot(format!("write {}", file.path.display())))?;
+                }
+                CeremonyStep::Patch(patch) => {
+                    let file = root.join(&patch.path);
+                    let contents = fs::read(&file).map_err(|error| patch.error(error))?;
+                    fs::write(&file, patch.apply(&contents)?).map_err(|error| patch.error(error))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn lay_out(&self, root: &Path) -> io::Result<()> {
+        if root.exists() {
+            fs::remove_dir_all(root)?;
+        }
+        for ((_, files), folder) in self.nodes.iter().zip(&self.ceremony.folders) {
+            let folder = root.join(folder);
+            fs::create_dir_all(&folder)?;
+            files.iter().try_for_each(|file| write(&folder, file))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the patched files of each node, from the folder in which the ceremony has run. `max_bytes`
+    /// limits those of all nodes together.
+    pub fn result(&self, root: &Path, max_bytes: usize) -> Result<Vec<Vec<ArtifactFile>>, CeremonyError> {
+        let Ceremony { folders, patches, .. } = &self.ceremony;
+        let too_large =
+            || CeremonyError::TooLarge { whom: "all nodes together".to_owned(), limit: max_bytes };
+        let mut room = max_bytes;
+        let mut result = Vec::new();
+        for (((node, _), folder), patches) in self.nodes.iter().zip(folders).zip(patches) {
+            let folder = root.join(folder);
+            let mut files = Vec::new();
+            let read = collect(&folder, Path::new(""), &mut files, &mut room.min(MAX_NODE_BYTES));
+            read.map_err(|error| match error.kind() {
+                ErrorKind::FileTooLarge if room < MAX_NODE_BYTES => too_large(),
+                ErrorKind::FileTooLarge => {
+                    CeremonyError::TooLarge { whom: node.clone(), limit: MAX_NODE_BYTES }
+                }
+                _ => cannot(format!("give {} to {node}", folder.display()))(error),
+            })?;
+            if files.is_empty() {
+                return Err(CeremonyError::Empty { node: node.clone(), folder });
+            }
+            for patch in patches {
+                patch.apply_among(&mut files)?;
+            }
+            let bytes = files.iter().map(|file| counted_size(&file.path, file.bytes.len())).sum();
+            room = room.checked_sub(bytes).ok_or_else(too_large)?;
+            result.push(files);
+        }
+        Ok(result)
+    }
+}
+
+async fn run_command(
+    command: &CeremonyCommand,
+    root: &Path,
+    runner: &mut dyn CommandRunner,
+) -> Result<(), CeremonyError> {
+    let why =
+        match tokio::time::timeout(COMMAND_LIMIT, runner.run(command, &root.join(&command.folder))).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => format!("it did not end within {COMMAND_LIMIT:?}"),
+        };
+    let hint = command.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+    Err(CeremonyError::Command { command: runner.describe(command), why: why + &hint })
+}
+
+/// Writes a file below `folder`. A file that already exists keeps its permissions.
+fn write(folder: &Path, file: &ArtifactFile) -> io::Result<()> {
+    let path = folder.join(&file.path);
+    fs::create_dir_all(path.parent().unwrap_or(folder))?;
+    fs::File::options()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(file.mode)
+        .open(path)?
+        .write_all(&file.bytes)
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    if !fs::symlink_metadata(from)?.is_dir() {
+        fs::create_dir_all(to.parent().unwrap_or(to))?;
+        return fs::copy(from, to).map(drop);
+    }
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let name = entry?.file_name();
+        copy(&from.join(&name), &to.join(&name))?;
+    }
+    Ok(())
+}
+
+fn counted_size(path: &Path, bytes: usize) -> usize {
+    bytes.saturating_add(path.as_os_str().len() + FILE_OVERHEAD)
+}
+
+/// Reads all files below a folder. Fails with [`ErrorKind::FileTooLarge`] before they exceed `room`.
+fn collect(root: &Path, below: &Path, files: &mut Vec<ArtifactFile>, room: &mut usize) -> io::Result<()> {
+    let mut entries = fs::read_dir(root.join(below))?.collect::<Result<Vec<_>, _>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        let path = below.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            collect(root, &path, files, room)?;
+            continue;
+        }
+        let found = fs::metadata(entry.path())?;
+        if !found.is_file() {
+            return Err(io::Error::other(format!("{} is neither a file nor a folder", path.display())));
+        }
+        *room = room.checked_sub(counted_size(&path, found.len() as usize)).ok_or(ErrorKind::FileTooLarge)?;
+        files.push(ArtifactFile {
+            path,
+            bytes: fs::read(entry.path())?.into(),
+            mode: found.permissions().mode() & 0o777,
+        });
+    }
+    Ok(())
+}

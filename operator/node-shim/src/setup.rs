@@ -1,0 +1,97 @@
+//! Runs the commands of a setup ceremony in a user's image, for the container that leads the ceremony.
+//!
+//! That container connects once. Each of its requests gets one line in reply, which is empty if the command has
+//! succeeded. The commands' output goes only to this container's log.
+
+use std::{
+    ffi::OsStr,
+    io::{self, Write as _},
+    os::unix::{ffi::OsStrExt as _, net::UnixStream},
+    path::Path,
+    process::Stdio,
+    thread,
+};
+
+use crate::{
+    frame,
+    launch::{Launch, not_started},
+};
+
+/// The flag that makes the shim's program call [`serve`]. The path of the socket follows it.
+pub const FLAG: &str = "--setup";
+/// The kinds of the two messages of a request.
+const FOLDER: u8 = b'f';
+const COMMAND: u8 = b'c';
+/// The maximum size of a message, which is more than Linux allows for a command and its environment.
+const MAX_BYTES: usize = 8 << 20;
+
+/// Encodes the request to run a command in an absolute folder.
+pub fn request(folder: &Path, words: &[String], environment: &[(String, String)]) -> Vec<u8> {
+    let launch = Launch { command: words.to_vec(), environment: environment.to_vec(), ..Launch::default() };
+    [frame::encode(FOLDER, folder.as_os_str().as_bytes()), frame::encode(COMMAND, &launch.encode())].concat()
+}
+
+/// Serves one connection, and returns when it closes, even if a command is still running.
+pub fn serve(socket: &Path) -> io::Result<()> {
+    serve_connection(&frame::listen(socket)?.accept()?.0)
+}
+
+fn serve_connection(stream: &UnixStream) -> io::Result<()> {
+    loop {
+        let folder = match read(stream, FOLDER) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+            folder => folder?,
+        };
+        let launch = Launch::decode(&read(stream, COMMAND)?).ok_or(io::ErrorKind::InvalidData)?;
+        let mut replies = stream.try_clone()?;
+        thread::Builder::new().spawn(move || {
+            let why = run(&launch, Path::new(OsStr::from_bytes(&folder))).err().unwrap_or_default();
+            if let Err(error) = replies.write_all((why.replace('\n', " ") + "\n").as_bytes()) {
+                eprintln!("netsplit: cannot report the end of a command: {error}");
+            }
+        })?;
+    }
+}
+
+fn read(stream: &UnixStream, expected: u8) -> io::Result<Vec<u8>> {
+    let (kind, body) = frame::read(stream, MAX_BYTES)?;
+    if kind == expected { Ok(body) } else { Err(io::ErrorKind::InvalidData.into()) }
+}
+
+fn run(launch: &Launch, folder: &Path) -> Result<(), String> {
+    let status = launch.command_of(&launch.command, folder)?.stdin(Stdio::null()).status();
+    let status = status.map_err(|error| not_started(&launch.command[0], &error).message)?;
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(code) => Err(format!("exit code {code}")),
+        None => Err(status.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader};
+
+    use super::*;
+
+    #[test]
+    fn each_command_gets_a_reply_and_one_that_hangs_does_not_keep_the_server() {
+        let folder = tempfile::tempdir().unwrap();
+        let (client, server) = UnixStream::pair().unwrap();
+        let server = thread::spawn(move || serve_connection(&server));
+        let send = |program: &str, script: &str| {
+            let words = [program, "-c", script].map(str::to_owned);
+            (&client).write_all(&request(folder.path(), &words, &[("CODE".into(), "7".into())])).unwrap();
+        };
+        let mut replies = BufReader::new(&client).lines().map(Result::unwrap);
+        send("sh", "test . -ef $HOME");
+        assert_eq!(replies.next().unwrap(), "");
+        send("sh", "exit $CODE");
+        assert_eq!(replies.next().unwrap(), "exit code 7");
+        send("no-such-program", "");
+        assert!(replies.next().unwrap().starts_with("cannot start `no-such-program`"));
+        send("sh", "exec >&- 2>&-; while test -d $HOME; do sleep 0.1; done");
+        client.shutdown(std::net::Shutdown::Write).unwrap();
+        server.join().unwrap().unwrap();
+    }
+}
