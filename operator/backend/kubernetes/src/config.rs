@@ -161,6 +161,8 @@ pub struct GroupSpec {
     pub count: u32,
     /// Whether the nodes vote. A drain must leave a quorum of the voting nodes.
     pub validates: bool,
+    /// The weight of each node's vote, or `None` for one vote.
+    pub stake: Option<u32>,
     /// The resource requests and limits of each node.
     pub resources: ResourceRequirements,
     /// The configured pod template. The settings that a node needs override it.

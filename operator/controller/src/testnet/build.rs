@@ -52,6 +52,8 @@ fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
         name: group.name.clone(),
         count: group.count,
         validates: matches!(group.role, Role::Validator | Role::Miner),
+        // On the built-in chain, stakes change while the testnet runs.
+        stake: group.stake.filter(|_| testnet.declaration.is_some()),
         pod: pods.template(),
         resources: pods.resources.unwrap_or_default(),
         storage_class: pods.storage_class_name,

@@ -19,12 +19,11 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
         operator: "In".to_owned(),
         values: Some(voters.iter().map(|group| group.name.clone()).collect()),
     };
+    let stakes = voters.iter().flat_map(|group| vec![group.stake.map_or(1, u64::from); group.count as usize]);
     PodDisruptionBudget {
         metadata: meta(config, config.testnet.clone(), None),
         spec: Some(PodDisruptionBudgetSpec {
-            max_unavailable: Some(IntOrString::Int(max_unavailable_validators(
-                voters.iter().map(|group| group.count).sum(),
-            ))),
+            max_unavailable: Some(IntOrString::Int(max_unavailable_validators(stakes.collect()))),
             selector: Some(LabelSelector {
                 match_labels: Some(selector(config, None)),
                 match_expressions: Some(vec![groups]),
@@ -38,11 +37,18 @@ pub(super) fn budget(config: &KubernetesConfig) -> PodDisruptionBudget {
     }
 }
 
-/// Returns how many validators may be unavailable. A block needs more than two thirds of the validators,
-/// which is all of them if there are fewer than four. One may be evicted even then, since a budget of zero
-/// would block every drain forever.
-fn max_unavailable_validators(validators: u32) -> i32 {
-    i32::try_from(validators.saturating_sub(1) / 3).unwrap_or(i32::MAX).max(1)
+/// Returns how many validators may be unavailable. A block needs more than two thirds of the stake, and a drain
+/// may pick the largest validators. One may always be evicted, since a budget of zero would block every drain
+/// forever.
+fn max_unavailable_validators(mut stakes: Vec<u64>) -> i32 {
+    let total: u64 = stakes.iter().sum();
+    stakes.sort_unstable();
+    let mut evicted = 0;
+    let tolerated = stakes.into_iter().rev().take_while(|stake| {
+        evicted += stake;
+        3 * evicted < total
+    });
+    i32::try_from(tolerated.count()).unwrap_or(i32::MAX).max(1)
 }
 
 #[cfg(test)]
@@ -52,10 +58,16 @@ mod tests {
     #[test]
     fn a_drain_leaves_more_than_two_thirds_of_four_or_more() {
         for validators in 4..=128 {
-            let away = u32::try_from(max_unavailable_validators(validators)).unwrap();
+            let away = usize::try_from(max_unavailable_validators(vec![1; validators])).unwrap();
             assert!((validators - away) * 3 > validators * 2, "{away} of {validators}");
             assert!((validators - away - 1) * 3 <= validators * 2, "{away} of {validators} are too few");
         }
-        assert_eq!([1, 2, 3].map(max_unavailable_validators), [1, 1, 1]);
+        assert_eq!([1, 2, 3].map(|count| max_unavailable_validators(vec![1; count])), [1, 1, 1]);
+    }
+
+    #[test]
+    fn a_drain_of_the_largest_validators_leaves_a_quorum() {
+        let with_two_of = |stake| max_unavailable_validators([vec![1; 11], vec![stake; 2]].concat());
+        assert_eq!([1, 2, 3, 100].map(with_two_of), [4, 2, 1, 1]);
     }
 }
