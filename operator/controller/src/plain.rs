@@ -33,13 +33,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
         testnet: testnet.name.clone(),
         faults: vec![netsplit_spec::Fault {
             name: Some(word.to_owned()),
-            at: Duration::ZERO,
-            height: None,
-            lasts,
-            every: None,
-            repeat: None,
-            ramp: None,
-            kind,
+            ..netsplit_spec::Fault::timed(Duration::ZERO, lasts, kind)
         }],
         expect: Vec::new(),
         baseline: None,

@@ -111,7 +111,12 @@ fn describe(fault: &Fault) -> String {
         FaultKind::SlowDisk { delay, .. } => format!("disk of {nodes} slower by {}", format_duration(*delay)),
         other => format!("{} {nodes}", other.of_nodes().map_or("fault", |(fault, _)| fault.as_str())),
     };
-    let start = fault.height.map_or_else(|| format_duration(fault.at), |height| format!("height {height}"));
+    let start = match fault {
+        Fault { height: Some(height), .. } => format!("at height {height}"),
+        Fault { log: Some(log), .. } => format!("at the line `{}`", log.seen),
+        Fault { after: Some(other), .. } => format!("after {other}"),
+        _ => format!("at {}", format_duration(fault.at)),
+    };
     let times = fault.repeat.map(|repeat| format!(", {repeat} times")).unwrap_or_default();
-    format!("{what} at {start} for {}{times}", format_duration(fault.lasts))
+    format!("{what} {start} for {}{times}", format_duration(fault.lasts))
 }

@@ -161,7 +161,7 @@ fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> 
     let mut changed = faults.to_vec();
     changed[n].lasts = lasts;
     for later in
-        changed.iter_mut().filter(|other| own.height.is_none() && other.at + LEAST_GAP / 2 >= last_heal(own))
+        changed.iter_mut().filter(|other| !own.has_trigger() && other.at + LEAST_GAP / 2 >= last_heal(own))
     {
         later.at = later.at.saturating_sub(gain);
     }
@@ -170,7 +170,7 @@ fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> 
 
 /// Removes the idle time before fault `n`. All later faults move with it, so that they overlap as before.
 fn earlier(faults: &[Fault], n: usize, case: &Case) -> Option<Vec<Fault>> {
-    if faults.iter().any(|fault| fault.height.is_some()) {
+    if faults.iter().any(Fault::has_trigger) {
         return None;
     }
     let start = faults[n].at;

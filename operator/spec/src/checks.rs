@@ -21,8 +21,13 @@ pub(crate) const MAX_SOURCE: usize = 8_192;
 /// The maximum number of transactions that `durability` tracks, which takes 40 MB.
 pub const MAX_DURABLE: usize = 1_000_000;
 
-fn bounded_source() -> Form<String> {
+pub(crate) fn bounded_source() -> Form<String> {
     source().with("minLength", 1).with("maxLength", MAX_SOURCE)
+}
+
+/// Returns the form of a reference to a fault, or to one of its occurrences.
+pub(crate) fn fault_name() -> Form<String> {
+    text("a fault's name", MAX_NAME + "/100".len())
 }
 
 /// A check of the nodes' logs, line by line.
@@ -43,7 +48,7 @@ pub struct LogCheck {
     pub within: Option<Duration>,
     /// With `seen`, the name of a fault. Only lines logged since the start of that fault count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[field(form = text("a fault's name", MAX_NAME + "/100".len()))]
+    #[field(form = fault_name())]
     pub after: Option<String>,
     /// The nodes or groups to check. The default is all honest nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_TTL_SECONDS};
+use crate::checks::fault_name;
 use crate::crd::rules;
 use crate::expectation::Expectation;
 use crate::form::{HasForm as _, Written, at_least, between, label, list, selectors, some_name};
@@ -13,6 +14,7 @@ use crate::links::LinkChange;
 use crate::problem::Origin;
 use crate::read;
 use crate::software::{Upgrade, is_relative};
+use crate::trigger::LogTrigger;
 use crate::units::{self, Offset, Share};
 
 /// A list of timed faults, and of expectations that the chain must meet. Without `expect`, an experiment only
@@ -89,8 +91,8 @@ impl Experiment {
         if self.expect.is_empty() {
             return Duration::ZERO;
         }
-        let first = self.faults.iter().map(|fault| fault.at).min();
-        first.map_or(Self::DEFAULT_BASELINE, |at| at.min(Self::DEFAULT_BASELINE))
+        let faults = self.faults.iter().filter(|fault| fault.after.is_none()).map(|fault| fault.at);
+        faults.fold(Self::DEFAULT_BASELINE, Duration::min)
     }
 
     /// Returns the target of each upgrade, with the index of its fault.
@@ -137,6 +139,18 @@ pub struct Fault {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = at_least(1))]
     pub height: Option<u64>,
+    /// An alternative to `at`: the fault starts when a node logs a matching line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogTrigger>,
+    /// An alternative to `at`: the fault starts when the fault with this name, which is listed earlier, has
+    /// ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = fault_name())]
+    pub after: Option<String>,
+    /// With `after`, the time from the end of that fault to the start of this one, up to 24h. The default is
+    /// 0.
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub wait: Option<Duration>,
     /// How long the fault lasts, from 1s to 24h. For an `upgrade`, it is how long the nodes stay down, and
     /// the default is 1s.
     #[serde(rename = "for", with = "units::serde_duration")]
@@ -163,6 +177,28 @@ pub struct Fault {
 impl Fault {
     /// The shortest `for` of a fault. A shorter fault cannot be proven.
     pub const SHORTEST: Duration = Duration::from_secs(1);
+
+    /// Returns a fault without a name that occurs once, at a fixed time.
+    pub fn timed(at: Duration, lasts: Duration, kind: FaultKind) -> Self {
+        Self {
+            name: None,
+            at,
+            height: None,
+            log: None,
+            after: None,
+            wait: None,
+            lasts,
+            every: None,
+            repeat: None,
+            ramp: None,
+            kind,
+        }
+    }
+
+    /// Returns whether an event starts the fault, so that `at` is only its earliest start.
+    pub fn has_trigger(&self) -> bool {
+        self.height.is_some() || self.log.is_some() || self.after.is_some()
+    }
 }
 
 /// A gradual change of a `link` fault's latency and loss, in equal steps from these values to the fault's

@@ -54,6 +54,7 @@ pub mod text;
 mod topology;
 pub mod transfers;
 mod tree;
+mod trigger;
 pub mod units;
 pub mod unsupported;
 mod valid;
@@ -81,12 +82,13 @@ pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use suggest::{nearest, typo_hint};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
+pub use trigger::LogTrigger;
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,
 };
 pub use valid::{
-    Finality, LiveFault, NodeIndex, Pick, Trigger, ValidExpectation, ValidExperiment, ValidFault,
+    AwaitedLine, Finality, LiveFault, NodeIndex, Pick, Trigger, ValidExpectation, ValidExperiment, ValidFault,
 };
 
 use std::sync::Arc;

@@ -92,6 +92,9 @@ pub struct ValidFault {
     pub at: Duration,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
+    /// The line that a [`Trigger::Log`] waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<AwaitedLine>,
     #[serde(with = "units::serde_duration")]
     pub lasts: Duration,
     /// The ramp, which only a `link` fault can have.
@@ -114,6 +117,18 @@ pub enum Trigger {
     /// The fault starts when the previous fault in the list has been healed for this long, and is observed to
     /// be over.
     AfterPrevious { pause_ms: u64 },
+    /// Like `AfterPrevious`, but for all faults with the indices from `first` to `last`.
+    After { first: usize, last: usize, pause_ms: u64, earliest_ms: u64 },
+    /// The fault starts when a node logs [its line](ValidFault::line), after the baseline and after
+    /// `earliest_ms`. The limit `within_ms` counts from the later of these two.
+    Log { earliest_ms: u64, within_ms: u64 },
+}
+
+/// A pattern, and the nodes whose logs are searched for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitedLine {
+    pub pattern: String,
+    pub of: Vec<NodeIndex>,
 }
 
 /// The unresolved form of a fault, from which [`resolve`](crate::resolve) selects its nodes when it begins.

@@ -1,5 +1,5 @@
-//! Matches the nodes' logs against the patterns of `log` checks while the logs arrive. Only the unfinished
-//! last line of each log is buffered.
+//! Matches the nodes' logs against the patterns of `log` checks and of triggers while the logs arrive. Only
+//! the unfinished last line of each log is buffered.
 
 use std::{
     collections::{BTreeMap, HashSet},
@@ -75,9 +75,17 @@ enum Replay {
     Announced,
 }
 
+/// The part of an experiment that a pattern belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    /// The expectation with this index.
+    Check(usize),
+    /// The trigger of the fault with this index.
+    Fault(usize),
+}
+
 struct Pattern {
-    /// The index of the pattern's check among the expectations.
-    check: usize,
+    reader: Reader,
     regex: Regex,
     first: Option<LogLine>,
     last: Option<LogLine>,
@@ -95,15 +103,22 @@ struct Pattern {
 impl Logs {
     pub fn follow(session: &Arc<Session>, valid: &ValidExperiment) -> Result<Self> {
         let mut nodes: BTreeMap<NodeIndex, Arc<Log>> = BTreeMap::new();
-        for (check, wanted) in super::of(valid) {
-            let ValidCheck::Log(wanted) = wanted else { continue };
-            let regex =
-                Regex::new(&wanted.pattern).context("a `log` pattern is not a valid regular expression")?;
-            let can_date_lines = wanted.seen.is_none_or(|seen| seen.after.is_none());
-            for node in &wanted.of {
-                let pattern = Pattern { can_date_lines, ..Pattern::new(check, regex.clone()) };
+        let mut add = |reader: Reader, pattern: &str, of: &[NodeIndex], can_date_lines: bool| {
+            let regex = Regex::new(pattern).context("a `log` pattern is not a valid regular expression")?;
+            for node in of {
+                let pattern = Pattern { can_date_lines, ..Pattern::new(reader, regex.clone()) };
                 nodes.entry(*node).or_default().0.lock().patterns.push(pattern);
             }
+            anyhow::Ok(())
+        };
+        for (check, wanted) in super::of(valid) {
+            let ValidCheck::Log(wanted) = wanted else { continue };
+            let can_date_lines = wanted.seen.is_none_or(|seen| seen.after.is_none());
+            add(Reader::Check(check), &wanted.pattern, &wanted.of, can_date_lines)?;
+        }
+        for (index, fault) in valid.faults.iter().enumerate() {
+            let Some(line) = &fault.line else { continue };
+            add(Reader::Fault(index), &line.pattern, &line.of, false)?;
         }
         let flush_request = watch::Sender::new(0);
         let mut tasks = JoinSet::new();
@@ -147,20 +162,31 @@ impl Logs {
             self.flush_request.send_modify(|id| *id += 1);
             self.flush_id_by_check.insert(check, *self.flush_request.borrow());
         }
+        let flush_id = self.flush_id_by_check.get(&check).copied();
+        self.reads(Reader::Check(check), flush_id).into_iter().map(Checked::Log).collect()
+    }
+
+    /// Returns the current state of the logs in which faults wait for a line, by the index of the fault.
+    pub fn read_triggers(&self, valid: &ValidExperiment) -> BTreeMap<usize, Vec<LogRead>> {
+        let waiting = valid.faults.iter().enumerate().filter(|(_, fault)| fault.line.is_some());
+        waiting.map(|(index, _)| (index, self.reads(Reader::Fault(index), None))).collect()
+    }
+
+    fn reads(&self, reader: Reader, flush_id: Option<u64>) -> Vec<LogRead> {
         let read = |(node, log): (&NodeIndex, &Arc<Log>)| {
             let scan = log.0.lock();
-            let pattern = scan.patterns.iter().find(|pattern| pattern.check == check)?;
-            let is_whole = self.flush_id_by_check.get(&check).is_some_and(|id| scan.flushed_up_to >= *id);
+            let pattern = scan.patterns.iter().find(|pattern| pattern.reader == reader)?;
+            let is_whole = flush_id.is_some_and(|id| scan.flushed_up_to >= id);
             // A node that writes its log to a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
             let doubt = is_mute.then_some(MUTE).or(pattern.doubt(scan.replay));
-            Some(Checked::Log(LogRead {
+            Some(LogRead {
                 node: *node,
                 first: pattern.first.clone(),
                 last: pattern.last.clone(),
                 lost: scan.lost.clone().or(doubt.map(str::to_owned)),
                 is_whole,
-            }))
+            })
         };
         self.nodes.iter().filter_map(read).collect()
     }
@@ -256,9 +282,9 @@ impl Scan {
 }
 
 impl Pattern {
-    fn new(check: usize, regex: Regex) -> Self {
+    fn new(reader: Reader, regex: Regex) -> Self {
         Self {
-            check,
+            reader,
             regex,
             first: None,
             last: None,
@@ -325,7 +351,7 @@ mod tests {
 
     fn scanned(pattern: &str, pieces: &[&[u8]]) -> Log {
         let log = Log::default();
-        log.0.lock().patterns.push(Pattern::new(0, Regex::new(pattern).unwrap()));
+        log.0.lock().patterns.push(Pattern::new(Reader::Check(0), Regex::new(pattern).unwrap()));
         for piece in pieces {
             log.text(piece);
         }

@@ -233,6 +233,7 @@ impl World {
                 }
             },
             trigger: None,
+            line: None,
         };
         let expectation = |expect: &Expect| match *expect {
             Expect::Progress => ValidExpectation::Progress { within: time(self.progress_ms()) },

@@ -100,8 +100,7 @@ impl<'a> Schedule<'a> {
         let aim = last.filter(|_| random.random_ratio(2, 3)).and_then(|last| last.targets.first());
         let mut what = self.action(kind, aim, random);
         let targets = lists_of(&mut what).swap_remove(0).clone();
-        let mut fault =
-            Fault { name: None, at, height: None, lasts, every: None, repeat: None, ramp: None, kind: what };
+        let mut fault = Fault::timed(at, lasts, what);
         let proof = time_to_measure(kind, limits.nodes.len());
         match kind {
             Kind::Flap => {

@@ -53,8 +53,14 @@ impl Record<'_> {
                 Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
             }),
             Need::Answers(fault) => self.faults[fault].unanswered.first().map(|node| {
-                let text =
-                    format!("{} never answered after the upgrade `{}`", self.nodes.name(*node), id(fault));
+                let is_replaced = self.replaced_at_ms(fault, *node).is_some();
+                let advice =
+                    if is_replaced { ": begin the next upgrade later, with `at` or `wait`" } else { "" };
+                let text = format!(
+                    "{} never answered after the upgrade `{}`{advice}",
+                    self.nodes.name(*node),
+                    id(fault)
+                );
                 Problem::new(Reason::HealNotProven, text)
             }),
             Need::Streams => self.unwatched().map(|node| self.not_watched(&[node], self.lately())),

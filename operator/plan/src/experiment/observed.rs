@@ -62,6 +62,9 @@ pub struct Observed {
     /// expectations.
     #[serde(default)]
     pub checks: BTreeMap<usize, Vec<super::Checked>>,
+    /// The logs in which each fault waits for a line, keyed by the fault's index.
+    #[serde(default)]
+    pub trigger_logs: BTreeMap<usize, Vec<super::LogRead>>,
     /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.
     #[serde(default)]
     pub is_preparing: bool,

@@ -33,9 +33,9 @@ impl State {
         if self.phase.is_after_baseline()
             && let Some(zero_ms) = self.zero_ms
         {
-            self.see_heights_of_faults(log, zero_ms, could_begin_faults.then_some(height_before));
+            self.see_triggers(log, observed, could_begin_faults.then_some(height_before));
             if self.ending.is_none() {
-                self.run(log, zero_ms);
+                self.run(log, zero_ms, observed);
             }
         }
     }
@@ -150,9 +150,9 @@ impl State {
         Problem::new(Reason::NoProgressInBaseline, why).with_excuse(excuse)
     }
 
-    fn run(&mut self, log: &mut Log, zero_ms: u64) {
+    fn run(&mut self, log: &mut Log, zero_ms: u64, observed: &Observed) {
         for n in 0..self.faults.len() {
-            let is_due = self.is_due(n, log.now_ms, zero_ms);
+            let is_due = self.is_due(n, log, observed);
             let fault = &mut self.faults[n];
             let healing = fault.heal_requested_at_ms.is_some();
             fault.drive(log, zero_ms, is_due);

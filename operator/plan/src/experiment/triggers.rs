@@ -1,32 +1,89 @@
-//! Decides when a fault begins: at a fixed time, at a height, or after the previous fault.
+//! Decides when a fault begins: at a fixed time, at a height, at a log line, or after other faults.
+//! It also ends a run in which the event that a fault waits for does not come.
 
-use netsplit_spec::Trigger;
+use netsplit_spec::{NodeIndex, Trigger};
 
 use super::{
-    Outcome, State, TimelineKind,
+    LogLine, LogRead, Observed, Outcome, State, TimelineKind,
     ending::End,
     faults::FaultState,
-    limits::SLOW_SHUTDOWN_MS,
+    limits::{GAP_MS, SLOW_SHUTDOWN_MS},
     log::{Log, seconds},
     reason::{Problem, Reason},
 };
 
+/// Why a step cannot begin.
+enum Obstacle {
+    /// Its time has passed.
+    Missed(Problem),
+    /// It needs blocks, and these have stopped for good.
+    Stalled(Problem),
+}
+
+impl Observed {
+    /// Returns the logs in which this fault waits for a line.
+    pub(super) fn logs_of(&self, fault: usize) -> &[LogRead] {
+        self.trigger_logs.get(&fault).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Returns a matching line that was read at `since_ms` or later, and its node.
+fn line_since(logs: &[LogRead], since_ms: u64) -> Option<(NodeIndex, &LogLine)> {
+    let lines = logs.iter().filter_map(|read| Some((read.node, read.last.as_ref()?)));
+    lines.filter(|(_, line)| line.at_ms >= since_ms).min_by_key(|(_, line)| line.at_ms)
+}
+
+/// Returns when the last of these faults was healed, once all of them are over.
+fn end_ms(faults: &[FaultState]) -> Option<u64> {
+    faults
+        .iter()
+        .map(|fault| fault.healed_at_ms.filter(|_| fault.is_over()))
+        .try_fold(0, |last, one| Some(one?.max(last)))
+}
+
 impl State {
-    pub(super) fn is_due(&self, fault: usize, now_ms: u64, zero_ms: u64) -> bool {
+    /// Returns whether a fault has to be requested now, and notes the event that starts it.
+    pub(super) fn is_due(&self, n: usize, log: &mut Log, observed: &Observed) -> bool {
+        let fault = &self.faults[n];
+        let earliest_ms = self.earliest_start_ms(n).filter(|_| fault.requested_at_ms.is_none());
+        let Some(earliest_ms) = earliest_ms.filter(|earliest_ms| *earliest_ms <= log.now_ms) else {
+            return false;
+        };
+        let reached = self.nodes.height;
+        // A node's first lines arrive before it is seen running, and only then can a fault be seen to affect it.
+        let is_seen = |(node, line): &(NodeIndex, &LogLine)| {
+            !self.nodes.list[*node].is_still_killed || log.now_ms > line.at_ms + GAP_MS
+        };
+        let event = match fault.plan.trigger {
+            None | Some(Trigger::AfterPrevious { .. } | Trigger::After { .. }) => return true,
+            Some(Trigger::Height { height, .. }) => {
+                (reached >= height).then(|| format!("block {reached} is final"))
+            }
+            Some(Trigger::Log { .. }) => line_since(observed.logs_of(n), earliest_ms)
+                .filter(is_seen)
+                .map(|(node, line)| format!("{} logged: {}", self.nodes.name(node), line.text)),
+        };
+        let Some(event) = event else { return false };
+        log.note(TimelineKind::Note, format!("{} begins: {event}", fault.plan.id));
+        true
+    }
+
+    /// Returns the time before which a fault does not begin, or `None` while it waits for another fault.
+    fn earliest_start_ms(&self, fault: usize) -> Option<u64> {
+        let zero_ms = self.zero_ms?;
         let plan = &self.faults[fault].plan;
-        let has_come = |at_ms: u64| now_ms >= zero_ms.saturating_add(at_ms);
-        match plan.trigger {
-            None => self.delay_ms(fault, zero_ms).is_some_and(|delay_ms| has_come(plan.at_ms + delay_ms)),
-            Some(Trigger::Height { height, earliest_ms }) => {
-                self.nodes.height >= height && has_come(earliest_ms)
+        Some(match plan.trigger {
+            None => zero_ms + plan.at_ms + self.delay_ms(fault, zero_ms)?,
+            Some(Trigger::Height { earliest_ms, .. } | Trigger::Log { earliest_ms, .. }) => {
+                zero_ms + earliest_ms.max(self.baseline_ms)
             }
             Some(Trigger::AfterPrevious { pause_ms }) => {
-                let previous = fault.checked_sub(1).map(|previous| &self.faults[previous]);
-                let healed_ms =
-                    previous.filter(|previous| previous.is_over()).and_then(|previous| previous.healed_at_ms);
-                healed_ms.is_some_and(|healed_ms| now_ms >= healed_ms.saturating_add(pause_ms))
+                end_ms(&self.faults[fault.checked_sub(1)?..fault])? + pause_ms
             }
-        }
+            Some(Trigger::After { first, last, pause_ms, earliest_ms }) => {
+                (end_ms(&self.faults[first..=last])? + pause_ms).max(zero_ms + earliest_ms)
+            }
+        })
     }
 
     /// Returns how much later than planned a fault begins, because its previous repeat had to wait for a slow
@@ -41,49 +98,91 @@ impl State {
         Some(if delay_ms > SLOW_SHUTDOWN_MS { delay_ms } else { 0 })
     }
 
-    /// Ends the run if a fault cannot begin at its height. Call it before faults are requested.
-    /// `height_before` is the chain's height at the last step at which faults could have been requested, if
-    /// there was such a step.
-    pub(super) fn see_heights_of_faults(&mut self, log: &mut Log, zero_ms: u64, height_before: Option<u64>) {
+    /// Ends the run if a fault cannot begin at its event. Call it before faults are requested.
+    /// `height_before` is the chain's height at the last step at which they could have begun, if there was
+    /// such a step.
+    pub(super) fn see_triggers(&mut self, log: &mut Log, observed: &Observed, height_before: Option<u64>) {
         let now_ms = log.now_ms;
-        let reached = self.nodes.height;
-        for n in (0..self.faults.len()).filter(|n| self.faults[*n].requested_at_ms.is_none()) {
-            let plan = &self.faults[n].plan;
-            let Some(Trigger::Height { height, .. }) = plan.trigger else { continue };
-            let id = &plan.id;
-            // Blocks come in batches, so a height that the chain has jumped over since the last step counts.
-            if height_before.unwrap_or(reached) > height {
-                let text = format!(
-                    "fault `{id}` was to begin at height {height}, but the chain was at {reached} by then"
-                );
-                self.end_invalid(now_ms, vec![Problem::new(Reason::FaultNotApplied, text)]);
-                return;
+        let of_fault = |(n, fault): (usize, &FaultState)| {
+            let step = || Problem::new(Reason::FaultNotApplied, format!("fault `{}`", fault.plan.id));
+            match fault.plan.trigger.filter(|_| fault.requested_at_ms.is_none())? {
+                Trigger::Height { height, .. } => self.height_obstacle(now_ms, height, height_before, step()),
+                Trigger::Log { within_ms, .. } => {
+                    self.line_obstacle(now_ms, n, within_ms, observed.logs_of(n))
+                }
+                Trigger::AfterPrevious { .. } | Trigger::After { .. } => None,
             }
-            if self.is_due(n, now_ms, zero_ms) {
-                log.note(TimelineKind::Note, format!("{id} begins: block {reached} is final"));
-            } else if let Some(silent_ms) = self.permanent_stall_ms(now_ms, zero_ms) {
-                let silent = seconds(silent_ms);
-                let text = format!(
-                    "fault `{id}` waits for height {height}, but the chain has been at {reached} for {silent}"
-                );
-                self.give_up(log, Problem::new(Reason::FaultNotApplied, text));
-                return;
-            }
+        };
+        let obstacle = self.faults.iter().enumerate().filter_map(of_fault).next();
+        match obstacle {
+            Some(Obstacle::Missed(problem)) => self.end_invalid(now_ms, vec![problem]),
+            Some(Obstacle::Stalled(problem)) => self.give_up(log, problem),
+            None => {}
         }
     }
 
-    /// Returns how long the chain has been stalled, if it is time to give up on it. That requires that no
-    /// fault explains the stall, and that no fault which could change it is still to come.
-    fn permanent_stall_ms(&self, now_ms: u64, zero_ms: u64) -> Option<u64> {
-        let is_to_come = |fault: &FaultState| fault.requested_at_ms.is_none() && fault.plan.trigger.is_none();
-        if self.faults.iter().any(|fault| fault.has_effect() || is_to_come(fault)) {
+    /// Returns why a step cannot begin at its height. `step` has the step's name, and the reason code to use.
+    fn height_obstacle(
+        &self,
+        now_ms: u64,
+        height: u64,
+        height_before: Option<u64>,
+        step: Problem,
+    ) -> Option<Obstacle> {
+        let Problem { reason, text: name } = step;
+        let reached = self.nodes.height;
+        // Blocks come in batches, so a height that the chain has jumped over since the last step counts.
+        if height_before.unwrap_or(reached) > height {
+            let text =
+                format!("{name} was to begin at height {height}, but the chain was at {reached} by then");
+            return Some(Obstacle::Missed(Problem::new(reason, text)));
+        }
+        let silent_ms =
+            self.permanent_stall_ms(now_ms, self.nodes.advanced_at_ms).filter(|_| reached < height)?;
+        let silent = seconds(silent_ms);
+        let text =
+            format!("{name} waits for height {height}, but the chain has been at {reached} for {silent}");
+        Some(Obstacle::Stalled(Problem::new(reason, text)))
+    }
+
+    fn line_obstacle(&self, now_ms: u64, fault: usize, within_ms: u64, logs: &[LogRead]) -> Option<Obstacle> {
+        let since_ms = self.earliest_start_ms(fault)?;
+        if now_ms <= since_ms + within_ms || line_since(logs, since_ms).is_some() {
+            return None;
+        }
+        let lost = logs.iter().find_map(|read| Some((read.node, read.lost.as_ref()?)));
+        let advice = match (lost, line_since(logs, 0)) {
+            (Some((node, why)), _) => format!("lines of {} may be lost: {why}", self.nodes.name(node)),
+            (None, Some((node, _))) => {
+                format!(
+                    "{} logged it only before that time, so lower `baseline` or `at`",
+                    self.nodes.name(node)
+                )
+            }
+            (None, None) => "check `log.seen`, or raise `log.within`".to_owned(),
+        };
+        let id = &self.faults[fault].plan.id;
+        let text =
+            format!("fault `{id}` waited {} for a log line that did not come: {advice}", seconds(within_ms));
+        Some(Obstacle::Missed(Problem::new(Reason::FaultNotApplied, text)))
+    }
+
+    /// Returns how long there has been no block, if it is time to give up waiting for one. That requires that
+    /// no fault explains the stall, and that no fault which could change it is still to come.
+    fn permanent_stall_ms(&self, now_ms: u64, last_block_ms: Option<u64>) -> Option<u64> {
+        let record = self.record(now_ms, false);
+        let is_to_come = |n: usize, fault: &FaultState| {
+            let needs_blocks = matches!(fault.plan.trigger, Some(Trigger::Height { .. }));
+            fault.requested_at_ms.is_none() && !needs_blocks && self.earliest_start_ms(n).is_some()
+        };
+        if self.faults.iter().enumerate().any(|(n, fault)| fault.has_effect() || is_to_come(n, fault)) {
             return None;
         }
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
-        let since_ms = self.nodes.advanced_at_ms.max(healed_ms).unwrap_or_default().max(zero_ms);
+        let since_ms = last_block_ms.max(healed_ms).max(self.zero_ms)?;
         let silent_ms = now_ms.saturating_sub(since_ms);
         let blocks = 20 * (u64::from(self.finality.depth) + 1);
-        self.record(now_ms, false).has_waited_enough(silent_ms, blocks).then_some(silent_ms)
+        record.has_waited_enough(silent_ms, blocks).then_some(silent_ms)
     }
 
     /// Ends the run as Invalid with this problem, or as Failed if the chain has already missed an

@@ -22,6 +22,7 @@ mod restarts;
 mod shutdowns;
 mod stored;
 mod timelines;
+mod triggers;
 mod turns;
 mod upgrades;
 mod validity;

@@ -6,12 +6,12 @@ use crate::world::{EPOCH, Run, World, after, experiment};
 
 const UPGRADE: &str = "faults: [{name: up, at: 5s, for: 2s, upgrade: [validator-1], to: {program: new}}]";
 
-fn run(world: &mut World, fields: &str) -> Run {
+pub fn run(world: &mut World, fields: &str) -> Run {
     world.run(&experiment(fields), &|_| false)
 }
 
 #[track_caller]
-fn ends(run: &Run, phase: Phase, reason: &Reason, part: &str) {
+pub fn ends(run: &Run, phase: Phase, reason: &Reason, part: &str) {
     let verdict = &run.verdict;
     let says = |(code, text): (&Reason, &String)| code == reason && text.contains(part);
     assert!(

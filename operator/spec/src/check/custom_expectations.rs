@@ -99,24 +99,7 @@ impl Place<'_> {
         let of = self.nodes(report, log.of.as_deref());
         let pattern = self.either(report, ["never", "seen"], [log.never.as_ref(), log.seen.as_ref()])?;
         let path = self.field(if log.never.is_some() { "never" } else { "seen" });
-        match regex::bytes::RegexBuilder::new(pattern).size_limit(PATTERN_BYTES).build() {
-            Ok(compiled) if compiled.is_match(b"") && compiled.is_match(b"\0") => {
-                report.problem(&path, "matches every line: check for a `|` at either end, or a `*`");
-            }
-            Ok(_) if escapes_line_break(pattern) => {
-                report.problem(&path, "has `\\n`, but each line is matched alone: look for one of the lines");
-            }
-            Ok(_) if pattern.contains('\n') => {
-                report.problem(&path, "has a line break, which no line has: in YAML write `|-` or `>-`");
-            }
-            Ok(_) => {}
-            Err(error) => {
-                // The lines before the last one repeat the pattern.
-                let said = error.to_string();
-                let why = said.lines().last().unwrap_or_default().trim_start_matches("error: ");
-                report.problem(&path, format!("is not a regular expression: {why}"));
-            }
-        }
+        log_pattern(report, &path, pattern);
         let all = if log.never.is_some() {
             if log.within.is_some() || log.after.is_some() {
                 report.problem(self.path, "`never` applies to the whole run: remove `within` and `after`");
@@ -247,6 +230,31 @@ impl Place<'_> {
             report.problem(self.path, message);
         }
         Some(ValidCheck::Durability)
+    }
+}
+
+/// Checks a regular expression for the lines of a log.
+pub(super) fn log_pattern(report: &mut Report, path: &str, pattern: &str) {
+    if !is_source(report, path, pattern) {
+        return;
+    }
+    match regex::bytes::RegexBuilder::new(pattern).size_limit(PATTERN_BYTES).build() {
+        Ok(compiled) if compiled.is_match(b"") && compiled.is_match(b"\0") => {
+            report.problem(path, "matches every line: check for a `|` at either end, or a `*`");
+        }
+        Ok(_) if escapes_line_break(pattern) => {
+            report.problem(path, "has `\\n`, but each line is matched alone: look for one of the lines");
+        }
+        Ok(_) if pattern.contains('\n') => {
+            report.problem(path, "has a line break, which no line has: in YAML write `|-` or `>-`");
+        }
+        Ok(_) => {}
+        Err(error) => {
+            // The lines before the last one repeat the pattern.
+            let said = error.to_string();
+            let why = said.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            report.problem(path, format!("is not a regular expression: {why}"));
+        }
     }
 }
 

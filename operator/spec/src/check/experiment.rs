@@ -72,9 +72,6 @@ pub(crate) fn check(
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
         bounded(report, &format!("{path}.inTurn"), fault.in_turn(), (Duration::ZERO, LONGEST_WATCH));
-        if fault.height == Some(0) {
-            report.problem(&format!("{path}.height"), "0 is too small: the first block has height 1");
-        }
         if let Some(resolver) = &mut resolver {
             let own = occurrences.iter().filter(|occurrence| occurrence.fault == n);
             resolver.add(report, &path, fault, &ids[n], own);
@@ -183,7 +180,7 @@ fn times(report: &mut Report, draft: &Draft) {
         let message = format!("{seconds} is too large: the maximum is {MAX_TTL_SECONDS}");
         report.problem("spec.ttlSecondsAfterFinished", message);
     }
-    let first = draft.faults.iter().filter(|fault| fault.height.is_none()).filter_map(|fault| fault.at).min();
+    let first = draft.faults.iter().filter(|fault| !fault.has_trigger).filter_map(|fault| fault.at).min();
     if let (Some(baseline), Some(first)) = (draft.experiment.baseline, first)
         && baseline > first
     {
@@ -422,11 +419,7 @@ pub(super) fn faults_of(
         return None;
     }
     if let Some(after) = &draft.after {
-        let is_named = |occurrence: &Occurrence| {
-            let name = occurrence.id.split_once('/').map_or(occurrence.id.as_str(), |(name, _)| name);
-            occurrence.id == *after || name == after
-        };
-        let found: Vec<usize> = (0..occurrences.len()).filter(|n| is_named(&occurrences[*n])).collect();
+        let found: Vec<usize> = (0..occurrences.len()).filter(|n| occurrences[*n].is_named(after)).collect();
         if found.is_empty() {
             let known: Vec<&str> = occurrences.iter().map(|occurrence| occurrence.id.as_str()).collect();
             let message = report.allowance.unknown("fault", after, &known);
@@ -434,10 +427,10 @@ pub(super) fn faults_of(
         }
         return (!found.is_empty()).then_some(found);
     }
-    if experiment.faults.len() > 1 && experiment.faults.iter().any(|fault| fault.height.is_some()) {
+    if experiment.faults.len() > 1 && experiment.faults.iter().any(|fault| fault.has_trigger) {
         report.problem(
             path,
-            "needs `after` with a fault's name: with a `height`, the order of the faults is not known",
+            "needs `after` with a fault's name: a fault waits for an event, so the order of the faults is not known",
         );
         return None;
     }

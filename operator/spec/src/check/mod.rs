@@ -18,6 +18,7 @@ mod shell;
 mod software;
 mod standing;
 pub(crate) mod testnet;
+mod trigger;
 
 pub(crate) use node_table::NodeTable;
 pub(crate) use selector::NodeSelector;

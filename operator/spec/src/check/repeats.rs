@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use super::experiment::{LATEST_START, MAX_FAULTS, TestnetContext};
+use super::trigger::{Place, Start};
 use super::{NodeSelector, fault};
 use crate::experiment::FaultKind;
 use crate::read::experiment::{Draft, FaultDraft};
 use crate::report::Report;
 use crate::units::format_duration;
-use crate::valid::{LiveFault, NodeIndex, Pick, Trigger, ValidFault};
+use crate::valid::{AwaitedLine, LiveFault, NodeIndex, Pick, Trigger, ValidFault};
 
 /// The minimum time from the heal of a fault to its next start, in which the heal must be observed.
 const HEAL_TIME: Duration = Duration::from_secs(1);
@@ -23,8 +24,16 @@ pub(super) struct Occurrence {
     /// The start time, which is only an estimate if there is a trigger.
     pub at: Option<Duration>,
     pub trigger: Option<Trigger>,
+    pub line: Option<AwaitedLine>,
     /// The node that this occurrence upgrades, in a rolling upgrade.
     pub node: Option<NodeIndex>,
+}
+
+impl Occurrence {
+    /// Returns whether `name` refers to this occurrence, or to its whole fault.
+    pub fn is_named(&self, name: &str) -> bool {
+        self.id == name || self.id.split_once('/').is_some_and(|(fault, _)| fault == name)
+    }
 }
 
 /// The schedule of a fault that occurs several times.
@@ -45,49 +54,34 @@ impl FaultDraft {
     }
 }
 
-/// Returns a series with one turn for each node if the fault is a rolling upgrade. Problems in its selectors
-/// are reported later, when the fault is resolved.
-fn turns(
+/// Returns the nodes of an upgrade. Problems in its selectors are reported later, when the fault is resolved.
+fn upgraded_nodes(
     path: &str,
     fault: &FaultDraft,
     scope: &str,
     context: Option<&TestnetContext<'_>>,
-) -> Option<Series> {
-    let Some(FaultKind::Upgrade { upgrade, in_turn: Some(pause), .. }) = &fault.kind else { return None };
+) -> Option<Vec<NodeIndex>> {
+    let Some(FaultKind::Upgrade { upgrade, .. }) = &fault.kind else { return None };
     let table = context?.table;
     let mut selection = NodeSelector::new(table, scope).with(&table.standing);
-    let nodes =
-        fault::selected(&mut Report::reading(""), &format!("{path}.upgrade"), upgrade, &mut selection)?;
-    Some(Series { nodes: nodes.into_iter().map(Some).collect(), pause: *pause })
+    fault::selected(&mut Report::reading(""), &format!("{path}.upgrade"), upgrade, &mut selection)
 }
 
 /// Returns the occurrences of a fault whose times may not be known in advance. Each occurrence begins after
 /// the previous one has been healed.
-fn chained(
-    n: usize,
-    id: &str,
-    fault: &FaultDraft,
-    series: Option<Series>,
-    block_time: Duration,
-) -> Vec<Occurrence> {
-    let earliest_ms = fault.at.unwrap_or_default().as_millis() as u64;
-    let first = fault.height.map(|height| Trigger::Height { height, earliest_ms });
-    let reached = fault.height.map(|height| block_time.saturating_mul(height.try_into().unwrap_or(u32::MAX)));
-    let at = fault.at.map(|at| at.max(reached.unwrap_or_default().min(LATEST_START)));
-    let Some(Series { nodes, pause }) = series else {
-        return vec![Occurrence { fault: n, id: id.to_owned(), at, trigger: first, node: None }];
-    };
+fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Series) -> Vec<Occurrence> {
     let every = fault.lasts.unwrap_or_default().saturating_add(pause);
     let occurrence = |(time, node): (u32, Option<NodeIndex>)| Occurrence {
-        fault: n,
+        fault: first.fault,
         node,
-        id: format!("{id}/{}", time + 1),
-        at: at.map(|at| at.saturating_add(every.saturating_mul(time))),
+        id: format!("{}/{}", first.id, time + 1),
+        at: first.at.map(|at| at.saturating_add(every.saturating_mul(time))),
         trigger: if time == 0 {
-            first
+            first.trigger
         } else {
             Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64 })
         },
+        line: first.line.as_ref().filter(|_| time == 0).cloned(),
     };
     (0..).zip(nodes).map(occurrence).collect()
 }
@@ -100,15 +94,24 @@ pub(super) fn occurrences(
     ids: &[String],
     context: Option<&TestnetContext<'_>>,
 ) -> Vec<Occurrence> {
-    let block_time = context.map_or(Duration::ZERO, |context| context.block_time);
     let mut all = Vec::new();
     // Once there are too many occurrences, further repeats are only counted.
     let mut unlisted = 0;
     for (n, fault) in draft.faults.iter().enumerate() {
         let path = format!("spec.faults[{n}]");
+        let Start { trigger, line, estimate } =
+            Place { draft, fault: n, ids, earlier: &all, context }.start(report);
+        let at = fault.at.map(|at| at.max(estimate));
+        let first = Occurrence { fault: n, id: ids[n].clone(), at, trigger, line, node: None };
         let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
-            let turns = turns(&path, fault, &draft.experiment.name, context);
-            all.extend(chained(n, &ids[n], fault, turns, block_time));
+            let has_turns = fault.in_turn().is_some();
+            let nodes = upgraded_nodes(&path, fault, &draft.experiment.name, context.filter(|_| has_turns));
+            all.extend(match (nodes, fault.in_turn()) {
+                (Some(nodes), Some(pause)) => {
+                    chained(&first, fault, Series { nodes: nodes.into_iter().map(Some).collect(), pause })
+                }
+                _ => vec![first],
+            });
             continue;
         };
         if repeat == 0 || repeat as usize > MAX_FAULTS {
@@ -135,15 +138,16 @@ pub(super) fn occurrences(
             id: format!("{}/{}", ids[n], time + 1),
             at: start(time),
             trigger: None,
+            line: None,
             node: None,
         };
         let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
-        if fault.height.is_some() {
+        if fault.has_trigger {
             let series = Series {
                 nodes: vec![None; listed as usize],
                 pause: every.saturating_sub(fault.lasts.unwrap_or_default()),
             };
-            all.extend(chained(n, &ids[n], fault, Some(series), block_time));
+            all.extend(chained(&first, fault, series));
         } else {
             all.extend((0..listed).map(occurrence));
         }
@@ -192,12 +196,13 @@ impl<'a> Resolver<'a> {
         let Some(written) = &fault.kind else { return };
         let Some(mut resolved) = self.resolve(report, path, written, self.experiment, id) else { return };
         let Some(lasts) = fault.lasts else { return };
-        if fault.in_turn().is_some() && resolved.live.is_some() {
-            let message =
-                "needs nodes that are known before the run: name them without `stake:` and `leader:`";
-            report.problem(&format!("{path}.inTurn"), message);
-        }
-        for (turn, Occurrence { id, at, trigger, .. }) in occurrences.enumerate() {
+        for (turn, Occurrence { id, at, trigger, line, node, .. }) in occurrences.enumerate() {
+            if node.is_some() && resolved.live.is_some() {
+                let message =
+                    "needs nodes that are known before the run: name them without `stake:` and `leader:`";
+                report.problem(&format!("{path}.inTurn"), message);
+                return;
+            }
             if turn > 0 && resolved.differs_next {
                 let scope = format!("{}/{turn}", self.experiment);
                 let Some(next) = self.resolve(report, path, written, &scope, id) else { return };
@@ -205,13 +210,14 @@ impl<'a> Resolver<'a> {
             }
             if let Some(at) = at.filter(|_| !self.context.is_check_only) {
                 let Resolved { mut kind, live, .. } = resolved.clone();
-                if let (FaultKind::Upgrade { upgrade, .. }, Some(_)) = (&mut kind, fault.in_turn()) {
-                    *upgrade = upgrade.get(turn).into_iter().copied().collect();
+                if let (FaultKind::Upgrade { upgrade, .. }, Some(node)) = (&mut kind, node) {
+                    *upgrade = vec![*node];
                 }
                 self.faults.push(ValidFault {
                     id: id.clone(),
                     at,
                     trigger: *trigger,
+                    line: line.clone(),
                     lasts,
                     ramp: fault.ramp,
                     kind,

@@ -23,7 +23,7 @@ pub(crate) struct Draft {
 pub(crate) struct FaultDraft {
     pub name: Option<String>,
     pub at: Option<Duration>,
-    pub height: Option<u64>,
+    pub has_trigger: bool,
     pub lasts: Option<Duration>,
     pub every: Option<Duration>,
     pub repeat: Option<u32>,
@@ -81,7 +81,7 @@ impl FaultDraft {
         Self {
             name: fault.name.clone(),
             at: was_read("at").then_some(fault.at),
-            height: fault.height,
+            has_trigger: fault.has_trigger(),
             lasts: was_read("for").then_some(fault.lasts),
             every: fault.every,
             repeat: fault.repeat,

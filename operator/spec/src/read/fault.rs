@@ -76,10 +76,22 @@ pub(crate) struct Action {
     in_turn: Option<Duration>,
 }
 
-/// Checks that a fault has `at` unless it has `height`, and `for` unless it is an `upgrade`.
+/// Checks that a fault has `at` unless an event starts it, and `for` unless it is an `upgrade`.
 pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
-    for (field, example, unless) in [("at", "at: 5s", "height"), ("for", "for: 15s", "upgrade")] {
-        if fault.get(unless).is_none() && fault.need(report, field, example).is_none() {
+    let has = |field: &&str| fault.get(field).is_some();
+    let triggers: Vec<&str> = ["height", "log", "after"].into_iter().filter(has).collect();
+    if let [first, second, ..] = triggers[..] {
+        let message =
+            format!("has both `{first}` and `{second}`, but only one event can start a fault: remove one");
+        report.problem(&fault.path, message);
+    }
+    if has(&"wait") && !has(&"after") {
+        report.problem(&fault.path("wait"), "needs `after`, too: name the fault from whose end it counts");
+    }
+    for (field, example, is_needed) in
+        [("at", "at: 5s", triggers.is_empty()), ("for", "for: 15s", !has(&"upgrade"))]
+    {
+        if is_needed && fault.need(report, field, example).is_none() {
             report.not_read(&fault.path(field));
         }
     }

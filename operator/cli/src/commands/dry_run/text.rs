@@ -31,7 +31,10 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
         )?;
     }
     if valid.faults.iter().any(|fault| fault.trigger.is_some()) {
-        writeln!(out, "a fault with `height` or `inTurn` waits for the chain: its times below are a guess")?;
+        writeln!(
+            out,
+            "a fault with `height`, `log`, `after` or `inTurn` waits for an event: its times below are a guess"
+        )?;
     }
     for stretch in &preview.stretches {
         let time = |ms| format_duration(Duration::from_millis(ms));
