@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::check::MAX_NAME;
-use crate::form::{Form, HasForm, Written, between, selectors, text, words};
+use crate::form::{Form, HasForm, Written, at_least, between, selectors, text, words};
 use crate::read::{self, declaration::source};
 use crate::report::Report;
 use crate::series::Series;
@@ -174,6 +174,7 @@ impl Script {
 
 /// A program that must exit with code 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
 pub struct ScriptCheck {
     #[serde(flatten)]
     #[field(flatten)]
@@ -184,6 +185,13 @@ pub struct ScriptCheck {
     /// When the program starts, measured like a fault's `at`. The default is the end of the run.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub at: Option<Duration>,
+    /// An alternative to `at`: the program starts when the block at this height is final on any node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = at_least(1))]
+    pub height: Option<u64>,
+    /// An alternative to `at`: the program starts this long after the previous script has succeeded, up to 24h.
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub after_previous: Option<Duration>,
     /// The nodes or groups inside which the program runs, once in each node's folder. By default, it runs
     /// once, outside the nodes.
     #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
@@ -194,6 +202,11 @@ pub struct ScriptCheck {
 impl ScriptCheck {
     /// The variables that a script inside a node can use in its command, as `$(NAME)`.
     pub const NODE_VARIABLES: [&str; 3] = ["NETSPLIT_NODE", "NETSPLIT_TESTNET", "NETSPLIT_PROGRAM"];
+
+    /// Returns whether the script runs at the end of the run, because it has no start of its own.
+    pub fn runs_at_end(&self) -> bool {
+        self.at.is_none() && self.height.is_none() && self.after_previous.is_none()
+    }
 }
 
 /// A check whose names are resolved. `of` is never empty.
@@ -255,6 +268,10 @@ pub struct ValidScript {
     pub within: Duration,
     #[serde(with = "units::serde_duration_option")]
     pub at: Option<Duration>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub height: Option<u64>,
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub after_previous: Option<Duration>,
     /// The nodes inside which the script runs. If the list is empty, it runs once, outside the nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inside: Vec<NodeIndex>,

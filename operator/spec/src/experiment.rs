@@ -82,8 +82,8 @@ impl Experiment {
     pub const DEFAULT_BASELINE: Duration = Duration::from_secs(5);
     pub const DEFAULT_SETTLE: Duration = Duration::from_secs(2);
 
-    /// Returns the length of the baseline. The default is 5 s, or the time until the first fault if that is
-    /// shorter. For an experiment without expectations, the default is zero.
+    /// Returns the length of the baseline. The default is 5 s, or the time until the first fault or script if
+    /// that is shorter. It is zero without expectations, and if a step waits for an event that may come at once.
     pub fn baseline(&self) -> Duration {
         if let Some(given) = self.baseline {
             return given;
@@ -92,7 +92,11 @@ impl Experiment {
             return Duration::ZERO;
         }
         let faults = self.faults.iter().filter(|fault| fault.after.is_none()).map(|fault| fault.at);
-        faults.fold(Self::DEFAULT_BASELINE, Duration::min)
+        let scripts = self.expect.iter().filter_map(|one| match one {
+            Expectation::Script(script) => script.height.map(|_| Duration::ZERO).or(script.at),
+            _ => None,
+        });
+        faults.chain(scripts).fold(Self::DEFAULT_BASELINE, Duration::min)
     }
 
     /// Returns the target of each upgrade, with the index of its fault.

@@ -82,9 +82,15 @@ impl Check {
                 within,
                 of,
             }),
-            Kind::Script => {
-                ValidCheck::Script(ValidScript { script, folder: None, within, at: None, inside: Vec::new() })
-            }
+            Kind::Script => ValidCheck::Script(ValidScript {
+                script,
+                folder: None,
+                within,
+                at: None,
+                height: None,
+                after_previous: None,
+                inside: Vec::new(),
+            }),
             Kind::Durability => ValidCheck::Durability,
         }
     }

@@ -87,7 +87,7 @@ impl Generator {
     pub fn checks_in(experiment: &Experiment) -> impl Iterator<Item = &Expectation> {
         experiment.expect.iter().filter(|expectation| match expectation {
             Expectation::Log(log) => log.never.is_some(),
-            Expectation::Script(script) => script.at.is_none(),
+            Expectation::Script(script) => script.runs_at_end(),
             Expectation::Metric(_) | Expectation::Query(_) => true,
             _ => false,
         })

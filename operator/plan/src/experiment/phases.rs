@@ -23,7 +23,7 @@ impl State {
     /// Advances the current phase. The run may pass through several phases in one step. `height_before` is
     /// the chain's height at the previous step.
     pub(super) fn move_on(&mut self, log: &mut Log, height_before: u64, observed: &Observed) {
-        let could_begin_faults = self.phase == Phase::Running && height_before > 0;
+        let could_begin_steps = self.phase.is_after_baseline() && height_before > 0;
         if self.phase == Phase::Pending {
             self.pending(log, observed);
         }
@@ -33,7 +33,7 @@ impl State {
         if self.phase.is_after_baseline()
             && let Some(zero_ms) = self.zero_ms
         {
-            self.see_triggers(log, observed, could_begin_faults.then_some(height_before));
+            self.see_triggers(log, observed, could_begin_steps.then_some(height_before));
             if self.ending.is_none() {
                 self.run(log, zero_ms, observed);
             }
@@ -265,7 +265,12 @@ impl State {
         });
     }
 
-    fn with_all_judges(&mut self, now_ms: u64, at_end: bool, mut each: impl FnMut(&mut Judge, &Record<'_>)) {
+    pub(super) fn with_all_judges(
+        &mut self,
+        now_ms: u64,
+        at_end: bool,
+        mut each: impl FnMut(&mut Judge, &Record<'_>),
+    ) {
         let mut judges = std::mem::take(&mut self.expect);
         let record = self.record(now_ms, at_end);
         for judge in &mut judges {

@@ -1,5 +1,5 @@
 //! Decides when a fault begins: at a fixed time, at a height, at a log line, or after other faults.
-//! It also ends a run in which the event that a fault waits for does not come.
+//! It also ends a run in which the event that a fault or a script waits for does not come.
 
 use netsplit_spec::{NodeIndex, Trigger};
 
@@ -98,7 +98,7 @@ impl State {
         Some(if delay_ms > SLOW_SHUTDOWN_MS { delay_ms } else { 0 })
     }
 
-    /// Ends the run if a fault cannot begin at its event. Call it before faults are requested.
+    /// Ends the run if a fault or a script cannot begin at its event. Call it before faults are requested.
     /// `height_before` is the chain's height at the last step at which they could have begun, if there was
     /// such a step.
     pub(super) fn see_triggers(&mut self, log: &mut Log, observed: &Observed, height_before: Option<u64>) {
@@ -113,7 +113,16 @@ impl State {
                 Trigger::AfterPrevious { .. } | Trigger::After { .. } => None,
             }
         };
-        let obstacle = self.faults.iter().enumerate().filter_map(of_fault).next();
+        let of_scripts = self.expect.iter().filter_map(|judge| {
+            let height = judge.check()?.awaited_height()?;
+            self.height_obstacle(
+                now_ms,
+                height,
+                height_before,
+                Problem::new(Reason::ScriptNotRun, judge.result().text),
+            )
+        });
+        let obstacle = self.faults.iter().enumerate().filter_map(of_fault).chain(of_scripts).next();
         match obstacle {
             Some(Obstacle::Missed(problem)) => self.end_invalid(now_ms, vec![problem]),
             Some(Obstacle::Stalled(problem)) => self.give_up(log, problem),

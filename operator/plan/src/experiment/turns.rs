@@ -27,9 +27,23 @@ impl State {
         self.expect.iter().any(Judge::awaits_download)
     }
 
+    /// Tells each script how the previous one has ended.
+    fn follow_scripts(&mut self, now_ms: u64) {
+        let mut previous = None;
+        self.with_all_judges(now_ms, false, |judge, record| {
+            let own = judge.result.as_ref().map(|result| result.outcome);
+            if let Some(script) = judge.check_mut().filter(|check| check.is_script())
+                && let Some(outcome) = std::mem::replace(&mut previous, own)
+            {
+                script.follow(record, outcome);
+            }
+        });
+    }
+
     /// Makes checks due when their time has come. The checks of the final audit wait until the nodes have
     /// caught up, or until the run stops waiting for those nodes.
     pub(super) fn begin_checks(&mut self, now_ms: u64) {
+        self.follow_scripts(now_ms);
         let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
         let mut may_begin_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));
         let record = self.record(now_ms, false);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::experiment::{LATEST_START, TestnetContext, bounded, faults_of};
 use super::repeats::Occurrence;
+use super::trigger::check_height;
 use super::{NodeSelector, fault, shell};
 use crate::capabilities::Feature;
 use crate::checks::{
@@ -172,6 +173,14 @@ impl Place<'_> {
 
     fn script(&self, report: &mut Report, check: &ScriptCheck) -> Option<ValidCheck> {
         bounded(report, &self.field("at"), check.at, (self.experiment.experiment.baseline(), LATEST_START));
+        if let Some(height) = check.height {
+            check_height(report, &self.field("height"), height);
+        }
+        bounded(report, &self.field("afterPrevious"), check.after_previous, (Duration::ZERO, LATEST_START));
+        let starts = [check.at.is_some(), check.height.is_some(), check.after_previous.is_some()];
+        if starts.into_iter().filter(|is_given| *is_given).count() > 1 {
+            report.problem(self.path, "has more than one of `at`, `height` and `afterPrevious`: keep one");
+        }
         let inside = if let Some(selectors) = &check.inside {
             self.script_in_nodes(report, &check.script, selectors)?
         } else {
@@ -183,6 +192,8 @@ impl Place<'_> {
             folder: self.experiment.experiment.folder.clone(),
             within: check.within.unwrap_or(SCRIPT_WITHIN),
             at: check.at,
+            height: check.height,
+            after_previous: check.after_previous,
             inside,
         }))
     }
@@ -230,6 +241,20 @@ impl Place<'_> {
             report.problem(self.path, message);
         }
         Some(ValidCheck::Durability)
+    }
+}
+
+/// Checks that each script with `afterPrevious` follows a script that runs before the end of the run.
+pub(super) fn order_of_scripts(report: &mut Report, draft: &Draft) {
+    let mut has_previous = false;
+    for (n, expectation) in draft.expect.iter().enumerate() {
+        let Some(Expectation::Script(script)) = &expectation.check else { continue };
+        if script.after_previous.is_some() && !has_previous {
+            let message =
+                "has no script to follow: list one with `at` or `height` just before it, or write `at`";
+            report.problem(&format!("spec.expect[{n}].script.afterPrevious"), message);
+        }
+        has_previous = !script.runs_at_end();
     }
 }
 

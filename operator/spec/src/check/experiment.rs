@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::custom_expectations::Place;
+use super::custom_expectations::{Place, order_of_scripts};
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, fault, label};
 use crate::attack::Attack;
@@ -64,6 +64,7 @@ pub(crate) fn check(
     }
     let ids = fault_ids(report, draft);
     times(report, draft);
+    order_of_scripts(report, draft);
     let occurrences = repeats::occurrences(report, draft, &ids, context);
     let mut resolver = context.map(|context| Resolver::new(context, &draft.experiment.name));
     let mut whole = true;

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use self::{durability::Durability, log::Log, metric::Metric, query::Query, script::Script};
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Checked, Observed, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record, span::Span,
+    Checked, Observed, Outcome, Problem, Reason, evidence::Need, limits::STEP_GAP_MS, record::Record,
+    span::Span,
 };
 
 /// The number of characters of a pattern, an expression or a command that appear in a check's name.
@@ -128,7 +129,7 @@ impl Check {
     pub fn turn(&self) -> Turn {
         match &self.kind {
             Kind::Log(log) if log.has_deadline() => Turn::Own,
-            Kind::Script(script) if script.at_ms.is_some() => Turn::Own,
+            Kind::Script(script) if !script.runs_at_end() => Turn::Own,
             Kind::Log(_) => Turn::Last,
             Kind::Metric(metric) if metric.when == When::Always => Turn::Last,
             _ => Turn::FinalAudit,
@@ -138,6 +139,31 @@ impl Check {
     /// Returns whether this is a `log` check with `never`, which also covers the baseline.
     pub fn forbids_lines(&self) -> bool {
         matches!(&self.kind, Kind::Log(log) if !log.has_deadline())
+    }
+
+    /// Returns the height at which a script is to begin, until it does.
+    pub fn awaited_height(&self) -> Option<u64> {
+        let Kind::Script(script) = &self.kind else { return None };
+        script.height.filter(|_| self.due_ms.is_none())
+    }
+
+    pub fn is_script(&self) -> bool {
+        matches!(self.kind, Kind::Script(_))
+    }
+
+    /// Schedules or cancels a script that waits for the previous one, which has ended with this outcome.
+    pub fn follow(&mut self, record: &Record<'_>, previous: Outcome) {
+        let Kind::Script(Script { at_ms: at_ms @ None, after_previous_ms: Some(pause_ms), .. }) =
+            &mut self.kind
+        else {
+            return;
+        };
+        if previous == Outcome::Passed {
+            *at_ms = Some(record.so_far().lasts_ms() + *pause_ms);
+        } else {
+            self.finding =
+                Some(Finding::invalid(Reason::ScriptNotRun, "the script before it did not succeed"));
+        }
     }
 
     /// Returns when the check became due, which is when the caller began its work.
@@ -179,8 +205,9 @@ impl Check {
         self.is_delay_over = !goes_on;
     }
 
-    /// Makes the check due if its turn or its own time has come.
+    /// Makes the check due if its turn, its height or its own time has come.
     pub fn begin(&mut self, record: &Record<'_>, is_its_turn: bool) {
+        let is_its_turn = self.awaited_height().map_or(is_its_turn, |height| record.nodes.height >= height);
         let own_ms = match &self.kind {
             Kind::Log(log) => log.deadline_ms(record),
             Kind::Script(script) => script.at_ms.map(|at_ms| record.zero_ms + at_ms),
@@ -191,7 +218,7 @@ impl Check {
         }
         self.due_ms = Some(record.now_ms);
         // A script that starts late would not run during the faults that it was timed for.
-        if matches!(self.kind, Kind::Script(_))
+        if matches!(self.kind, Kind::Script(Script { after_previous_ms: None, .. }))
             && own_ms.is_some_and(|own_ms| record.now_ms > own_ms + STEP_GAP_MS)
         {
             let excuse = record.invalidating_cause(Span::new(own_ms.unwrap_or_default(), record.now_ms));
@@ -203,7 +230,7 @@ impl Check {
     pub fn resume(&mut self) {
         self.is_resumed = true;
         // A second attempt could pass where the first one has failed.
-        if matches!(self.kind, Kind::Script(_)) && self.due().is_some() {
+        if self.is_script() && self.due().is_some() {
             let text = "another operator took over while it ran, so its result is not known";
             self.finding = Some(Finding::invalid(Reason::RunNotWatched, text));
         }

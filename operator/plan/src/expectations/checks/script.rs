@@ -8,8 +8,13 @@ use crate::experiment::{Checked, CpuWait, Reason, ScriptEnd, log::seconds, span:
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Script {
-    /// The start time on the run's clock. If it is `None`, the script runs in the final audit.
+    /// The start time on the run's clock. With `after_previous_ms`, it is set when the previous script has
+    /// succeeded.
     pub at_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub height: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_previous_ms: Option<u64>,
     within_ms: u64,
     /// How long the script has waited for a processor since its deadline. This is set only while the script
     /// keeps running after that deadline.
@@ -21,9 +26,15 @@ impl Script {
     pub fn new(wanted: &ValidScript) -> Self {
         Self {
             at_ms: wanted.at.map(|at| at.as_millis() as u64),
+            height: wanted.height,
+            after_previous_ms: wanted.after_previous.map(|pause| pause.as_millis() as u64),
             within_ms: wanted.within.as_millis() as u64,
             overrun: None,
         }
+    }
+
+    pub fn runs_at_end(&self) -> bool {
+        self.at_ms.or(self.height).or(self.after_previous_ms).is_none()
     }
 
     pub fn is_overdue(&self) -> bool {
