@@ -7,6 +7,7 @@ pub mod consensus;
 pub mod discovery;
 pub mod disks;
 pub mod files;
+pub mod halts;
 pub mod inside_nodes;
 pub mod node_faults;
 pub mod page;

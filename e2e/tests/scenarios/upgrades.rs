@@ -146,3 +146,12 @@ fn a_sidecar_that_crashes_fails_the_run() {
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
+
+#[test]
+fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
+    crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
+        &crate::here::Here::new(),
+        "perl",
+        "unused",
+    );
+}

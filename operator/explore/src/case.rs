@@ -115,6 +115,7 @@ fn describe(fault: &Fault) -> String {
         Fault { height: Some(height), .. } => format!("at height {height}"),
         Fault { log: Some(log), .. } => format!("at the line `{}`", log.seen),
         Fault { after: Some(other), .. } => format!("after {other}"),
+        Fault { halt: Some(halt), .. } => format!("at the halt before height {}", halt.height),
         _ => format!("at {}", format_duration(fault.at)),
     };
     let times = fault.repeat.map(|repeat| format!(", {repeat} times")).unwrap_or_default();

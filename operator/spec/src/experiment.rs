@@ -14,7 +14,7 @@ use crate::links::LinkChange;
 use crate::problem::Origin;
 use crate::read;
 use crate::software::{Upgrade, is_relative};
-use crate::trigger::LogTrigger;
+use crate::trigger::{Halt, LogTrigger};
 use crate::units::{self, Offset, Share};
 
 /// A list of timed faults, and of expectations that the chain must meet. Without `expect`, an experiment only
@@ -155,6 +155,9 @@ pub struct Fault {
     /// 0.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub wait: Option<Duration>,
+    /// An alternative to `at` for an `upgrade`: each node is upgraded once it has halted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub halt: Option<Halt>,
     /// How long the fault lasts, from 1s to 24h. For an `upgrade`, it is how long the nodes stay down, and
     /// the default is 1s.
     #[serde(rename = "for", with = "units::serde_duration")]
@@ -191,6 +194,7 @@ impl Fault {
             log: None,
             after: None,
             wait: None,
+            halt: None,
             lasts,
             every: None,
             repeat: None,
@@ -201,7 +205,7 @@ impl Fault {
 
     /// Returns whether an event starts the fault, so that `at` is only its earliest start.
     pub fn has_trigger(&self) -> bool {
-        self.height.is_some() || self.log.is_some() || self.after.is_some()
+        self.height.is_some() || self.log.is_some() || self.after.is_some() || self.halt.is_some()
     }
 }
 

@@ -82,7 +82,7 @@ pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use suggest::{nearest, typo_hint};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
-pub use trigger::LogTrigger;
+pub use trigger::{Halt, LogTrigger};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,

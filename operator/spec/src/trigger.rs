@@ -1,11 +1,11 @@
-//! The log line that can start a fault instead of a time.
+//! The events that can start a fault instead of a time: a line in a log, and the halt of a chain.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::checks::bounded_source;
-use crate::form::{Written, selectors};
+use crate::form::{Written, at_least, selectors};
 use crate::units;
 
 /// The log line that starts a fault.
@@ -25,4 +25,36 @@ pub struct LogTrigger {
 
 impl LogTrigger {
     pub const DEFAULT_WITHIN: Duration = Duration::from_mins(1);
+}
+
+/// The halt at which each node of an `upgrade` gets its new version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+pub struct Halt {
+    /// The first height that only the new version may finalize.
+    #[field(need = "height: 100", form = at_least(2))]
+    pub height: u64,
+    /// A regular expression for the line that a node logs when it halts.
+    #[field(need = "log: UPGRADE .* NEEDED", form = bounded_source())]
+    pub log: String,
+}
+
+impl Halt {
+    /// Returns whether the pattern contains the height as a word, so that a matching line shows where the
+    /// node has halted. One of several alternatives would not show that.
+    pub(crate) fn names_height(&self) -> bool {
+        let is_separator = |one: char| one.is_whitespace() || ":=#\"$\\".contains(one);
+        !self.log.contains('|') && self.log.split(is_separator).any(|word| word.parse() == Ok(self.height))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_names_the_height_only_if_every_match_has_it() {
+        let names = |log: &str| Halt { height: 40, log: log.to_owned() }.names_height();
+        assert_eq!(["at height: 40:", "height=40$", r"block #40\b"].map(names), [true; 3]);
+        assert_eq!(["UPGRADE v40", "at 400", "hash .{40}", "panic|at 40"].map(names), [false; 4]);
+    }
 }

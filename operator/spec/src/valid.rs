@@ -92,7 +92,7 @@ pub struct ValidFault {
     pub at: Duration,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trigger: Option<Trigger>,
-    /// The line that a [`Trigger::Log`] waits for.
+    /// The line that a [`Trigger::Log`] or a [`Trigger::Halt`] waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<AwaitedLine>,
     #[serde(with = "units::serde_duration")]
@@ -122,6 +122,9 @@ pub enum Trigger {
     /// The fault starts when a node logs [its line](ValidFault::line), after the baseline and after
     /// `earliest_ms`. The limit `within_ms` counts from the later of these two.
     Log { earliest_ms: u64, within_ms: u64 },
+    /// The fault upgrades one node, once that node has stopped just below `height` and has logged
+    /// [its line](ValidFault::line).
+    Halt { height: u64, line_names_height: bool },
 }
 
 /// A pattern, and the nodes whose logs are searched for it.

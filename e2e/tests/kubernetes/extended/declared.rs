@@ -105,3 +105,12 @@ fn shutdowns_and_exits_in_pods_are_judged_as_on_one_machine() {
     assert_has(lab.report("report.html"), &["signer", "cannot lock the keystore"]);
     assert_has(lab.report("node-logs/v-0.log"), &["cannot lock the keystore", "closing table 40"]);
 }
+
+#[test]
+fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
+    let Some(place) = Namespaced::new("halts") else { return };
+    let image = place.here.cluster.image_of("/usr/bin/perl".as_ref(), "1234:1234");
+    crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
+        &place, "/perl", &image,
+    );
+}

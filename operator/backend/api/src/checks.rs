@@ -21,6 +21,10 @@ pub trait LogSink: Send + Sync {
     /// Reports that lines may be missing at this point.
     fn lost(&self, why: String);
 
+    /// Reports that the node's container has exited, and that the next lines are from a later one. The lines of
+    /// any container in between are missing.
+    fn restarted(&self);
+
     /// Reports that the [flush request](LogAsks) with this number is complete. Everything that was logged
     /// before the request has been passed to the sink or reported as lost.
     fn whole(&self, number: u64);

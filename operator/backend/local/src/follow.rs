@@ -112,6 +112,10 @@ mod tests {
     }
 
     impl LogSink for RecordingSink {
+        fn restarted(&self) {
+            unreachable!("only pods have containers");
+        }
+
         fn opened(&self, _: Option<&[u8]>, _: bool) {}
 
         fn text(&self, bytes: &[u8]) {

@@ -93,9 +93,12 @@ impl Node {
         self.spec.directory.join(launch::RECORDS)
     }
 
-    /// Sets the upgrade for the node's next start.
+    /// Sets the upgrade for the node's next start. A node that a fault keeps down starts after the heal, even
+    /// if it has exited by itself.
     pub(super) fn upgrade(&self, to: Upgrade) {
-        self.current.lock().startup.upgrade = to;
+        let mut current = self.current.lock();
+        current.needs_restart |= current.suspension.is_some_and(ProcessFault::is_down);
+        current.startup.upgrade = to;
     }
 
     pub(super) fn startup(&self) -> Startup {

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::NodeSuspension;
+use netsplit_backend::{NodeSuspension, ProcessFault};
 use netsplit_node_shim::Lease;
 use parking_lot::Mutex;
 use tokio::{sync::Notify, time::timeout};
@@ -49,9 +49,10 @@ impl Suspensions {
         lasts: Duration,
         grace: Duration,
     ) -> Result<Vec<Arc<Node>>, Failure> {
-        for NodeSuspension { node, .. } in &suspensions {
+        for NodeSuspension { node, fault } in &suspensions {
             let found = nodes.get(node)?;
-            if !found.is_suspended() && !found.is_running() {
+            // An upgrade keeps a node down that may already have exited at its halt.
+            if *fault != ProcessFault::Ended && !found.is_suspended() && !found.is_running() {
                 return Err(Failure::Invalid(format!("{node} has no running process")));
             }
         }

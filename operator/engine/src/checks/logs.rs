@@ -25,6 +25,7 @@ const MAX_LINE: usize = 1 << 20;
 /// How long the baseline waits for the logs.
 const OPEN_LIMIT: Duration = Duration::from_secs(15);
 
+const RESTARTED: &str = "its container was restarted";
 const MUTE: &str = "it has never written to its standard output or error, where netsplit reads its log";
 
 /// Matches terminal colour codes. Many logs have them between words, where a user does not see them.
@@ -59,6 +60,7 @@ struct Scan {
     /// Whether the node has logged anything, before or during the run.
     has_logged: bool,
     lost: Option<String>,
+    restarted_at_ms: Option<u64>,
     replay: Replay,
     /// The id of the newest flush that this log has completed.
     flushed_up_to: u64,
@@ -179,12 +181,16 @@ impl Logs {
             let is_whole = flush_id.is_some_and(|id| scan.flushed_up_to >= id);
             // A node that writes its log to a file of its own would pass every `never`.
             let is_mute = is_whole && !scan.has_logged;
-            let doubt = is_mute.then_some(MUTE).or(pattern.doubt(scan.replay));
+            // A halt only needs the lines up to the first exit.
+            let has_gap = scan.restarted_at_ms.is_some() && matches!(reader, Reader::Check(_));
+            let doubt =
+                has_gap.then_some(RESTARTED).or(is_mute.then_some(MUTE)).or(pattern.doubt(scan.replay));
             Some(LogRead {
                 node: *node,
                 first: pattern.first.clone(),
                 last: pattern.last.clone(),
                 lost: scan.lost.clone().or(doubt.map(str::to_owned)),
+                restarted_at_ms: scan.restarted_at_ms,
                 is_whole,
             })
         };
@@ -230,6 +236,12 @@ impl LogSink for Log {
     fn lost(&self, why: String) {
         let mut scan = self.0.lock();
         scan.lost.get_or_insert(why);
+        scan.note_unread_lines();
+    }
+
+    fn restarted(&self) {
+        let mut scan = self.0.lock();
+        scan.restarted_at_ms = Some(unix_ms());
         scan.note_unread_lines();
     }
 

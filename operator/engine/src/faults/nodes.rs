@@ -115,6 +115,10 @@ fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
     else {
         return;
     };
+    // The node may have crashed at its halt. Only its recorded exit tells that from a crash in the shutdown.
+    if effect.is_at_halt {
+        return;
+    }
     for status in nodes.iter().filter(|status| status.state.is_crash() && effect.nodes.contains(&status.name))
     {
         fault.crashes.entry(status.name.clone()).or_insert_with(|| status.state.to_string());

@@ -23,12 +23,16 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
 }
 
 /// Records what the nodes run before their upgrade. If one has exited by itself, the upgrade ends as violated
-/// without being applied, because it would depend on when a kubelet happens to restart that node.
+/// without being applied, because it would depend on when a kubelet happens to restart that node. An
+/// upgrade at a halt expects such an exit.
 pub(super) fn prepare(fault: &mut Fault, mut statuses: Vec<NodeStatus>) {
     statuses.retain(|status| fault.nodes().contains(&status.name));
     for NodeStatus { name, state, suspension, runs, .. } in statuses {
         let is_down = matches!(state, NodeState::Exited { .. }) && suspension.is_none();
-        if is_down && runs.exits.iter().any(|exit| exit.cause == ExitCause::ByItself) {
+        if is_down
+            && !fault.effect.is_at_halt()
+            && runs.exits.iter().any(|exit| exit.cause == ExitCause::ByItself)
+        {
             let why = format!("{name} was not running when its upgrade began: its state was `{state}`");
             fault.healed_at_ms = Some(unix_ms());
             fault.take(evidence(fault, CutState::Open, Proof::Violated(why)));

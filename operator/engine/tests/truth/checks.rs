@@ -149,6 +149,7 @@ impl Check {
             let has_lost =
                 (since_ms..=now_ms).step_by(STEP_MS as usize).any(|at_ms| self.is_hidden(node, at_ms));
             Checked::Log(LogRead {
+                restarted_at_ms: None,
                 node,
                 last: first.clone(),
                 first,

@@ -35,7 +35,7 @@ impl State {
             let healing = fault.heal_requested_at_ms.is_some();
             invalid.extend(fault.see(log, watched_ms, observed, &up));
             if !healing && fault.heal_requested_at_ms.is_some() {
-                self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
+                self.note_heal_request(n);
             }
         }
         for (node, suspension) in suspensions.iter_mut().enumerate() {
@@ -67,6 +67,7 @@ impl State {
         self.see_misbehaviour(log, observed);
         self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
+        invalid.extend(self.see_halts(log, observed));
         self.note_election(log, &observed.validators);
         self.see_voting_powers(log, observed);
         if self.phase.is_after_baseline() {

@@ -28,6 +28,9 @@ pub struct LogRead {
     pub last: Option<LogLine>,
     /// Why lines may be missing.
     pub lost: Option<String>,
+    /// When the log last went on with a process that the backend has started after an exit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarted_at_ms: Option<u64>,
     /// Whether everything has been read that the node had logged when the check [became
     /// due](super::State::due_checks).
     pub is_whole: bool,

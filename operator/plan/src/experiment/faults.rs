@@ -4,6 +4,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Action;
+use super::halt::Halt;
 use super::limits::{EARLY_MS, MEASUREMENT_AGE_MS, PENDING_MS, PROOF_MS, REPEAT_MS};
 use super::log::{Log, seconds};
 use super::observed::{FaultObserved, Observed};
@@ -60,6 +61,9 @@ pub struct FaultState {
     /// Whether the fault is a healed upgrade that waits for [its proof](FaultObserved::is_proof_pending).
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) awaits_proof: bool,
+    /// The halt that an upgrade waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) halt: Option<Halt>,
 }
 
 /// Returns a problem with this text, followed by the evidence that is missing.
@@ -91,6 +95,7 @@ impl FaultState {
         Self {
             extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),
             extra_shutdown_ms: if plan.effect.is_shutdown() { extra_shutdown_ms } else { 0 },
+            halt: Halt::of(&plan),
             plan,
             requested_at_ms: None,
             applied_at_ms: None,
@@ -143,8 +148,11 @@ impl FaultState {
         self.requested_at_ms.is_some() && self.open_at_ms.is_none()
     }
 
+    /// Returns whether the fault affected the chain at that time. An expected halt counts as a part of its
+    /// upgrade.
     pub(crate) fn had_effect_at(&self, at_ms: u64) -> bool {
-        self.requested_at_ms.is_some_and(|from_ms| from_ms <= at_ms)
+        let is_halted = self.halt.as_ref().is_some_and(|halt| halt.blocks_node_at(at_ms));
+        (is_halted || self.requested_at_ms.is_some_and(|from_ms| from_ms <= at_ms))
             && self.open_at_ms.is_none_or(|to_ms| at_ms < to_ms)
     }
 

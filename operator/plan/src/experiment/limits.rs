@@ -133,3 +133,6 @@ pub const LOG_END_MS: u64 = 15_000;
 
 /// An overload or a manual fault up to this long before a forbidden log line may have caused that line.
 pub const LOG_CAUSE_MS: u64 = 2_000;
+
+/// After a node's exit near an expected halt, its last log lines and its last block have this long to arrive.
+pub const HALT_REPORT_MS: u64 = 10_000;

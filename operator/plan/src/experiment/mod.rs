@@ -41,6 +41,7 @@ pub(crate) mod faults;
 mod final_audit;
 mod finality;
 mod gaps;
+mod halt;
 mod height_regressions;
 pub(crate) mod laggards;
 mod late_links;

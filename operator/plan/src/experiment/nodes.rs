@@ -326,6 +326,14 @@ impl NodeState {
         !self.up && self.ended == Some(Ended::AsAsked)
     }
 
+    /// Treats the end of the node's process as if a fault had asked for it.
+    pub fn excuse_exit(&mut self) {
+        if self.ended == Some(Ended::ByItself) {
+            self.ended = Some(Ended::AsAsked);
+        }
+        self.exited_at_ms = self.exit.as_ref().map(|earlier| earlier.at_ms);
+    }
+
     /// Returns whether a fault has released the node, and its new process has exited by itself.
     pub fn has_failed_to_return(&self) -> bool {
         self.restarts_when_kept_down.is_some() && self.ended == Some(Ended::ByItself)

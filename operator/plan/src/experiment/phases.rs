@@ -4,6 +4,7 @@ use super::ending::End;
 use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
+use super::halt::Halt;
 use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
 use super::observed::{Observed, OtherFault};
@@ -150,6 +151,15 @@ impl State {
         Problem::new(Reason::NoProgressInBaseline, why).with_excuse(excuse)
     }
 
+    /// Tells the expectations that the heal of a fault has begun, and which blocks show no recovery from it.
+    pub(super) fn note_heal_request(&mut self, fault: usize) {
+        // The validators may have agreed on the block at a halt before they stopped. Each new version then
+        // executes that block by itself, even if the chain never makes another.
+        let halts = self.faults.iter().filter_map(|fault| fault.halt.as_ref());
+        let height = halts.filter_map(Halt::reached_height).fold(self.nodes.height, u64::max);
+        self.expect.iter_mut().for_each(|judge| judge.heal_requested(fault, height));
+    }
+
     fn run(&mut self, log: &mut Log, zero_ms: u64, observed: &Observed) {
         for n in 0..self.faults.len() {
             let is_due = self.is_due(n, log, observed);
@@ -157,7 +167,7 @@ impl State {
             let healing = fault.heal_requested_at_ms.is_some();
             fault.drive(log, zero_ms, is_due);
             if !healing && fault.heal_requested_at_ms.is_some() {
-                self.expect.iter_mut().for_each(|judge| judge.heal_requested(n, self.nodes.height));
+                self.note_heal_request(n);
             }
         }
         if self.phase == Phase::Running

@@ -14,6 +14,7 @@ pub enum Reason {
     NoBlockFinalized,
     NotStalled,
     NotRecovered,
+    NotHalted,
     Fork,
     StatesDiffer,
     FinalBlocksLost,

@@ -161,10 +161,20 @@ impl Record<'_> {
         self.blocked_by(&others)
     }
 
+    /// Returns for each node whether it could make no progress now even if no node had halted.
+    pub fn blocked_without_halts(&self) -> Vec<bool> {
+        let others = self.faults.iter().filter(|fault| fault.has_effect() && fault.halt.is_none());
+        self.blocked_by(&others.map(|fault| &fault.plan.effect).collect::<Vec<_>>())
+    }
+
     /// Returns for each node whether a fault keeps it from making progress now, or changes its links, its
     /// clock or its disk.
     pub fn affected(&self) -> Vec<bool> {
-        let effects = self.faults.iter().filter(|fault| fault.has_effect()).map(|fault| &fault.plan.effect);
+        let effects = self
+            .faults
+            .iter()
+            .filter(|fault| fault.had_effect_at(self.now_ms))
+            .map(|fault| &fault.plan.effect);
         let effects: Vec<&Effect> = effects.collect();
         let mut affected = self.blocked_by(&effects);
         for kind in effects.iter().filter(|effect| effect.cut().is_none()).map(|effect| effect.kind()) {

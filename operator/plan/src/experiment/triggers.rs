@@ -1,4 +1,4 @@
-//! Decides when a fault begins: at a fixed time, at a height, at a log line, or after other faults.
+//! Decides when a fault begins: at a fixed time, at a height, at a log line, at a halt, or after other faults.
 //! It also ends a run in which the event that a fault or a script waits for does not come.
 
 use netsplit_spec::{NodeIndex, Trigger};
@@ -62,6 +62,9 @@ impl State {
             Some(Trigger::Log { .. }) => line_since(observed.logs_of(n), earliest_ms)
                 .filter(is_seen)
                 .map(|(node, line)| format!("{} logged: {}", self.nodes.name(node), line.text)),
+            Some(Trigger::Halt { .. }) => {
+                fault.halt.as_ref().and_then(|halt| halt.proof(&self.record(log.now_ms, false)))
+            }
         };
         let Some(event) = event else { return false };
         log.note(TimelineKind::Note, format!("{} begins: {event}", fault.plan.id));
@@ -77,6 +80,7 @@ impl State {
             Some(Trigger::Height { earliest_ms, .. } | Trigger::Log { earliest_ms, .. }) => {
                 zero_ms + earliest_ms.max(self.baseline_ms)
             }
+            Some(Trigger::Halt { .. }) => zero_ms,
             Some(Trigger::AfterPrevious { pause_ms }) => {
                 end_ms(&self.faults[fault.checked_sub(1)?..fault])? + pause_ms
             }
@@ -103,12 +107,27 @@ impl State {
     /// such a step.
     pub(super) fn see_triggers(&mut self, log: &mut Log, observed: &Observed, height_before: Option<u64>) {
         let now_ms = log.now_ms;
+        self.end_beyond_halt(now_ms);
+        if self.ending.is_some() {
+            return;
+        }
         let of_fault = |(n, fault): (usize, &FaultState)| {
             let step = || Problem::new(Reason::FaultNotApplied, format!("fault `{}`", fault.plan.id));
             match fault.plan.trigger.filter(|_| fault.requested_at_ms.is_none())? {
                 Trigger::Height { height, .. } => self.height_obstacle(now_ms, height, height_before, step()),
                 Trigger::Log { within_ms, .. } => {
                     self.line_obstacle(now_ms, n, within_ms, observed.logs_of(n))
+                }
+                Trigger::Halt { .. } => {
+                    let halt = fault.halt.as_ref()?;
+                    let last_block_ms = self.nodes.list[halt.node()].last_final_at_ms;
+                    let silent = seconds(self.permanent_stall_ms(now_ms, last_block_ms)?);
+                    let Problem { reason, text } = step();
+                    let missing = halt.missing(&self.nodes);
+                    Some(Obstacle::Stalled(Problem::new(
+                        reason,
+                        format!("{text} has waited {silent} for a halt, but {missing}"),
+                    )))
                 }
                 Trigger::AfterPrevious { .. } | Trigger::After { .. } => None,
             }
@@ -181,8 +200,12 @@ impl State {
     fn permanent_stall_ms(&self, now_ms: u64, last_block_ms: Option<u64>) -> Option<u64> {
         let record = self.record(now_ms, false);
         let is_to_come = |n: usize, fault: &FaultState| {
-            let needs_blocks = matches!(fault.plan.trigger, Some(Trigger::Height { .. }));
-            fault.requested_at_ms.is_none() && !needs_blocks && self.earliest_start_ms(n).is_some()
+            let needs_blocks =
+                matches!(fault.plan.trigger, Some(Trigger::Height { .. } | Trigger::Halt { .. }));
+            let has_halted = fault.halt.as_ref().is_some_and(|halt| halt.awaits_proof(&record));
+            fault.requested_at_ms.is_none()
+                && (!needs_blocks || has_halted)
+                && self.earliest_start_ms(n).is_some()
         };
         if self.faults.iter().enumerate().any(|(n, fault)| fault.has_effect() || is_to_come(n, fault)) {
             return None;

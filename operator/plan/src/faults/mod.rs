@@ -166,6 +166,7 @@ impl<N> Effect<N> {
                 nodes: rename(&process.nodes),
                 process: process.process.clone(),
                 to: process.to.clone(),
+                is_at_halt: process.is_at_halt,
             }),
             Self::Clock(clock) => {
                 Effect::Clock(ClockFault { nodes: rename(&clock.nodes), offset: clock.offset })
@@ -180,6 +181,11 @@ impl<N> Effect<N> {
     /// down.
     pub fn is_shutdown(&self) -> bool {
         self.process().is_some_and(|process| process.what.is_shutdown())
+    }
+
+    /// See [`SuspensionFault::is_at_halt`].
+    pub fn is_at_halt(&self) -> bool {
+        self.process().is_some_and(|process| process.is_at_halt)
     }
 
     pub fn cut(&self) -> Option<&CutFault<N>> {
@@ -230,12 +236,16 @@ pub struct PlannedFault {
 
 impl PlannedFault {
     pub fn of(fault: &ValidFault) -> Self {
+        let mut effect = Effect::of(&fault.kind, fault.ramp);
+        if let Effect::Process(process) = &mut effect {
+            process.is_at_halt = matches!(fault.trigger, Some(Trigger::Halt { .. }));
+        }
         Self {
             id: fault.id.clone(),
             at_ms: fault.at.as_millis() as u64,
             trigger: fault.trigger,
             lasts_ms: fault.lasts.as_millis() as u64,
-            effect: Effect::of(&fault.kind, fault.ramp),
+            effect,
         }
     }
 

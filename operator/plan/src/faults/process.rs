@@ -21,12 +21,15 @@ pub struct SuspensionFault<N = NodeIndex> {
     /// What the nodes run afterwards, if this is an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Box<Upgrade>>,
+    /// Whether this is an upgrade at an expected halt, at which the nodes may have exited by themselves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_at_halt: bool,
 }
 
 impl<N> SuspensionFault<N> {
     /// Returns a fault that acts on all processes of these nodes.
     pub fn new(what: NodeFault, nodes: Vec<N>) -> Self {
-        Self { what, nodes, process: None, to: None }
+        Self { what, nodes, process: None, to: None, is_at_halt: false }
     }
 
     /// Returns whether the nodes have no process while the fault lasts.
@@ -66,6 +69,8 @@ impl<N> Kind<N> for SuspensionFault<N> {
     fn extra_proof_ms(&self) -> u64 {
         match &self.to {
             Some(to) if to.image.is_some() || to.program.is_none() => PULL_MS,
+            // The kubelet delays the restart of a container that has exited.
+            _ if self.is_at_halt => PULL_MS,
             _ if self.what.is_gradual() || self.process.is_some() => SHUTDOWN_MS,
             _ => 0,
         }

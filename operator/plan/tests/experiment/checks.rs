@@ -72,6 +72,7 @@ fn logs(
                 first: lines().next(),
                 last: lines().next_back(),
                 lost: None,
+                restarted_at_ms: None,
                 is_whole: true,
             };
             if node == 3 {

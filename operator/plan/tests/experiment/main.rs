@@ -8,6 +8,7 @@ mod endings;
 mod evidence;
 mod expectations;
 mod forks;
+mod halts;
 mod laggards;
 mod late_reads;
 mod links;

@@ -25,7 +25,7 @@ pub(super) struct Occurrence {
     pub at: Option<Duration>,
     pub trigger: Option<Trigger>,
     pub line: Option<AwaitedLine>,
-    /// The node that this occurrence upgrades, in a rolling upgrade.
+    /// The node that this occurrence upgrades, in a rolling upgrade or at a halt.
     pub node: Option<NodeIndex>,
 }
 
@@ -86,6 +86,17 @@ fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Seri
     (0..).zip(nodes).map(occurrence).collect()
 }
 
+/// Returns one occurrence for each node of an upgrade at a halt. None of them waits for another.
+fn at_halt(first: &Occurrence, nodes: Vec<NodeIndex>) -> Vec<Occurrence> {
+    let occurrence = |(number, node): (u32, NodeIndex)| Occurrence {
+        id: format!("{}/{number}", first.id),
+        line: first.line.clone().map(|line| AwaitedLine { of: vec![node], ..line }),
+        node: Some(node),
+        ..*first
+    };
+    (1..).zip(nodes).map(occurrence).collect()
+}
+
 /// Returns all occurrences, in the order of the spec. Expectations refer to a fault by its index in this
 /// list.
 pub(super) fn occurrences(
@@ -104,13 +115,14 @@ pub(super) fn occurrences(
         let at = fault.at.map(|at| at.max(estimate));
         let first = Occurrence { fault: n, id: ids[n].clone(), at, trigger, line, node: None };
         let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
-            let has_turns = fault.in_turn().is_some();
+            let has_turns = fault.in_turn().is_some() || matches!(trigger, Some(Trigger::Halt { .. }));
             let nodes = upgraded_nodes(&path, fault, &draft.experiment.name, context.filter(|_| has_turns));
             all.extend(match (nodes, fault.in_turn()) {
                 (Some(nodes), Some(pause)) => {
                     chained(&first, fault, Series { nodes: nodes.into_iter().map(Some).collect(), pause })
                 }
-                _ => vec![first],
+                (Some(nodes), None) => at_halt(&first, nodes),
+                (None, _) => vec![first],
             });
             continue;
         };
@@ -198,9 +210,10 @@ impl<'a> Resolver<'a> {
         let Some(lasts) = fault.lasts else { return };
         for (turn, Occurrence { id, at, trigger, line, node, .. }) in occurrences.enumerate() {
             if node.is_some() && resolved.live.is_some() {
+                let field = if fault.in_turn().is_some() { "inTurn" } else { "halt" };
                 let message =
                     "needs nodes that are known before the run: name them without `stake:` and `leader:`";
-                report.problem(&format!("{path}.inTurn"), message);
+                report.problem(&format!("{path}.{field}"), message);
                 return;
             }
             if turn > 0 && resolved.differs_next {

@@ -8,7 +8,7 @@ use super::repeats::Occurrence;
 use super::{NodeSelector, fault};
 use crate::read::experiment::Draft;
 use crate::report::Report;
-use crate::trigger::LogTrigger;
+use crate::trigger::{Halt, LogTrigger};
 use crate::units::clip;
 use crate::valid::{AwaitedLine, NodeIndex, Trigger};
 
@@ -46,6 +46,8 @@ impl Place<'_> {
         } else if let Some(name) = &fault.after {
             bounded(report, &self.field("wait"), fault.wait, (Duration::ZERO, LATEST_START));
             self.after(report, name, fault.wait.unwrap_or_default(), earliest_ms)
+        } else if let Some(halt) = &fault.halt {
+            self.halt(report, halt)
         } else {
             Start::default()
         }
@@ -112,6 +114,29 @@ impl Place<'_> {
             }
         };
         report.problem(&self.field("after"), message);
+    }
+
+    fn halt(&self, report: &mut Report, halt: &Halt) -> Start {
+        let height = halt.height;
+        if height < 2 {
+            let message = format!("{height} leaves the old version no block: write 2 or more");
+            report.problem(&self.field("halt.height"), message);
+        }
+        log_pattern(report, &self.field("halt.log"), &halt.log);
+        let fault = &self.draft.faults[self.fault];
+        let unused = [("at", fault.at > Some(Duration::ZERO)), ("inTurn", fault.in_turn().is_some())];
+        for (name, _) in unused.into_iter().filter(|(_, is_given)| *is_given) {
+            report.problem(
+                &self.field(name),
+                "with `halt`, each node is upgraded when it has halted: remove it",
+            );
+        }
+        Start {
+            trigger: Some(Trigger::Halt { height, line_names_height: halt.names_height() }),
+            // Each occurrence fills in its own node.
+            line: Some(AwaitedLine { pattern: halt.log.clone(), of: Vec::new() }),
+            estimate: self.time_of(height),
+        }
     }
 }
 

@@ -169,8 +169,8 @@ pub(crate) fn fault() -> Value {
             "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock`, `disk` and `upgrade`",
         },
         {
-            "rule": "(has(self.at) || has(self.height) || has(self.log) || has(self.after)) && (has(self.__for__) || has(self.upgrade))",
-            "message": "a fault needs `at`, `height`, `log` or `after`, and `for` unless it is an `upgrade`",
+            "rule": "(has(self.at) || has(self.height) || has(self.log) || has(self.after) || has(self.halt)) && (has(self.__for__) || has(self.upgrade))",
+            "message": "a fault needs `at`, `height`, `log`, `after` or `halt`, and `for` unless it is an `upgrade`",
         },
         {
             "rule": "has(self.upgrade) == has(self.to) && (!has(self.inTurn) || has(self.upgrade))",

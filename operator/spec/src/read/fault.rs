@@ -79,7 +79,7 @@ pub(crate) struct Action {
 /// Checks that a fault has `at` unless an event starts it, and `for` unless it is an `upgrade`.
 pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
     let has = |field: &&str| fault.get(field).is_some();
-    let triggers: Vec<&str> = ["height", "log", "after"].into_iter().filter(has).collect();
+    let triggers: Vec<&str> = ["height", "log", "after", "halt"].into_iter().filter(has).collect();
     if let [first, second, ..] = triggers[..] {
         let message =
             format!("has both `{first}` and `{second}`, but only one event can start a fault: remove one");
@@ -159,7 +159,9 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         ("delay", "disk", ""),
         ("full", "disk", ""),
     ];
-    for given in ["to", "inTurn"].into_iter().filter(|given| has_kind && is_set_without(given, "upgrade")) {
+    for given in
+        ["to", "inTurn", "halt"].into_iter().filter(|given| has_kind && is_set_without(given, "upgrade"))
+    {
         report.problem(&fault.path(given), format!("only an `upgrade` has `{given}`: remove it"));
     }
     if has_kind && is_set_without("process", "kill") && is_set_without("process", "pause") {

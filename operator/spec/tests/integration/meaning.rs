@@ -183,6 +183,7 @@ fn documents_that_were_never_text_are_checked_too() {
             log: None,
             after: None,
             wait: None,
+            halt: None,
         }],
         expect: Vec::new(),
         baseline: None,

@@ -156,10 +156,7 @@ fn refused() -> Vec<Refused> {
         (fault("disk: [a], delay: 1s, full: true"), "a `disk` has either `delay` or `full`"),
         (fault("kill: [a], every: 9s"), "`every` and `repeat` go together"),
         (fault("kill: [a], rest: bridge"), "only a `partition` has a `rest`"),
-        (
-            "{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(),
-            "a fault needs `at`, `height`, `log` or `after`",
-        ),
+        ("{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(), "a fault needs `at`, `height`, `log`, `after` or `halt`"),
         (fault("upgrade: [a]"), "an `upgrade` needs `to`"),
         (fault("restart: [a], process: app"), "only a `kill` or a `pause` has a `process`"),
         (fault("kill: [a], every: 9s, repeat: 0"), "should be greater than or equal to 1"),

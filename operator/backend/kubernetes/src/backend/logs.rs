@@ -112,7 +112,7 @@ impl Follower<'_> {
                 |pods: &Pods| pods.incarnation(&self.pod).is_some_and(|now| Some(&now) != before.as_ref());
             let container = pods.wait_for(is_new).await.ok()?.incarnation(&self.pod)?;
             if before.is_some_and(|before| !container.replaces(&before)) {
-                self.sink.lost("its container was restarted".to_owned());
+                self.sink.restarted();
             }
             place = Some(Place { container, first: None, last: None });
         }

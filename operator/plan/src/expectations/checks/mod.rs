@@ -147,6 +147,13 @@ impl Check {
         script.height.filter(|_| self.due_ms.is_none())
     }
 
+    /// Returns whether this is a script that has started, or that only waits for the pause after the previous
+    /// one.
+    pub fn is_started_script(&self) -> bool {
+        let Kind::Script(script) = &self.kind else { return false };
+        self.due_ms.is_some() || script.after_previous_ms.and(script.at_ms).is_some()
+    }
+
     pub fn is_script(&self) -> bool {
         matches!(self.kind, Kind::Script(_))
     }

@@ -182,7 +182,7 @@ impl TestnetState {
         if let Some(problem) = bad_lease(*lease).filter(|_| !suspensions.is_empty()) {
             return Err(BackendError::Invalid(problem));
         }
-        for NodeSuspension { node, .. } in suspensions {
+        for NodeSuspension { node, fault } in suspensions {
             let known = self.nodes.get(node).ok_or_else(|| BackendError::UnknownNode(node.clone()))?;
             // The first call adopts the suspensions of the previous leader, whose agents may not be connected
             // yet.
@@ -194,13 +194,18 @@ impl TestnetState {
             let Some(agent) = known.agent.as_ref().filter(|agent| agent.stream.is_some()) else {
                 return cannot("its link agent is not connected");
             };
+            // An upgrade keeps a node down that may already have exited at its halt.
             match &agent.shim {
                 None => {
                     return cannot(
                         "it has no shim: it has not started yet, or an earlier version of netsplit created its pod",
                     );
                 }
-                Some(report) if report.suspension(now).is_none() && report.status.state != State::Running => {
+                Some(report)
+                    if *fault != ProcessFault::Ended
+                        && report.suspension(now).is_none()
+                        && report.status.state != State::Running =>
+                {
                     return Err(BackendError::Invalid(format!("{node} has no running process")));
                 }
                 Some(_) => {}
@@ -280,7 +285,10 @@ impl TestnetState {
         now: Instant,
     ) -> Vec<(String, Option<String>)> {
         let missing = |(name, fault): (&String, &ProcessFault)| {
-            let agent = self.nodes.get(name)?.agent.as_ref();
+            // A container that has exited has no shim. The agent passes the suspension on to the next one.
+            let node =
+                self.nodes.get(name).filter(|node| node.member.running || *fault != ProcessFault::Ended)?;
+            let agent = node.agent.as_ref();
             let report = agent.and_then(|agent| agent.shim.as_ref());
             let is_suspended = report.is_some_and(|report| report.has_state(*fault, now));
             let disconnected = agent.is_none_or(|agent| agent.stream.is_none());
