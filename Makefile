@@ -167,7 +167,7 @@ test: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first ti
 test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
-test-chains: setup $(TOOLS)/bin/cargo-nextest wasmd ## run the scenarios on a real Cosmos SDK chain (needs Go, whose first build takes minutes)
+test-chains: setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ## run the scenarios on a real Cosmos SDK chain, here and on Kubernetes (needs root, and Go, whose first build takes minutes)
 	$(CARGO) build --locked --workspace --all-targets
 	NETSPLIT_BIN=$(abspath $(TARGET))/debug $(CARGO) nextest run --locked --workspace --profile chains
 

@@ -301,18 +301,25 @@ impl Cluster {
             program.file_name().expect("a program has a name").to_string_lossy().into_owned()
         };
         let image = format!("localhost/{}:test", programs.iter().map(name).collect::<Vec<_>>().join("-"));
+        let files: Vec<_> = programs.iter().map(|program| (*program, name(program))).collect();
+        self.load_image(&image, &files, user);
+        image
+    }
+
+    /// Makes an image that has each file under the given name in its root folder, and loads it into our own
+    /// cluster.
+    pub fn load_image(&self, image: &str, files: &[(&Path, String)], user: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let archive = folder.path().join("image.tar").display().to_string();
         let mut make = Command::new("python3");
         make.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/image.py"));
-        make.args([&archive, &image]);
-        make.args(programs.iter().map(|program| format!("{}=/{}", program.display(), name(program))));
+        make.args([archive.as_str(), image]);
+        make.args(files.iter().map(|(file, name)| format!("{}=/{name}", file.display())));
         make.args(["--entry", "/unused", "--user", user]);
-        let is_dynamic = Command::new("ldd").args(programs).output().is_ok_and(|ldd| ldd.status.success());
-        make.args(is_dynamic.then_some("--libraries"));
+        let ldd = Command::new("ldd").args(files.iter().map(|(file, _)| file)).output();
+        make.args(ldd.is_ok_and(|ldd| ldd.status.success()).then_some("--libraries"));
         self.ok(make);
         self.ok(self.script(&["import", &archive]));
-        image
     }
 
     /// Gives an image of our own cluster a second name, under which it counts as newly loaded.

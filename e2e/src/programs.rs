@@ -38,7 +38,8 @@ pub fn cometbft() -> PathBuf {
     built_by_script("cometbft")
 }
 
-/// Returns the path of wasmd, and builds it first if it is not cached. `otherd` is in the same folder.
+/// Returns the path of wasmd, and builds it first if it is not cached. Its other builds are in the same
+/// folder.
 pub fn wasmd() -> PathBuf {
     built_by_script("wasmd")
 }

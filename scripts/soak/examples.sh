@@ -10,16 +10,15 @@ examples=("${@:3}")
 # swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
 [ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)
 
-declare -A fails=([majority]=1 [selfish]=1 [exposed]=1)
+declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
 ../scripts/setup.sh chains
 if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
     NETSPLIT_GETH=$(../scripts/go-node.sh geth 1.13.15)
     export NETSPLIT_GETH
 fi
-if [[ " ${examples[*]} " = *" cosmos"* && -z ${NETSPLIT_WASMD-} ]]; then
-    NETSPLIT_WASMD=$(../scripts/wasmd.sh)/wasmd
-    export NETSPLIT_WASMD
+if [[ " ${examples[*]} " = *" cosmos"* ]]; then
+    PATH=$(../scripts/wasmd.sh):$PATH
 fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -2,6 +2,7 @@
 //!
 //! `make test` runs the modules `essentials` and `setup`. `make test-all` adds `extended`, and `make soak` adds
 //! `soak`.
+//! `make test-chains` runs `real_chains`.
 
 mod essentials;
 #[path = "../everywhere/mod.rs"]
@@ -9,6 +10,7 @@ mod everywhere;
 mod extended;
 mod installed;
 mod namespaced;
+mod real_chains;
 mod setup;
 mod soak;
 mod turns;

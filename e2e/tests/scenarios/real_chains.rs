@@ -16,17 +16,92 @@ fn lab() -> Lab {
     lab
 }
 
-/// The guide runs both examples unchanged: the split under signed load, and the validator that goes on alone.
+/// Asserts that the verdict names a height and two hashes, and that each node has logged its hash there.
+fn assert_names_both_app_hashes(lab: &Lab, printed: &str) {
+    let verdict = printed.lines().find_map(|line| line.strip_prefix("different states: after height "));
+    let words: Vec<_> = verdict.expect(printed).split([' ', ',']).collect();
+    let height = format!(" height={} ", words[0]);
+    let sides: Vec<_> = words.windows(3).filter(|words| words[1] == "is").collect();
+    assert!(sides.len() == 2 && sides[0][2] != sides[1][2], "{printed}");
+    assert!(sides.iter().any(|side| side[0] == "v-3"), "{printed}");
+    for side in sides {
+        let log = lab.report(&format!("node-logs/{}.log", side[0]));
+        let hash = format!("executed block app_hash={}", side[2]);
+        assert!(log.lines().any(|line| line.contains(&hash) && line.contains(&height)), "{printed}");
+    }
+}
+
+/// The guide runs all four examples unchanged. Its commands for a cluster have their own scenario.
 #[test]
-fn the_commands_of_the_cosmos_guide_pass() {
+fn the_commands_of_the_cosmos_guide_end_as_it_says() {
     let lab = lab();
     let guide = read("docs/guides/cosmos.md");
-    let commands: Vec<_> = guide.lines().filter_map(|line| line.strip_prefix("    netsplit ")).collect();
-    assert!(commands.contains(&"run cosmos.yaml") && commands.contains(&"run cosmos-stake.yaml"));
+    let commands = guide.lines().filter_map(|line| line.strip_prefix("    netsplit "));
+    let commands: Vec<_> = commands.filter(|command| !command.starts_with("--on kubernetes")).collect();
+    for example in ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty"] {
+        assert!(commands.iter().any(|command| command.starts_with(&format!("run {example}.yaml"))));
+    }
     for command in commands {
-        println!("{}", lab.ok(&command.split_whitespace().collect::<Vec<_>>()));
+        let ended = lab.run(&command.split_whitespace().collect::<Vec<_>>());
+        println!("{}{}", ended.stderr, ended.stdout);
+        if command.starts_with("run cosmos-faulty.yaml") {
+            assert_eq!(ended.code, Some(exit::FAILED));
+            assert_names_both_app_hashes(&lab, &ended.stdout);
+        } else {
+            assert_eq!(ended.code, Some(exit::PASSED), "{command}");
+        }
     }
     lab.assert_nothing_left();
+}
+
+#[test]
+fn a_wrong_address_prefix_names_the_parameter_to_set() {
+    let lab = lab();
+    std::os::unix::fs::symlink(wasmd(), lab.work().join("renamed")).unwrap();
+    let spec = read("examples/cosmos.yaml").edited("binary: wasmd", "binary: ./renamed");
+    let ended = lab.run(&["run", &lab.write("renamed.yaml", &spec)]);
+    assert_ne!(ended.code, Some(exit::PASSED));
+    for part in ["set `chain.parameters.addressPrefix`", "expected 'wasm'"] {
+        assert!(ended.stderr.contains(part), "{ended:#?}");
+    }
+}
+
+/// A full node gets the key of `signer-0`. The two have different mempools, so each proposes its own block,
+/// and the latency lets it vote for that block before it hears of the other.
+#[test]
+fn a_real_double_vote_fails_the_run() {
+    let lab = lab();
+    let spec = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: twins}
+spec:
+  chain: {name: cosmos, parameters: {binary: wasmd, denom: stake}}
+  blockTime: 500ms
+  nodes:
+    # Two nodes that dial each other at once may stay unconnected, and this one has to hear both votes.
+    - name: witness
+      args: [--p2p.persistent_peers=]
+      patches: [{file: config/config.toml, set: {mempool.broadcast: false}}]
+    - {name: signer, patches: [{file: config/config.toml, set: {mempool.broadcast: false}}]}
+    - name: twin
+      role: full
+      patches:
+        - {file: config/config.toml, set: {mempool.broadcast: false}}
+        - file: config/priv_validator_key.json
+          set: {priv_key.value: '{{ nodes[1].keys.validator.pair | unhex | base64 }}'}
+  links: {latency: 200ms}
+  load: {transfersPerSecond: 20, accounts: 30}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: watch}
+spec: {testnet: twins, settle: 2m, expect: [agreement]}
+";
+    let (code, outcome) = lab.experiment(&lab.write("twins.yaml", spec));
+    let words = outcome.words();
+    assert_eq!(code, exit::FAILED, "{words}");
+    assert!(words.contains("against signer-0") && words.contains("double vote at height "), "{words}");
 }
 
 #[test]

@@ -51,6 +51,8 @@ pub static ALL: &[Example] = &[
     example!("examples", "files.yaml", "shares a file among ten nodes, three of which download but never upload"),
     example!("examples", "cosmos.yaml", "splits four Cosmos SDK validators in half, under signed load"),
     example!("examples", "cosmos-stake.yaml", "cuts off a Cosmos SDK validator with most of the stake, which goes on alone"),
+    example!("examples", "cosmos-upgrade.yaml", "upgrades a Cosmos SDK chain by governance, while one validator is cut off"),
+    example!("examples", "cosmos-faulty.yaml", "gives a Cosmos SDK validator a release with another app hash; the run fails"),
     example!("examples", "cometbft.yaml", "splits four CometBFT validators in half"),
     example!("examples", "release.yaml", "gates a release: mixed versions, an upgrade, and runs to compare"),
     example!("examples", "sidecar.yaml", "runs CometBFT's application as a sidecar, and kills and pauses the sidecar"),

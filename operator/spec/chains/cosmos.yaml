@@ -71,7 +71,10 @@ spec:
           [{% for one in loadAccounts %}
           {"address": "{{ one.address }}", "coins": [{"denom": "{{ parameters.denom }}", "amount": "{{ one.balance }}"}]}{{ ',' if not loop.last }}
           {%- endfor %}]
-      - "{{ parameters.binary }} genesis bulk-add-genesis-account shared/accounts.json --home shared"
+      - run: "{{ parameters.binary }} genesis bulk-add-genesis-account shared/accounts.json --home shared"
+        hint: >-
+          if your chain's addresses do not look like {{ loadAccounts[0].address }}, set `chain.parameters.addressPrefix`
+          in the Testnet to their part before the 1, such as `cosmos` or `osmo`
       - "{{ parameters.binary }} genesis collect-gentxs --home shared"
       - {in: nodes, copy: ../shared/config/genesis.json, to: config/genesis.json}
   patches:
@@ -105,8 +108,10 @@ spec:
     count: it.num_txs | number
     transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
     results: (rpc('block_results', height=height | string).txs_results or []) | map(attribute='code', default=0)
-    # Early versions of CometBFT 0.38 leave the hash out of the results. The header has that of the previous block.
-    state: rpc('block_results', height=height | string).app_hash or it.header.app_hash
+    # The hash is written as in the nodes' logs. Early versions of CometBFT 0.38 leave it out of the results, and the
+    # header has that of the previous block.
+    state: >-
+      (rpc('block_results', height=height | string).app_hash or it.header.app_hash | unhex | base64) | unbase64 | hex | upper
     misbehaviour:
       # This is the hash of an empty list, so a block without evidence needs no further call.
       evidence: >-

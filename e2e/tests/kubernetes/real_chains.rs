@@ -1,0 +1,41 @@
+//! Runs the bundled chain `cosmos` with real programs in pods.
+
+use std::{env::consts::ARCH, time::Duration};
+
+use netsplit_e2e::{Claim, exit, wasmd};
+
+use crate::{everywhere::Place as _, namespaced::Namespaced};
+
+const GUIDE: &str = include_str!("../../../docs/guides/cosmos.md");
+const RUN_LIMIT: Duration = Duration::from_mins(7);
+
+/// The images have no shell, and the names that the examples use, so the examples run unchanged.
+#[test]
+fn the_cluster_commands_of_the_cosmos_guide_pass() {
+    let Some(place) = Namespaced::new("cosmos") else { return };
+    let built = wasmd();
+    let library = format!("libwasmvm.{ARCH}.so");
+    for (tag, program) in [("v1", "wasmd"), ("v2", "wasmd-v2")] {
+        let [program, shared] = [program, library.as_str()].map(|name| built.with_file_name(name));
+        let files = [(program.as_path(), "wasmd".to_owned()), (shared.as_path(), library.clone())];
+        place.here.cluster.load_image(&format!("registry.example/wasmd:{tag}"), &files, "1025:1025");
+    }
+    // The volumes that the test cluster provisions ignore `fsGroup`, so the images' user could not write there.
+    let _volumes = [0, 1, 2, 3].map(|node| {
+        let name = format!("data-cosmos-upgrade-v-{node}");
+        let namespace = &place.here.namespace.name;
+        place.here.cluster.volume(&Claim { namespace, name: &name, class: "standard", size: "1Gi" })
+    });
+    let lab = place.lab();
+    lab.write("cosmos.yaml", include_str!("../../../examples/cosmos.yaml"));
+    lab.write("cosmos-upgrade.yaml", include_str!("../../../examples/cosmos-upgrade.yaml"));
+    let commands: Vec<_> =
+        GUIDE.lines().filter_map(|line| line.strip_prefix("    netsplit --on kubernetes ")).collect();
+    assert_eq!(commands, ["run cosmos.yaml", "run cosmos-upgrade.yaml"]);
+    for command in commands {
+        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
+        println!("{}{}", ended.stderr, ended.stdout);
+        assert_eq!(ended.code, Some(exit::PASSED), "{command}");
+        place.nothing_left();
+    }
+}
