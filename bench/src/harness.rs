@@ -22,7 +22,8 @@ use tonic::transport::Endpoint;
 pub const SATURATING: u32 = 20_000;
 /// The longest wait for a block after a heal.
 const HEAL_LIMIT: Duration = Duration::from_mins(1);
-const NAME: &str = "bench";
+/// The name of every testnet.
+pub const NAME: &str = "bench";
 
 /// Runs testnets with a state folder of their own, apart from the user's testnets.
 #[derive(Debug)]
@@ -137,11 +138,16 @@ impl Harness {
         Ok(file.to_str().context("the temporary folder's name is not UTF-8")?.to_owned())
     }
 
+    /// Returns the folder in which netsplit keeps the state of all testnets.
+    pub fn state_folder(&self) -> PathBuf {
+        self.folder.path().join("state")
+    }
+
     /// Runs `netsplit`, which has to succeed.
     pub fn run(&self, arguments: &[&str]) -> Result<Output> {
         let output = Command::new(&self.netsplit)
             .args(arguments)
-            .env("NETSPLIT_STATE_DIR", self.folder.path().join("state"))
+            .env("NETSPLIT_STATE_DIR", self.state_folder())
             .stdin(Stdio::null())
             .output()
             .with_context(|| format!("cannot run {}", self.netsplit.display()))?;
@@ -185,7 +191,7 @@ impl Testnet<'_> {
 
     /// Returns the folder in which netsplit keeps the testnet's state.
     fn folder(&self) -> PathBuf {
-        self.harness.folder.path().join("state").join(&self.name)
+        self.harness.state_folder().join(&self.name)
     }
 
     /// Returns the working directory of a node.

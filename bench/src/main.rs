@@ -8,6 +8,7 @@ mod chains;
 mod cometbft;
 mod comparison;
 mod consensus;
+mod cosmos;
 mod cut;
 mod earlier;
 mod explore;
@@ -58,7 +59,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }
@@ -70,6 +71,7 @@ fn main() -> ExitCode {
         Some(AGENT_COMMAND) => run_agent().map_err(anyhow::Error::from),
         Some(ORPHAN_KILLER_COMMAND) => run_orphan_killer().map_err(anyhow::Error::from),
         Some(chains::NODE_COMMAND) => chains::run_node(&std::env::args().nth(2).unwrap_or_default()),
+        Some(cosmos::node::COMMAND) => cosmos::node::run(),
         _ => bench(&Cli::parse()),
     };
     match result {

@@ -37,6 +37,7 @@ pub enum Part {
     Ledger,
     Files,
     Chains,
+    Cosmos,
     Logs,
     Explore,
     Links,
@@ -142,6 +143,9 @@ pub async fn all(
     }
     if wanted(Part::Chains) {
         rows.extend(crate::chains::rows(harness));
+    }
+    if wanted(Part::Cosmos) {
+        rows.extend(crate::cosmos::rows(harness));
     }
     if wanted(Part::Explore) {
         rows.push(crate::explore::row(harness, plan.search_minutes));

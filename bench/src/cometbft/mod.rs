@@ -63,7 +63,7 @@ fn changed_chain(changes: &[Change]) -> Result<String> {
 
 /// Runs a command that must succeed, and returns its standard output. Its standard error is shown to the
 /// user.
-fn stdout_of(command: &mut Command) -> Result<String> {
+pub fn stdout_of(command: &mut Command) -> Result<String> {
     let program = Path::new(command.get_program()).display().to_string();
     let output = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
     let output = output.with_context(|| format!("cannot run {program}"))?;
