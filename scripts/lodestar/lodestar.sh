@@ -1,0 +1,6 @@
+#!/bin/sh
+# Runs the Lodestar that is installed next to this file.
+here=$(dirname "$(readlink -f "$0")")
+# The native module of bcrypto is not compiled.
+export NODE_BACKEND=js
+exec node --require "$here/node20.cjs" "$here/node_modules/.bin/lodestar" "$@"
