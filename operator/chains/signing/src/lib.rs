@@ -5,4 +5,5 @@
 //! not run in constant time.
 
 pub mod cosmos;
+pub mod ethereum;
 mod secp256k1;

@@ -37,6 +37,13 @@ fn scalar(bytes: impl Into<FieldBytes>) -> Scalar {
     <Scalar as Reduce<FieldBytes>>::reduce(&bytes.into())
 }
 
+pub(crate) struct Signature {
+    pub r: [u8; 32],
+    pub s: [u8; 32],
+    /// Selects one of the two points whose x is `r`, so that a verifier can recover the public key.
+    pub is_y_odd: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct Key(Scalar);
 
@@ -51,19 +58,27 @@ impl Key {
         times_generator(&self.0).to_sec1_point(true).as_bytes().to_vec()
     }
 
-    /// Returns `r` followed by `s`. Chains accept only the lower of the two valid values of `s`.
-    pub fn sign(&self, digest: [u8; 32]) -> Vec<u8> {
+    /// Returns the public key as x followed by y.
+    pub fn coordinates(&self) -> Vec<u8> {
+        times_generator(&self.0).to_sec1_point(false).as_bytes()[1..].to_vec()
+    }
+
+    /// Signs a hash. Chains accept only the lower of the two valid values of `s`.
+    pub fn sign(&self, digest: [u8; 32]) -> Signature {
         let order: U256 = Secp256k1::ORDER.get();
         let mut nonces = KGenerator::<Sha256, U256>::new(&self.0.to_bytes(), &digest, &[], &order);
         loop {
             let mut nonce = [0; 32];
             nonces.fill_next_k(&mut nonce);
             let nonce = scalar(nonce);
-            let r = scalar(times_generator(&nonce).x());
+            let point = times_generator(&nonce);
+            let r = scalar(point.x());
             let s = nonce.invert_vartime().unwrap_or(Scalar::ZERO) * (scalar(digest) + r * self.0);
             if r != Scalar::ZERO && s != Scalar::ZERO {
+                // Negating `s` amounts to negating the nonce, which mirrors its point.
+                let is_y_odd = (point.y_is_odd() ^ s.is_high()).into();
                 let s = if s.is_high().into() { -s } else { s };
-                return r.to_bytes().into_iter().chain(s.to_bytes()).collect();
+                return Signature { r: r.to_bytes().into(), s: s.to_bytes().into(), is_y_odd };
             }
         }
     }
@@ -83,9 +98,11 @@ mod tests {
             let key = Key::new(secret);
             let public = k256::PublicKey::from_sec1_bytes(&key.public()).unwrap().to_projective();
             let signature = key.sign(digest);
-            let [r, s] = [0, 1].map(|half| scalar(signature.as_chunks::<32>().0[half]));
+            let r = scalar(signature.r);
+            let s = scalar(signature.s);
             let point = (ProjectivePoint::GENERATOR * scalar(digest) + public * r) * s.invert().unwrap();
             prop_assert_eq!(scalar(point.to_affine().x()), r);
+            prop_assert_eq!(bool::from(point.to_affine().y_is_odd()), signature.is_y_odd);
             prop_assert!(!bool::from(s.is_high()));
         }
     }

@@ -7,7 +7,7 @@ use prost::Message as _;
 use ripemd::Ripemd160;
 use sha2::{Digest as _, Sha256};
 
-use crate::secp256k1::Key;
+use crate::secp256k1::{Key, Signature};
 
 /// The amount of each transfer.
 pub const AMOUNT: u64 = 1;
@@ -125,7 +125,8 @@ impl Account {
             chain_id: settings.chain_id.clone(),
             account_number: info.number,
         };
-        let signature = self.key.sign(Sha256::digest(signed.encode_to_vec()).into());
+        let Signature { r, s, .. } = self.key.sign(Sha256::digest(signed.encode_to_vec()).into());
+        let signature = [r, s].concat();
         let bytes = wire::TxRaw { body: signed.body, auth_info: signed.auth_info, signature }.encode_to_vec();
         Transaction { hash: Sha256::digest(&bytes).into(), bytes }
     }
