@@ -27,7 +27,12 @@ spec:
     --miner.etherbase 0x{{ node.key.eth }} --unlock 0x{{ node.key.eth }} --password password --allow-insecure-unlock
     {{ '--mine' if node.role == 'validator' }}
   # geth exits at startup if the name of a static peer does not resolve yet.
-  connect: rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))
+  # It ignores a new address of a known peer, so the peer is removed first. A working connection is left alone, because
+  # geth dials a peer at most once in 35 s.
+  connect: >-
+    (peer.ip | at(26600)) in (rpc('admin_peers') | map(attribute='network.remoteAddress') | list)
+    or [rpc('admin_removePeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600)),
+    rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))]
   height: rpc('eth_blockNumber') | number
   block:
     get: rpc('eth_getBlockByNumber', height | hex, false)
