@@ -15,6 +15,9 @@ spec:
     -whitelist=noban@0.0.0.0/0 -whitelist=noban@::/0 -uacomment={{ node.name }}
     {% for peer in node.dials %} -connect={{ peer.host | at(26600) }} {% else %} -connect=0 {% endfor %}
   afterStart: rpc('listwallets') or rpc('createwallet', 'w')
+  # -connect waits up to 5 s after each entry of its list, which is too slow after a restart. It is still needed to
+  # restore a connection that a partition has broken.
+  connect: rpc('addnode', peer.ip | at(26600), 'onetry')
   # A miner's coins can be spent after 100 blocks.
   prepare: rpc('generatetoaddress', 150, rpc('getnewaddress'))
   produce: rpc('generatetoaddress', 1, rpc('getnewaddress'))
