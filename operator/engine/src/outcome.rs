@@ -127,6 +127,9 @@ pub struct Point {
     pub at_ms: u64,
     /// The final height of each node, in the order of `nodes`.
     pub final_heights: Vec<u64>,
+    /// The height of each node's newest block, final or not, as the node last reported it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub heads: Vec<u64>,
     /// The number of transfers that have been finalized since the load started.
     pub committed: Option<u64>,
     /// The mean time from submission to finality, in milliseconds, of the transfers that were finalized since

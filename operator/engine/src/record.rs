@@ -47,10 +47,11 @@ impl Recorder {
         self.points.push(Point {
             at_ms,
             final_heights: nodes.iter().map(|node| node.final_height).collect(),
+            heads: nodes.iter().map(|node| node.height.saturating_sub(1)).collect(),
             committed: load.map(|load| load.committed),
             latency_ms,
         });
-        if self.points.len() > (MAX_HEIGHTS / nodes.len().max(1)).clamp(2, MAX_POINTS) {
+        if self.points.len() > (MAX_HEIGHTS / (2 * nodes.len()).max(1)).clamp(2, MAX_POINTS) {
             let mut place = 0;
             self.points.retain(|_| {
                 place += 1;

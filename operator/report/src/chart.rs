@@ -37,13 +37,21 @@ pub struct Chart<'a> {
     /// The duration of the run in seconds.
     pub lasts: f64,
     pub lines: Vec<Line>,
+    /// A second line for each of `lines`, in the same colour, or nothing.
+    pub dashed: Vec<Line>,
     pub bands: &'a [Band],
 }
 
 impl Chart<'_> {
     /// Renders the chart. The result is empty if no line has a value.
     pub fn render(&self) -> Markup {
-        let values = || self.lines.iter().flat_map(|line| &line.points).filter_map(|(_, value)| *value);
+        let values = || {
+            self.lines
+                .iter()
+                .chain(&self.dashed)
+                .flat_map(|line| &line.points)
+                .filter_map(|(_, value)| *value)
+        };
         if values().next().is_none() {
             return html! {};
         }
@@ -69,6 +77,10 @@ impl Chart<'_> {
                     }
                     @for tick in ticks(round(lasts)).into_iter().filter(|tick| *tick <= lasts) {
                         text.tick x=(x(tick)) y=(HEIGHT - BOTTOM + 18.0) text-anchor="middle" { (number(tick)) " s" }
+                    }
+                    @for (place, line) in self.dashed.iter().enumerate() {
+                        path.line d=(path(&line.points, x, y)) fill="none" stroke=(colour(place, self.lines.len()))
+                            stroke-dasharray="3 5" { title { (line.name) } }
                     }
                     @for (place, line) in self.lines.iter().enumerate() {
                         path.line d=(path(&line.points, x, y)) fill="none" stroke=(colour(place, self.lines.len())) {
@@ -182,7 +194,7 @@ mod tests {
     #[test]
     fn a_chart_without_a_value_is_left_out() {
         let lines = vec![Line { name: "a".into(), points: vec![(0.0, None)] }];
-        let chart = Chart { title: "t", unit: "", lasts: 1.0, lines, bands: &[] };
+        let chart = Chart { title: "t", unit: "", lasts: 1.0, lines, dashed: Vec::new(), bands: &[] };
         assert_eq!(chart.render().into_string(), "");
     }
 }

@@ -163,14 +163,8 @@ fn charts(outcome: &RunOutcome) -> Markup {
     let points = &outcome.series.points;
     let lasts = points.last().map_or(0.0, |point| seconds(point.at_ms));
     let bands: Vec<Band> = outcome.faults.iter().filter_map(|fault| band(fault, lasts)).collect();
-    let node = |(place, node): (usize, &NodeOutcome)| Line {
-        name: node.name.clone(),
-        points: points
-            .iter()
-            .map(|point| (seconds(point.at_ms), point.final_heights.get(place).map(|height| *height as f64)))
-            .collect(),
-    };
-    let chart = |title, unit, lines| Chart { title, unit, lasts, lines, bands: &bands }.render();
+    let chart =
+        |title, unit, lines| Chart { title, unit, lasts, lines, dashed: Vec::new(), bands: &bands }.render();
     let rate = (1..points.len()).map(|place| (seconds(points[place].at_ms), rate(&points[..=place])));
     let transfers =
         if outcome.is_load_unchecked() { "Finalized transfers (unsigned)" } else { "Finalized transfers" };
@@ -180,11 +174,36 @@ fn charts(outcome: &RunOutcome) -> Markup {
     html! {
         section {
             h2 { "What happened" }
-            (chart("Final height of each node", "", outcome.nodes.iter().enumerate().map(node).collect()))
+            (heights(outcome, lasts, &bands))
             (chart(transfers, "per second", vec![Line { name: "final".to_owned(), points: rate.collect() }]))
             (chart("Time to finality, mean", "ms", vec![Line { name: "latency".to_owned(), points: latency(points) }]))
         }
     }
+}
+
+/// Draws each node's final height, and its head if the chain has blocks that are not final.
+fn heights(outcome: &RunOutcome, lasts: f64, bands: &[Band]) -> Markup {
+    let points = &outcome.series.points;
+    let lines_of = |suffix: &str, heights: fn(&Point) -> &[u64]| -> Vec<Line> {
+        let line = |(place, node): (usize, &NodeOutcome)| Line {
+            name: format!("{}{suffix}", node.name),
+            points: points
+                .iter()
+                .map(|point| (seconds(point.at_ms), heights(point).get(place).map(|height| *height as f64)))
+                .collect(),
+        };
+        outcome.nodes.iter().enumerate().map(line).collect()
+    };
+    // The two heights are read at different times, so they differ by one block even with instant finality.
+    let is_ahead = |(head, last): (&u64, &u64)| head.saturating_sub(*last) > 1;
+    let (title, dashed) =
+        if points.iter().any(|point| point.heads.iter().zip(&point.final_heights).any(is_ahead)) {
+            ("Final height (solid) and head (dashed) of each node", lines_of(", head", |point| &point.heads))
+        } else {
+            ("Final height of each node", Vec::new())
+        };
+    Chart { title, unit: "", lasts, lines: lines_of("", |point| &point.final_heights), dashed, bands }
+        .render()
 }
 
 /// Returns the finalized transfers per second at the last of these points. The rate is averaged over the
@@ -363,6 +382,7 @@ mod tests {
         let point = |n: u64| Point {
             at_ms: n * 250,
             final_heights: Vec::new(),
+            heads: Vec::new(),
             committed: Some(n / 4 * 100),
             latency_ms: (n.is_multiple_of(4) && !(20..40).contains(&n)).then_some(80.0),
         };
@@ -373,6 +393,17 @@ mod tests {
         let gaps: Vec<f64> =
             latency(&points).iter().filter(|(_, value)| value.is_none()).map(|(at, _)| *at).collect();
         assert_eq!(gaps, [10.0]);
+    }
+
+    #[test]
+    fn heads_are_drawn_if_they_are_ahead_of_the_final_heights() {
+        let mut outcome = sample::passed();
+        for (lead, lines) in [(1, 0), (2, outcome.nodes.len())] {
+            for point in &mut outcome.series.points {
+                point.heads = point.final_heights.iter().map(|height| height + lead).collect();
+            }
+            assert_eq!(render(&outcome).matches(", head</title>").count(), lines);
+        }
     }
 
     #[test]

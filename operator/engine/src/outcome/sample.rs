@@ -36,6 +36,7 @@ pub fn passed() -> RunOutcome {
     let point = |n: u64| Point {
         at_ms: n * 250,
         final_heights: vec![n.min(20) + n.saturating_sub(60), n.min(20) + n.saturating_sub(61)],
+        heads: Vec::new(),
         committed: Some(n.min(20) * 25 + n.saturating_sub(60) * 25),
         latency_ms: (!(20..60).contains(&n)).then_some(180.0),
     };
