@@ -44,7 +44,7 @@ spec:
             matchLabels: {{- include "netsplit.selector" . | nindent 14 }}
       ports: [{port: 26605}]
     # The operator, the API server for `netsplit status`, and clients of the chain.
-    - ports: [{port: api}, {port: http}]
+    - ports: [{port: api}, {port: http}{{ range until 8 }}, {port: named-{{ . }} }{{ end }}]
   egress: [{}]
 ---
 # The pods of a Chain's `setup`, which have no network access, as on one machine. The operator fetches their results.

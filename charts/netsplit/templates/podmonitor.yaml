@@ -30,11 +30,20 @@ spec:
     matchLabels: {app.kubernetes.io/name: netsplit-node}
   podTargetLabels: [netsplit.dev/testnet, netsplit.dev/group]
   podMetricsEndpoints:
-    - port: http
-      interval: {{ .Values.podMonitor.interval }}
+    {{- range $port := list "http" "named-0" "named-1" "named-2" "named-3" "named-4" "named-5" "named-6" "named-7" }}
+    - port: {{ $port }}
+      interval: {{ $.Values.podMonitor.interval }}
       relabelings:
+        {{- if ne $port "http" }}
+        {{- /* A pod has these annotations for each of its Chain's named ports that serves metrics. */}}
+        {{- $prefix := printf "__meta_kubernetes_pod_annotation_netsplit_dev_%s" (replace "-" "_" $port) }}
+        - {action: keep, sourceLabels: [{{ $prefix }}_metrics_path], regex: ".+"}
+        - {action: replace, sourceLabels: [{{ $prefix }}_metrics_path], targetLabel: __metrics_path__}
+        - {action: replace, sourceLabels: [{{ $prefix }}_process], targetLabel: process}
+        {{- end }}
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_label_netsplit_dev_testnet], targetLabel: testnet}
         - {action: replace, sourceLabels: [__meta_kubernetes_pod_label_netsplit_dev_group], targetLabel: group}
         # A pod is called TESTNET-GROUP-N, its node GROUP-N.
         - {action: replace, sourceLabels: [group, __meta_kubernetes_pod_name], regex: "(.+);.+-([0-9]+)", replacement: "$1-$2", targetLabel: node}
+    {{- end }}
 {{- end }}

@@ -12,6 +12,7 @@ pub mod inside_nodes;
 pub mod node_faults;
 pub mod page;
 pub mod peers;
+pub mod ports;
 pub mod topologies;
 pub mod verdicts;
 pub mod wallet;

@@ -24,6 +24,7 @@ mod links;
 mod machine;
 mod node_faults;
 mod peers;
+mod ports;
 mod real_chains;
 mod setup;
 mod soak;

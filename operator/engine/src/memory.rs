@@ -100,7 +100,7 @@ async fn measure(session: &Session) -> Bytes {
 /// Returns a node's memory usage from its metrics, or `None` if it does not answer, for example during a
 /// fault.
 async fn scrape(session: &Session, node: &str) -> Option<u64> {
-    let ports = session.chain.ports();
+    let ports = session.chain.ports(session.plan.node(node)?.index);
     let path = ports.metrics_path?;
     let stream = session.backend.connect(node, ports.http).await.ok()?;
     resident_bytes(&http::get(stream, &path).await.ok()?)

@@ -36,7 +36,7 @@ pub(crate) async fn sample(session: &Session) -> Vec<Option<Sample>> {
 }
 
 async fn sample_node(session: &Session, node: usize) -> Option<Sample> {
-    let ports = session.chain.ports();
+    let ports = session.chain.ports(node);
     let path = ports.metrics_path?;
     let stream = session.backend.connect(&session.plan.nodes[node].name, ports.http).await.ok()?;
     let scrape = http::get(stream, &path).await.ok()?;

@@ -28,22 +28,19 @@ pub enum Feature {
     States,
     /// The nodes report their peers.
     Peers,
-    /// The nodes serve their own metrics.
-    Metrics,
     /// Under `bft`, each validator's vote has the weight of its group's `stake` for the whole run.
     FixedStake,
 }
 
 /// The features that a declared chain can have, each with the field of the Chain that provides it.
-const DECLARABLE: [(Feature, &str); 5] = [
+const DECLARABLE: [(Feature, &str); 4] = [
     (Feature::Load, "send"),
     (Feature::States, "block.state"),
     (Feature::Peers, "peers"),
-    (Feature::Metrics, "ports.metrics"),
     (Feature::FixedStake, "staked"),
 ];
 
-const BUILT_IN: [Feature; 12] = [
+const BUILT_IN: [Feature; 11] = [
     Feature::Admin,
     Feature::Validators,
     Feature::OtherConsensus,
@@ -55,7 +52,6 @@ const BUILT_IN: [Feature; 12] = [
     Feature::Load,
     Feature::States,
     Feature::Peers,
-    Feature::Metrics,
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +84,6 @@ impl Capabilities {
             declaration.send.is_some() || declaration.transfers.is_some(),
             declaration.block.state.is_some(),
             declaration.peers.is_some(),
-            declaration.metrics_path().is_some(),
             declaration.staked,
         ];
         let features = DECLARABLE.into_iter().zip(given).filter(|(_, is_given)| *is_given);

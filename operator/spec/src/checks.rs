@@ -65,6 +65,11 @@ pub struct MetricCheck {
     /// checked.
     #[field(need = "series: peers", form = bounded_source())]
     pub series: String,
+    /// The port that serves the series, as a name from the Chain's `ports.named`. The default is the node's
+    /// metrics port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = bounded_source())]
+    pub port: Option<String>,
     /// The lowest value that is allowed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<Bound>,
@@ -241,6 +246,8 @@ pub struct Seen {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidMetric {
     pub series: Series,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
     pub at_least: Option<Bound>,
     pub at_most: Option<Bound>,
     pub when: When,

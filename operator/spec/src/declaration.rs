@@ -10,6 +10,7 @@ use crate::form::{HasForm as _, Written, between, list, text};
 use crate::misbehaviour::MisbehaviourFields;
 use crate::parameters::Parameter;
 use crate::patch::{Patch, patches};
+use crate::ports::{NamedPort, Tls};
 use crate::problem::Origin;
 use crate::read::declaration::{named, source};
 use crate::setup::{Setup, SetupCommand};
@@ -38,8 +39,8 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(Parameter::form), or = BTreeMap::new())]
     pub parameters: BTreeMap<String, Parameter>,
-    /// The container image of the nodes' pods. On a single machine, the programs are taken from the PATH
-    /// instead.
+    /// A template for the container image of the nodes' pods. On a single machine, the programs are taken
+    /// from the PATH instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source().with("maxLength", 512))]
     pub image: Option<String>,
@@ -54,6 +55,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub auth: Option<String>,
+    /// Gives each node a certificate, and makes netsplit call its API over HTTPS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<Tls>,
     /// The path that `rpc(...)` posts to. The default is `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = text("a path such as `/rpc`", 128))]
@@ -246,11 +250,16 @@ pub struct ChainPorts {
     /// The port on which the node serves its metrics, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<u16>,
+    /// Up to eight further HTTP ports, by name. A call chooses one as in `get('/path', port='NAME')`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(NamedPort::form), or = BTreeMap::new())]
+    pub named: BTreeMap<String, NamedPort>,
 }
 
 impl Default for ChainPorts {
     fn default() -> Self {
-        Self { peer: vec![PeerPort { number: 26_600, only: None }], api: 26_601, metrics: None }
+        let peer = vec![PeerPort { number: 26_600, only: None }];
+        Self { peer, api: 26_601, metrics: None, named: BTreeMap::new() }
     }
 }
 

@@ -40,6 +40,7 @@ mod parameters;
 mod parse;
 mod patch;
 mod pods;
+pub mod ports;
 mod problem;
 mod read;
 mod report;

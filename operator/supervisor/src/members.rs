@@ -27,9 +27,11 @@ pub struct Members {
 }
 
 /// The loopback addresses that lead to one node.
+#[derive(Clone, Default)]
 pub struct Forwards {
     pub api: String,
     pub http: String,
+    pub named: std::collections::HashMap<String, String>,
 }
 
 impl Members {

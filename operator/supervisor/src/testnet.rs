@@ -72,6 +72,7 @@ impl Testnet {
     /// Prepares everything that does not need a running node.
     pub async fn create(dir: TestnetDir, spec: Spec, catalog: Catalog) -> Result<Arc<Self>> {
         let plan = plan_testnet(&spec);
+        let chain = catalog(&plan)?;
 
         let config = LocalConfig::new(dir.root.clone()).context("cannot find netsplit's own executable")?;
         let mut addresses = Addresses::read(&dir.addresses_file())?;
@@ -84,7 +85,7 @@ impl Testnet {
         let config = LocalConfig {
             family: spec.ip_family.map(family).unwrap_or_default(),
             block: addresses.block_of(&dir.name),
-            ports: PeerPorts { spares_api: catalog(&plan)?.ports().are_known, ..PeerPorts::default() },
+            ports: PeerPorts { spares_api: chain.ports(0).are_known, ..PeerPorts::default() },
             ..config
         };
         // Check for data before the backend creates the nodes' directories.
@@ -187,7 +188,6 @@ impl Testnet {
         let Session { plan, backend, chain, .. } = &*members.session;
         let mut forwarding = self.forwarding.lock().await;
         forwarding.shutdown().await;
-        let ports = chain.ports();
         let mut addresses = self.addresses.lock().await;
         let mut forwards = Vec::with_capacity(plan.nodes.len());
         for node in &plan.nodes {
@@ -196,9 +196,15 @@ impl Testnet {
                 Ok(forward(&mut forwarding, listener, Arc::clone(backend), node.name.clone(), port)?
                     .to_string())
             };
+            let ports = chain.ports(node.index);
             let api = to("api", ports.api, None).await?;
             let http = to("http", ports.http, self.observe.node_port(node.index)).await?;
-            forwards.push(Forwards { api, http });
+            let mut of_node = Forwards { api, http, ..Forwards::default() };
+            for port in ports.named {
+                let address = to(&port.name, port.number, None).await?;
+                of_node.named.insert(port.name, address);
+            }
+            forwards.push(of_node);
         }
         addresses.write(&self.dir.addresses_file())?;
         members.forwards.set(forwards).ok().context("a testnet starts once")
@@ -214,10 +220,7 @@ impl Testnet {
 
     /// Returns the scrape targets for Prometheus. `port` is the supervisor's own port.
     pub fn targets(&self, port: u16) -> serde_json::Value {
-        let members = self.members();
-        let addresses = members.forwards.get().into_iter().flatten().map(|forwards| forwards.http.as_str());
-        let path = members.session.chain.ports().metrics_path;
-        targets::list(&self.dir.name, port, path.as_deref(), members.session.plan.nodes.iter().zip(addresses))
+        targets::list(&self.dir.name, port, &self.members())
     }
 
     /// Returns the highest height among the nodes that report one before the deadline.
@@ -311,10 +314,9 @@ impl Testnet {
         let node = |(index, planned): (usize, &netsplit_plan::PlannedNode)| {
             let status = statuses.get(&planned.name).copied();
             let view = views.get(index);
-            let (api, http) = forwards
-                .and_then(|all| all.get(index))
-                .map_or_else(Default::default, |forwards| (forwards.api.clone(), forwards.http.clone()));
             let ran = software.iter().find(|ran| ran.nodes.contains(&planned.name)).unwrap_or(&unknown);
+            let Forwards { api, http, named } =
+                forwards.and_then(|all| all.get(index)).cloned().unwrap_or_default();
             control::Node {
                 name: planned.name.clone(),
                 role: planned.role.as_str().to_owned(),
@@ -327,6 +329,8 @@ impl Testnet {
                 restarts: status.map_or(0, |status| status.restarts),
                 api,
                 http,
+                ports: named,
+                https_ports: members.session.chain.ports(index).https,
                 is_unknown: false,
                 version: ran.version.clone(),
                 program: ran.program.clone(),

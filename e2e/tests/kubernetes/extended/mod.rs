@@ -20,6 +20,7 @@ mod node_faults;
 mod own_cluster;
 mod own_operator;
 mod peers;
+mod ports;
 mod precision;
 mod restored;
 mod setup;

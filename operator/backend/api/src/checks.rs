@@ -47,32 +47,46 @@ pub struct ScriptRequest {
     pub deadline: Option<Duration>,
     pub testnet: String,
     pub nodes: Vec<String>,
-    /// The port on which each node serves its API.
-    pub api_port: u16,
-    pub metrics_port: u16,
+    /// The ports that the script can reach, in the order of the nodes.
+    pub ports: Vec<ScriptPort>,
 }
 
-/// The `HOST:PORT` addresses at which a script reaches a node's API and metrics.
-#[derive(Debug)]
-pub struct Reached {
-    pub api: String,
-    pub metrics: String,
+/// A port of one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptPort {
+    pub node: String,
+    pub kind: PortKind,
+    pub number: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PortKind {
+    Api,
+    Metrics,
+    Named(String),
 }
 
 impl ScriptRequest {
-    /// Returns the script's environment variables, which docs/reference/custom-checks.md lists. `reached`
-    /// must have an entry for each node.
-    pub fn environment(&self, reached: &[Reached]) -> Vec<(String, String)> {
-        let apis: Vec<&str> = reached.iter().map(|node| node.api.as_str()).collect();
+    /// Returns the script's environment variables, which docs/reference/custom-checks.md lists. `addresses`
+    /// must have the `HOST:PORT` at which the script reaches each of `ports`.
+    pub fn environment(&self, addresses: &[String]) -> Vec<(String, String)> {
+        let ports = || self.ports.iter().zip(addresses);
+        let apis: Vec<&str> = ports()
+            .filter(|(port, _)| port.kind == PortKind::Api)
+            .map(|(_, address)| address.as_str())
+            .collect();
         let mut all = vec![
             ("NETSPLIT_TESTNET".to_owned(), self.testnet.clone()),
             ("NETSPLIT_NODES".to_owned(), self.nodes.join(" ")),
             ("NETSPLIT_APIS".to_owned(), apis.join(" ")),
         ];
-        for (name, Reached { api, metrics }) in self.nodes.iter().zip(reached) {
-            let name = name.to_uppercase().replace('-', "_");
-            all.push((format!("NETSPLIT_API_{name}"), api.clone()));
-            all.push((format!("NETSPLIT_METRICS_{name}"), metrics.clone()));
+        for (ScriptPort { node, kind, .. }, address) in ports() {
+            let name = match kind {
+                PortKind::Api => format!("NETSPLIT_API_{node}"),
+                PortKind::Metrics => format!("NETSPLIT_METRICS_{node}"),
+                PortKind::Named(name) => format!("NETSPLIT_PORT_{name}_{node}"),
+            };
+            all.push((name.to_uppercase().replace('-', "_"), address.clone()));
         }
         all
     }

@@ -54,6 +54,7 @@ pub struct KubernetesConfig {
     /// The resource requests of each agent, such as `10m` of `cpu`. Without any, a busy machine would delay
     /// the agent.
     pub agent_requests: BTreeMap<String, String>,
+    /// The ports of the Service, and of each group that has none of its own.
     pub ports: NodePorts,
     /// The settings for nodes that are launched in a user's own image, which is then `images.node`.
     pub own_image: Option<OwnImage>,
@@ -91,7 +92,7 @@ pub struct Addresses {
 impl NodePorts {
     /// Returns the name, protocol and number of each port. No port is listed twice, since Kubernetes refuses
     /// that.
-    pub(super) fn listed(self) -> Vec<(&'static str, &'static str, u16)> {
+    pub(super) fn listed(&self) -> Vec<(String, &'static str, u16)> {
         let mut all = vec![
             ("peer-tcp", "TCP", self.peer),
             ("peer-udp", "UDP", self.peer),
@@ -99,7 +100,20 @@ impl NodePorts {
             ("http", "TCP", self.http),
         ];
         all.retain(|(name, ..)| *name != "api" || self.api != self.http);
-        all
+        // The chart's NetworkPolicy and PodMonitor cannot know a Chain's names, so the ports are numbered.
+        let named = self.named.iter().enumerate().map(|(n, port)| (format!("named-{n}"), "TCP", port.number));
+        all.into_iter().map(|(name, protocol, port)| (name.to_owned(), protocol, port)).chain(named).collect()
+    }
+
+    /// Returns the pod annotations from which the chart's PodMonitor learns how to scrape the named ports.
+    pub(super) fn annotations(&self) -> BTreeMap<String, String> {
+        let mut annotations = BTreeMap::new();
+        for (n, port) in self.named.iter().enumerate() {
+            let Some(path) = &port.metrics_path else { continue };
+            annotations.insert(format!("netsplit.dev/named-{n}-metrics-path"), path.clone());
+            annotations.insert(format!("netsplit.dev/named-{n}-process"), port.process.clone());
+        }
+        annotations
     }
 }
 
@@ -124,7 +138,7 @@ pub struct Images {
 /// The settings for a user's own image, which was not built for netsplit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnImage {
-    /// The user to run as, or `None` for the image's default.
+    /// The user of the Testnet's Chain, who runs its ceremony. Each group has its own.
     pub user: Option<u32>,
     pub metrics_path: Option<String>,
 }
@@ -135,13 +149,24 @@ pub const NODE_FOLDER: &str = "/netsplit";
 pub const INSTALL_COMMAND: &str = "__install-shim";
 
 /// The ports that the nodes listen on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodePorts {
     /// The TCP and UDP port for peers. During a cut, no unknown address reaches it, not even the operator's.
     pub peer: u16,
     pub api: u16,
     /// The port that serves the metrics. The built-in node also answers `/ready` there.
     pub http: u16,
+    pub named: Vec<NamedPort>,
+}
+
+/// A further HTTP port of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedPort {
+    pub number: u16,
+    /// The path of the metrics, if the port serves any.
+    pub metrics_path: Option<String>,
+    /// The name of the process that listens on the port.
+    pub process: String,
 }
 
 /// The details that agents need to find and authenticate the table server.
@@ -171,6 +196,10 @@ pub struct GroupSpec {
     pub storage_class: Option<String>,
     /// The group's own image, which overrides the testnet's.
     pub image: Option<String>,
+    /// The ports of the group's nodes, which override the testnet's.
+    pub ports: Option<NodePorts>,
+    /// The user of a declared chain's nodes, or `None` for the image's default.
+    pub user: Option<u32>,
     /// The program that the group specifies, which overrides the image's entry point.
     pub program: Option<String>,
 }
@@ -184,6 +213,10 @@ impl KubernetesConfig {
     /// Returns the image with which a group's pods are created.
     pub(super) fn image_of<'a>(&'a self, group: &'a GroupSpec) -> &'a str {
         group.image.as_ref().unwrap_or(&self.images.node)
+    }
+
+    pub(super) fn ports_of<'a>(&'a self, group: &'a GroupSpec) -> &'a NodePorts {
+        group.ports.as_ref().unwrap_or(&self.ports)
     }
 
     /// Returns the group of a node, even if the node has been scaled away.

@@ -41,7 +41,7 @@ pub use backend::{
 };
 pub use config::{
     AGENT_CONTAINER, AGENT_PORT, Addresses, GROUP_LABEL, GroupSpec, INSTALL_COMMAND, Images,
-    KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, NodePorts, OwnImage, SHIM_PROGRAM, SHIM_SOCKET,
+    KubernetesConfig, NODE_CONTAINER, NODE_FOLDER, NamedPort, NodePorts, OwnImage, SHIM_PROGRAM, SHIM_SOCKET,
     TESTNET_LABEL, TOKEN_AUDIENCE, TablesAddress,
 };
 pub use dry_run::would_take;

@@ -267,8 +267,8 @@ fn meta(config: &KubernetesConfig, name: String, group: Option<&GroupSpec>) -> O
 }
 
 fn service(config: &KubernetesConfig) -> Service {
-    let port = |(name, protocol, port): (&str, &str, u16)| ServicePort {
-        name: Some(name.to_owned()),
+    let port = |(name, protocol, port): (String, &str, u16)| ServicePort {
+        name: Some(name),
         protocol: Some(protocol.to_owned()),
         port: port.into(),
         ..ServicePort::default()

@@ -36,7 +36,7 @@ fn config() -> KubernetesConfig {
             pull_secrets: vec!["registry".into()],
         },
         agent_requests: [("cpu".into(), "10m".into())].into(),
-        ports: NodePorts { peer: 26600, api: 26601, http: 26602 },
+        ports: NodePorts { peer: 26600, api: 26601, http: 26602, named: Vec::new() },
         own_image: None,
         tables: TablesAddress {
             service_dns: "netsplit-tables.netsplit.svc".into(),

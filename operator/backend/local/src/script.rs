@@ -12,7 +12,7 @@ use std::{
 
 use futures::{StreamExt as _, future::join_all};
 use netsplit_backend::{
-    Backend as _, BackendError, Reached, Script, ScriptExit, ScriptRequest, ScriptSink, subreaper,
+    Backend as _, BackendError, Script, ScriptExit, ScriptRequest, ScriptSink, subreaper,
 };
 use netsplit_node_shim::{
     cpu_wait::{CpuWait, Meter},
@@ -50,16 +50,12 @@ pub(super) async fn run(
 ) -> Result<ScriptExit, BackendError> {
     let mut forwards = Vec::new();
     let mut reached = Vec::new();
-    for node in &script.nodes {
-        let mut open = async |port| {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-            let address = listener.local_addr()?;
-            forwards.push(forward(backend, listener, node, port));
-            Ok(address.to_string())
-        };
-        let api = open(script.api_port).await.map_err(io_error("listen on a loopback port"))?;
-        let metrics = open(script.metrics_port).await.map_err(io_error("listen on a loopback port"))?;
-        reached.push(Reached { api, metrics });
+    for port in &script.ports {
+        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
+        let bound = bound.and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let (address, listener) = bound.map_err(io_error("listen on a loopback port"))?;
+        forwards.push(forward(backend, listener, &port.node, port.number));
+        reached.push(address.to_string());
     }
     tokio::select! {
         ended = run_script(script, &reached, sink) => ended,
@@ -92,7 +88,7 @@ async fn forward(backend: &LocalBackend, listener: TcpListener, node: &str, port
 
 async fn run_script(
     script: &ScriptRequest,
-    reached: &[Reached],
+    reached: &[String],
     sink: &dyn ScriptSink,
 ) -> Result<ScriptExit, BackendError> {
     let (ours, theirs) = socket_pair()?;

@@ -15,6 +15,6 @@ pub trait Inspector: Send + Sync {
     /// Evaluates an expression on each of these nodes concurrently.
     async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer>;
 
-    /// Returns the node's own metrics, in the Prometheus text format.
-    async fn scrape(&self, node: usize) -> Result<String, ClientError>;
+    /// Returns the node's own metrics, in the Prometheus text format. `port` chooses a named port.
+    async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError>;
 }

@@ -61,8 +61,8 @@ pub trait Launch: Send + Sync {
     /// pods.
     fn pods(&self) -> Result<Pods, String>;
 
-    /// Returns the ports on which the nodes listen.
-    fn ports(&self) -> Ports;
+    /// Returns the ports on which the node with this index listens.
+    fn ports(&self, node: usize) -> Ports;
 
     /// Returns the files and the command of each node, in the order of the plan. `hosts` has one entry per
     /// node, in the same order.
@@ -184,8 +184,20 @@ pub enum Start {
 pub enum Pods {
     /// The node image of the operator's release.
     BuiltIn,
-    /// The chain's own image. `user` is a numeric user id, and defaults to the image's user.
-    OwnImage { image: String, user: Option<u32> },
+    /// The chains' own images.
+    OwnImage {
+        /// The image and the user of the Testnet's Chain.
+        default: PodImage,
+        /// The image and the user of each group that has nodes, by its name.
+        groups: std::collections::BTreeMap<String, PodImage>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PodImage {
+    pub image: String,
+    /// A numeric user id, or `None` for the image's user.
+    pub user: Option<u32>,
 }
 
 /// One file of a node.
@@ -223,7 +235,7 @@ impl fmt::Debug for ArtifactFile {
 }
 
 /// The ports of a node, grouped by what faults may do to their traffic.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ports {
     /// The ports for traffic between nodes, which faults act on.
     pub peer: Vec<Port>,
@@ -236,6 +248,27 @@ pub struct Ports {
     /// Whether the nodes are known not to exchange blocks over `api` and `http`, so that faults may spare
     /// those ports.
     pub are_known: bool,
+    pub named: Vec<NamedPort>,
+    /// The names of the ports that use HTTPS, which may include `api`.
+    pub https: Vec<String>,
+}
+
+impl Ports {
+    /// Returns whether netsplit connects to this port.
+    pub fn is_called(&self, port: u16) -> bool {
+        [self.api, self.http].contains(&port) || self.named.iter().any(|named| named.number == port)
+    }
+}
+
+/// A further HTTP port of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedPort {
+    pub name: String,
+    pub number: u16,
+    /// The path of the metrics, if the port serves any.
+    pub metrics_path: Option<String>,
+    /// The name of the process that listens on the port.
+    pub process: String,
 }
 
 /// A transport port.

@@ -77,7 +77,7 @@ impl Launch for Netsplit {
         Ok(Pods::BuiltIn)
     }
 
-    fn ports(&self) -> Ports {
+    fn ports(&self, _: usize) -> Ports {
         // Sessions use TCP, and discovery uses UDP on the same port number.
         let peer = |protocol| Port { protocol, number: PEER_PORT };
         Ports {
@@ -86,6 +86,7 @@ impl Launch for Netsplit {
             http: HTTP_PORT,
             metrics_path: Some("/metrics".to_owned()),
             are_known: true,
+            ..Ports::default()
         }
     }
 

@@ -11,6 +11,7 @@ use netsplit_spec::{Declaration, Setup, SetupStep, StepFolders};
 
 use crate::{
     Declared,
+    images::optional_text,
     language::Templates,
     launch::environment,
     patches,
@@ -29,8 +30,14 @@ pub(crate) fn render(
     let chain = &declared.0.declaration;
     let Some(setup) = &chain.setup else { return Ok(None) };
     hosts_fit(plan, hosts)?;
-    let renderer =
-        Renderer { chain, setup, plan, templates, variables: declared.template_variables(plan, hosts) };
+    let renderer = Renderer {
+        chain,
+        image: declared.0.image(templates)?,
+        setup,
+        plan,
+        templates,
+        variables: declared.template_variables(plan, hosts),
+    };
     let folders = renderer.folders()?;
     let mut steps = Vec::new();
     for (n, command) in setup.commands.iter().enumerate() {
@@ -52,6 +59,8 @@ pub(crate) fn render(
 
 struct Renderer<'a> {
     chain: &'a Declaration,
+    /// The Chain's `image`, rendered.
+    image: Option<String>,
     setup: &'a Setup,
     plan: &'a TestnetPlan,
     templates: &'a Templates<'a>,
@@ -113,11 +122,8 @@ impl Renderer<'_> {
                         variables.push((name, value));
                     }
                 }
-                let optional = |key, template: Option<&str>| {
-                    let Some(template) = template else { return Ok(None) };
-                    let text = templates.text(&at(key), template, &scope);
-                    text.map(|text| Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
-                };
+                let optional =
+                    |key, template: Option<&str>| optional_text(&at(key), template, templates, &scope);
                 CeremonyStep::Run(CeremonyCommand {
                     folder: folder.to_owned(),
                     words,
@@ -155,7 +161,7 @@ impl Renderer<'_> {
     fn default_image(&self, node: Option<&PlannedNode>) -> Option<String> {
         let first = self.plan.validators().chain(&self.plan.nodes).next();
         let owner = node.filter(|_| self.setup.use_group_program).or(first)?;
-        owner.software.image.as_ref().or(self.chain.image.as_ref()).cloned()
+        owner.software.image.as_ref().or(self.image.as_ref()).cloned()
     }
 
     /// Replaces the chain's program by that of the node's group, if the Chain has opted in.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 use netsplit_chain_api::{
     Additions, ArtifactFile, ArtifactsError, Ceremony, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
     Program, Protocol, Sidecar, Start,
-    launch::{hosts_fit, is_own_file},
+    launch::{NamedPort, hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::{
@@ -17,6 +17,7 @@ use crate::{
     Declared, ceremony,
     language::Templates,
     patches,
+    tls::Certificate,
     variables::{Scope, Variables},
 };
 
@@ -46,21 +47,10 @@ impl Launch for Declared {
     }
 
     fn pods(&self) -> Result<Pods, String> {
-        let chain = &self.0.declaration;
-        let name = &chain.name;
-        let missing_image = || {
-            format!(
-                "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
-            )
-        };
-        // If every group has its own image, any of them can serve as the default.
-        let of_groups: Option<Vec<&String>> =
-            self.0.plan.nodes.iter().map(|node| node.software.image.as_ref()).collect();
-        let image = chain.image.as_ref().or(of_groups.and_then(|images| images.first().copied()));
-        Ok(Pods::OwnImage { image: image.cloned().ok_or_else(missing_image)?, user: chain.user })
+        self.pod_images()
     }
 
-    fn ports(&self) -> Ports {
+    fn ports(&self, _: usize) -> Ports {
         let chain = &self.0.declaration;
         let of = |port: &PeerPort| {
             let protocols: &[Protocol] = match port.only {
@@ -71,12 +61,20 @@ impl Launch for Declared {
             let number = port.number;
             protocols.iter().map(move |protocol| Port { protocol: *protocol, number })
         };
+        let named = chain.ports.named.iter().map(|(name, port)| NamedPort {
+            name: name.clone(),
+            number: port.port,
+            metrics_path: port.metrics_path.clone(),
+            process: port.process.as_deref().unwrap_or(netsplit_spec::MAIN_PROCESS).to_owned(),
+        });
         Ports {
             peer: chain.ports.peer.iter().flat_map(of).collect(),
             api: chain.ports.api,
             http: chain.ports.metrics.unwrap_or(chain.ports.api),
             metrics_path: chain.metrics_path().map(str::to_owned),
             are_known: false,
+            named: named.collect(),
+            https: chain.https_ports().into_iter().map(str::to_owned).collect(),
         }
     }
 
@@ -109,6 +107,7 @@ impl Declared {
         let chain = &self.0.declaration;
         let plan = &self.0.plan;
         let hosts = sample_hosts(plan);
+        self.0.image(&Templates::validating(&self.0.declaration))?;
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
         ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
     }
@@ -145,9 +144,10 @@ impl Declared {
             };
             let init =
                 |(n, command): (usize, &String)| templates.command(&format!("init[{n}]"), command, &scope);
+            let tls = chain.tls.iter().flat_map(|paths| Certificate::of(plan.seed).files(paths));
             let usual = NodeArtifacts {
                 node: node.name.clone(),
-                files: chain.files.iter().map(file).collect::<Result<_, _>>()?,
+                files: chain.files.iter().map(file).chain(tls.map(Ok)).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
                     patches: patches::after_init(chain, plan, node, templates, &scope)?,

@@ -20,13 +20,16 @@
 
 mod ceremony;
 mod hooks;
+mod images;
 mod keys;
 mod language;
 mod launch;
 mod memory;
 mod node;
 mod patches;
+mod ports;
 mod stake;
+mod tls;
 mod topology;
 mod transfers;
 mod variables;

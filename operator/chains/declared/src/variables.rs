@@ -91,16 +91,11 @@ impl Variables {
             ("prevoteMs", plan.timeouts.prevote),
             ("precommitMs", plan.timeouts.precommit),
         ];
-        let ports = [
-            ("peer", Value::from(chain.ports.peer.iter().map(|port| port.number).collect::<Vec<_>>())),
-            ("api", chain.ports.api.into()),
-            ("metrics", chain.ports.metrics.into()),
-        ];
         let parameters = chain.parameters_for(&plan.chain);
         let globals: [(&str, Value); GLOBALS.len() - 2] = [
             ("testnet", plan.name.as_str().into()),
             ("seed", plan.seed.into()),
-            ("ports", Value::from_pairs(ports)),
+            ("ports", crate::ports::variable(chain)),
             ("blockMs", millis(plan.block_time).into()),
             ("blockSeconds", millis(plan.block_time).div_ceil(1_000).into()),
             ("timeouts", Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis))))),

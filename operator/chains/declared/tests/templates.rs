@@ -4,6 +4,8 @@
 
 #[path = "templates/configuration.rs"]
 mod configuration;
+#[path = "templates/ports.rs"]
+mod ports;
 
 use std::net::Ipv4Addr;
 

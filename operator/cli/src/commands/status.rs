@@ -3,7 +3,7 @@
 use anyhow::Result;
 use netsplit_engine::{software::short_digest, table, unix_ms};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
-use netsplit_spec::Feature;
+use netsplit_spec::{Feature, ports::API_PORT};
 use serde_json::{Value, json};
 
 use crate::{
@@ -93,7 +93,7 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
                 } else {
                     "-".to_owned()
                 },
-                node.api.clone(),
+                with_scheme(node, API_PORT, &node.api),
             ]
         })
         .collect();
@@ -101,6 +101,7 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
     if testnet.nodes.iter().any(|node| node.is_unknown && node.state == "running") {
         out.push_str(WHY_UNKNOWN);
     }
+    out += &named_ports(&testnet.nodes);
     out += &software(&testnet.nodes);
     if !testnet.faults.is_empty() {
         let rows: Vec<Vec<String>> = testnet.faults.iter().map(fault_row).collect();
@@ -140,6 +141,29 @@ pub(super) fn software(nodes: &[Node]) -> String {
     }
 }
 
+/// Returns a table of the addresses of the nodes' named ports, or an empty string if there are none.
+fn named_ports(nodes: &[Node]) -> String {
+    let mut rows = Vec::new();
+    for node in nodes {
+        let mut ports: Vec<_> = node.ports.iter().collect();
+        ports.sort_unstable();
+        for (name, address) in ports {
+            rows.push(vec![node.name.clone(), name.clone(), with_scheme(node, name, address)]);
+        }
+    }
+    if rows.is_empty() {
+        String::new()
+    } else {
+        format!("\n{}", table::render(&["NODE", "PORT", "ADDRESS"], &rows))
+    }
+}
+
+/// Marks the address of a port that uses HTTPS.
+fn with_scheme(node: &Node, port: &str, address: &str) -> String {
+    let is_https = !address.is_empty() && node.https_ports.iter().any(|name| name == port);
+    if is_https { format!("https://{address}") } else { address.to_owned() }
+}
+
 /// Returns `figure`, or `None` if the node could not be queried.
 fn known<T>(node: &Node, figure: T) -> Option<T> {
     (!node.is_unknown).then_some(figure)
@@ -168,6 +192,7 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
             "height": known(node, node.height), "finalHeight": known(node, node.final_height),
             "peers": known(node, node.peers).filter(|_| reports_peers),
             "restarts": node.restarts, "api": node.api, "http": node.http,
+            "ports": node.ports, "httpsPorts": node.https_ports,
             "version": node.version, "program": node.program, "image": node.image, "digest": node.digest,
         })
     };

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use netsplit_backend::NodeArtifacts;
 use netsplit_backend_kubernetes::{
-    Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NodePorts, Objects, OwnImage, render,
+    Addresses, GroupSpec, KubernetesConfig, NODE_FOLDER, NamedPort, NodePorts, Objects, OwnImage, render,
 };
-use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost, Pods};
+use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost, Pods, Ports};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{TestnetPlan, plan_testnet};
@@ -46,19 +46,42 @@ fn without_secret_data(config: &KubernetesConfig, nodes: &[NodeArtifacts]) -> Re
     Ok(objects)
 }
 
-fn group_of(testnet: &Testnet, group: &NodeGroup) -> GroupSpec {
+fn group_of(testnet: &Testnet, images: &Pods, ports: Option<NodePorts>, group: &NodeGroup) -> GroupSpec {
     let pods = testnet.pods_of(group);
+    let own = match images {
+        Pods::BuiltIn => None,
+        Pods::OwnImage { groups, .. } => groups.get(&group.name),
+    };
     GroupSpec {
         name: group.name.clone(),
         count: group.count,
+        ports,
         validates: matches!(group.role, Role::Validator | Role::Miner),
         // On the built-in chain, stakes change while the testnet runs.
         stake: group.stake.filter(|_| testnet.declaration.is_some()),
         pod: pods.template(),
         resources: pods.resources.unwrap_or_default(),
         storage_class: pods.storage_class_name,
-        image: group.software.image.clone(),
+        image: own.map(|own| &own.image).or(group.software.image.as_ref()).cloned(),
+        user: own.and_then(|own| own.user),
         program: group.software.program.clone().filter(|_| group.software.image.is_none()),
+    }
+}
+
+fn ports_in_pod(ports: &Ports) -> NodePorts {
+    // The operator has to reach a node's APIs during a cut, so a peer port that also serves one is not
+    // guarded. The probes' port is always guarded, and serves as the fallback.
+    let guarded = ports.peer.iter().map(|port| port.number).find(|port| !ports.is_called(*port));
+    let named = ports.named.iter().map(|port| NamedPort {
+        number: port.number,
+        metrics_path: port.metrics_path.clone(),
+        process: port.process.clone(),
+    });
+    NodePorts {
+        peer: guarded.unwrap_or(PeerPorts::default().probe),
+        api: ports.api,
+        http: ports.http,
+        named: named.collect(),
     }
 }
 
@@ -79,19 +102,20 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     if valid.is_new_network() {
         chain.validate().map_err(|error| error.to_string())?;
     }
-    let ports = chain.ports();
+    let ports = chain.ports(0);
     let mut images = context.args.images();
-    let own_image = match chain.pods()? {
+    let pods = chain.pods()?;
+    let own_image = match &pods {
         Pods::BuiltIn => None,
-        Pods::OwnImage { image, user } => {
-            images.node = image;
-            Some(OwnImage { user, metrics_path: ports.metrics_path.clone() })
+        Pods::OwnImage { default, .. } => {
+            images.node.clone_from(&default.image);
+            Some(OwnImage { user: default.user, metrics_path: ports.metrics_path.clone() })
         }
     };
-    // The operator has to reach a node's API during a cut, so a peer port that also serves the API is not
-    // guarded. The probes' port is always guarded, and serves as the fallback.
-    let guarded =
-        ports.peer.iter().map(|port| port.number).find(|port| ![ports.api, ports.http].contains(port));
+    let ports_of = |group: &NodeGroup| {
+        let first = plan.nodes.iter().find(|node| node.group == group.name)?;
+        Some(ports_in_pod(&chain.ports(first.index)))
+    };
     let (namespace, name) = valid.key.clone();
     let config = KubernetesConfig {
         namespace,
@@ -100,11 +124,7 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
         images,
         own_image,
         agent_requests: context.args.agent_requests.iter().cloned().collect(),
-        ports: NodePorts {
-            peer: guarded.unwrap_or(PeerPorts::default().probe),
-            api: ports.api,
-            http: ports.http,
-        },
+        ports: ports_in_pod(&ports),
         tables: context.tables.clone(),
         scrape_annotations: context.args.scrape_annotations,
         faults: valid.spec.faults,
@@ -113,7 +133,12 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
         storage: valid.spec.storage.clone(),
         fault_lease: context.args.fault_lease,
         pod: Box::new(valid.spec.pods.template()),
-        groups: valid.spec.nodes.iter().map(|group| group_of(&valid.spec, group)).collect(),
+        groups: valid
+            .spec
+            .nodes
+            .iter()
+            .map(|group| group_of(&valid.spec, &pods, ports_of(group), group))
+            .collect(),
         addresses: Addresses {
             asked: valid.spec.ip_family.map(family),
             cluster: Family::of(context.args.pod_ip),

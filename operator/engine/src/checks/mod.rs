@@ -163,7 +163,7 @@ async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, sender: mpsc
     let of_node = async |node: usize| {
         loop {
             let at_ms = unix_ms();
-            let scrape = inspector.scrape(node).await;
+            let scrape = inspector.scrape(node, metric.port.as_deref()).await;
             let values =
                 scrape.map(|scrape| metric.series.values(&scrape)).map_err(|error| error.with_causes());
             if sender.send(Checked::Sample(Sample { node, at_ms, values })).await.is_err() {

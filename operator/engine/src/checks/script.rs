@@ -3,7 +3,9 @@
 use std::{path::PathBuf, sync::OnceLock};
 
 use futures::future::join_all;
-use netsplit_backend::{BackendError, CpuWait, ScriptExit, ScriptRequest, ScriptSink, ScriptTail};
+use netsplit_backend::{
+    BackendError, CpuWait, PortKind, ScriptExit, ScriptPort, ScriptRequest, ScriptSink, ScriptTail,
+};
 use netsplit_plan::experiment::{self, Checked, ScriptEnd};
 use netsplit_spec::checks::{Script, ValidScript};
 use parking_lot::Mutex;
@@ -58,7 +60,12 @@ impl ScriptSink for Output {
 
 /// Returns the request to run a script, without a deadline.
 pub(crate) fn request(session: &Session, script: &Script, folder: Option<PathBuf>) -> ScriptRequest {
-    let ports = session.chain.ports();
+    let ports = session.plan.nodes.iter().flat_map(|node| {
+        let ports = session.chain.ports(node.index);
+        let named = ports.named.into_iter().map(|port| (PortKind::Named(port.name), port.number));
+        let all = [(PortKind::Api, ports.api), (PortKind::Metrics, ports.http)].into_iter().chain(named);
+        all.map(|(kind, number)| ScriptPort { node: node.name.clone(), kind, number })
+    });
     ScriptRequest {
         words: script.words(),
         folder,
@@ -67,8 +74,7 @@ pub(crate) fn request(session: &Session, script: &Script, folder: Option<PathBuf
         deadline: None,
         testnet: session.plan.name.clone(),
         nodes: session.plan.nodes.iter().map(|node| node.name.clone()).collect(),
-        api_port: ports.api,
-        metrics_port: ports.http,
+        ports: ports.collect(),
     }
 }
 

@@ -64,6 +64,7 @@ impl Check {
         let metric = |when| {
             ValidCheck::Metric(ValidMetric {
                 series,
+                port: None,
                 at_least: None,
                 at_most: Some(Bound(BOUND)),
                 when,

@@ -12,6 +12,7 @@ use crate::checks::{
     LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, QueryCheck, Script, ScriptCheck, Seen, ValidCheck,
     ValidLog, ValidMetric, ValidQuery, ValidScript,
 };
+use crate::declaration::Declaration;
 use crate::expectation::Expectation;
 use crate::read::experiment::{Draft, ExpectDraft};
 use crate::report::Report;
@@ -134,9 +135,6 @@ impl Place<'_> {
 
     fn metric(&self, report: &mut Report, metric: &MetricCheck) -> Option<ValidCheck> {
         let MetricCheck { at_least, at_most, when, .. } = *metric;
-        if let Some(lack) = self.context.and_then(|context| context.chain.lack_of(Feature::Metrics)) {
-            report.problem(self.path, lack);
-        }
         if self.is_absent(report, "atLeast", at_least.as_ref())
             && self.is_absent(report, "atMost", at_most.as_ref())
         {
@@ -146,10 +144,44 @@ impl Place<'_> {
             report.problem(&self.field("atLeast"), format!("{least} is more than `atMost`, {most}"));
         }
         let of = self.nodes(report, metric.of.as_deref());
+        self.metrics_port(report, metric.port.as_deref(), of.as_deref().unwrap_or_default());
         let path = self.field("series");
         is_source(report, &path, &metric.series).then_some(())?;
         let series = metric.series.parse().map_err(|why: String| report.problem(&path, why)).ok()?;
-        Some(ValidCheck::Metric(ValidMetric { series, at_least, at_most, when, of: of? }))
+        Some(ValidCheck::Metric(ValidMetric {
+            series,
+            port: metric.port.clone(),
+            at_least,
+            at_most,
+            when,
+            of: of?,
+        }))
+    }
+
+    /// Checks that each of the nodes serves metrics, on the named port if there is one.
+    fn metrics_port(&self, report: &mut Report, port: Option<&str>, nodes: &[NodeIndex]) {
+        let Some(context) = self.context else { return };
+        let lack_of = |chain: &Declaration| {
+            let (field, path) = match port.map(|name| (name, chain.named_port(name))) {
+                None => ("ports.metrics".to_owned(), chain.metrics_path()),
+                Some((name, Ok(port))) => {
+                    (format!("ports.named.{name}.metricsPath"), port.metrics_path.as_deref())
+                }
+                Some((_, Err(unknown))) => return Some(unknown),
+            };
+            path.is_none().then(|| {
+                let other = chain.ports.named.iter().find(|(_, other)| other.metrics_path.is_some());
+                let hint = other.map(|(name, _)| format!(", or write `port: {name}`")).unwrap_or_default();
+                format!("needs `{field}` in the Chain `{}`: add it there{hint}", chain.name)
+            })
+        };
+        let path = if port.is_some() { self.field("port") } else { self.path.to_owned() };
+        if port.is_some() && context.chain.has(Feature::Admin) {
+            report.problem(&path, "the built-in chain has no named ports: remove it");
+        } else if let Some(lack) = nodes.iter().find_map(|node| lack_of(context.table.declaration_of(*node)?))
+        {
+            report.problem(&path, lack);
+        }
     }
 
     fn query(&self, report: &mut Report, query: &QueryCheck) -> Option<ValidCheck> {

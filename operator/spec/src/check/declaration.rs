@@ -7,8 +7,6 @@ use super::{experiment::bounded, label, software, testnet::between};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
 
-/// The ports that the link agent uses for its probes and for answering the kubelet.
-const RESERVED_PORTS: std::ops::RangeInclusive<u16> = 26_603..=26_605;
 const GRACE_PERIODS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(10));
 
 pub(crate) fn check(report: &mut Report, chain: &Declaration) {
@@ -17,7 +15,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     } else if !chain.name.is_empty() {
         label(report, "metadata.name", &chain.name);
     }
-    ports(report, chain);
+    super::ports::check(report, chain);
     super::parameters::declared(report, chain);
     software::identifiers(report, "spec.keys", chain.keys.keys());
     software::identifiers(report, "spec.env", chain.env.keys());
@@ -29,11 +27,6 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     }
     if let Some(user) = chain.user {
         between(report, "spec.user", user.into(), 0, i32::MAX as u64);
-    }
-    for (field, path) in [("rpcPath", &chain.rpc_path), ("metricsPath", &chain.metrics_path)] {
-        if path.as_ref().is_some_and(|path| !path.starts_with('/')) {
-            report.problem(&format!("spec.{field}"), "must be a path on the node itself: begin it with `/`");
-        }
     }
     crate::transfers::check(report, chain);
     if let Some(unsupported) = &chain.unsupported {
@@ -49,21 +42,6 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     for (field, is_given, needed, has_it) in companions {
         if is_given && !has_it && report.was_read(&format!("spec.{needed}")) {
             report.problem(&format!("spec.{field}"), format!("needs `{needed}`, too"));
-        }
-    }
-}
-
-fn ports(report: &mut Report, chain: &Declaration) {
-    if chain.ports.peer.is_empty() {
-        report.problem("spec.ports.peer", "names no port: write for example `peer: [26600]`");
-    }
-    let peers = chain.ports.peer.iter().map(|port| ("peer", port.number));
-    let others = [("api", Some(chain.ports.api)), ("metrics", chain.ports.metrics)];
-    for (field, port) in peers.chain(others.into_iter().filter_map(|(field, port)| Some((field, port?)))) {
-        if RESERVED_PORTS.contains(&port) {
-            let message =
-                format!("netsplit's probes use 26603 to 26605: give the node a port other than {port}");
-            report.problem(&format!("spec.ports.{field}"), message);
         }
     }
 }

@@ -10,6 +10,7 @@ mod node_table;
 mod parameters;
 mod peers;
 mod pods;
+pub(crate) mod ports;
 pub(crate) mod regions;
 mod repeats;
 mod roles;

@@ -1,12 +1,13 @@
 //! Looks up nodes by name, group, role or region.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::Standing;
 use crate::allowance::Allowance;
 use crate::attack::Attack;
 use crate::capabilities::Feature;
 use crate::consensus::Consensus;
+use crate::declaration::Declaration;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
 use crate::units::clip;
@@ -40,6 +41,7 @@ struct GroupSoftware {
     sidecars: Vec<String>,
     env: BTreeMap<String, String>,
     drops_args: bool,
+    chain: Option<Arc<Declaration>>,
 }
 
 /// The words that can come before the `:` of a selector. A name cannot contain `:`, so it is never confused
@@ -67,6 +69,11 @@ fn finality(testnet: &Testnet, roles: &[Role]) -> Finality {
 impl NodeTable {
     pub fn is_mined(&self) -> bool {
         self.finality.depth > 0
+    }
+
+    /// Returns the Chain that a node runs, if it is declared and known.
+    pub fn declaration_of(&self, node: NodeIndex) -> Option<&Declaration> {
+        self.software_of(node).chain.as_deref()
     }
 
     /// Builds the table of a valid testnet, without a limit on work.
@@ -101,7 +108,13 @@ impl NodeTable {
             let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
             let env = of_chain.chain(group.software.env.clone()).collect();
             let drops_args = super::software::drops_args(testnet, group);
-            software.push(GroupSoftware { end: roles.len(), sidecars, env, drops_args });
+            software.push(GroupSoftware {
+                end: roles.len(),
+                sidecars,
+                env,
+                drops_args,
+                chain: chain.clone(),
+            });
         }
         Self {
             finality: finality(testnet, &roles),

@@ -114,20 +114,29 @@ pub(super) fn identifiers<'a>(report: &mut Report, path: &str, names: impl Itera
 
 pub(super) fn files(report: &mut Report, place: &str, files: &BTreeMap<String, ChainFile>) {
     for path in files.keys() {
-        let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
-        let below = format!("{path}/");
-        let why = if path.split('/').any(is_odd) {
-            "is not a path inside the node's folder: write for example `config/genesis.json`"
-        } else if path == "data" || files.keys().any(|other| other.starts_with(&below)) {
-            "is a folder: give the file another name"
-        } else {
-            continue;
-        };
-        report.problem(&format!("{place}.{}", clip(path)), why);
+        if let Some(why) = wrong_path(path, files.keys()) {
+            report.problem(&format!("{place}.{}", clip(path)), why);
+        }
     }
 }
 
-/// Checks the names of sidecars. `earlier` lists the sidecars that the node already gets from its chain.
+/// Returns the reason why a node that has the files `others` cannot have a file at `path`.
+pub(super) fn wrong_path<'a>(
+    path: &str,
+    mut others: impl Iterator<Item = &'a String>,
+) -> Option<&'static str> {
+    let is_odd = |part: &str| ["", ".", "..", RESERVED_FOLDER].contains(&part) || part.contains('\0');
+    let below = format!("{path}/");
+    if path.split('/').any(is_odd) {
+        Some("is not a path inside the node's folder: write for example `config/genesis.json`")
+    } else if path == "data" || others.any(|other| other.starts_with(&below)) {
+        Some("is a folder: give the file another name")
+    } else {
+        None
+    }
+}
+
+/// Checks the names of sidecars. `earlier` lists those that the node gets from its chain.
 pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], earlier: &[Sidecar]) {
     for (n, sidecar) in sidecars.iter().enumerate() {
         let path = format!("{place}[{n}].name");

@@ -34,6 +34,12 @@ fn each_error_is_named_with_its_line() {
             "metric: {series: a, atMost: 1}",
             "needs `ports.metrics` in the Chain `bare`",
         ),
+        (
+            "chain: {name: bare}",
+            "metric: {series: a, port: b, atMost: 1}",
+            "metric.port: the Chain `bare` has no port `b`",
+        ),
+        ("", "metric: {series: a, port: b, atMost: 1}", "the built-in chain has no named ports"),
         ("", "query: {equal: a, of: [v-0]}", "needs two nodes"),
         ("", "query: {holds: a, within: 10ms}", "the minimum is 1s"),
         ("", "script: {run: a | b}", "no shell runs it"),

@@ -2,27 +2,36 @@
 
 use anyhow::Result;
 use netsplit_host::paths::TestnetDir;
-use netsplit_plan::PlannedNode;
 use serde_json::{Value, json};
 
-/// Returns the scrape targets. They are the supervisor at its loopback port and, if the nodes serve metrics
-/// at `path`, each node at its address.
-pub fn list<'a>(
-    testnet: &str,
-    port: u16,
-    path: Option<&str>,
-    nodes: impl Iterator<Item = (&'a PlannedNode, &'a str)>,
-) -> Value {
-    let whole = json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "testnet": testnet } });
-    let nodes = nodes.filter(|_| path.is_some()).map(|(node, address)| {
-        let region = node.region.as_deref().unwrap_or_default();
-        let mut labels = json!({ "testnet": testnet, "node": node.name, "group": node.group, "role": node.role.as_str(), "region": region });
-        if let Some(path) = path.filter(|path| *path != "/metrics") {
-            labels["__metrics_path__"] = path.into();
+use crate::members::Members;
+
+/// Returns the scrape targets. They are the supervisor at its loopback port, and each port of a node that
+/// serves metrics.
+pub fn list(testnet: &str, port: u16, members: &Members) -> Value {
+    let mut targets =
+        vec![json!({ "targets": [format!("127.0.0.1:{port}")], "labels": { "testnet": testnet } })];
+    for (node, forwards) in
+        members.session.plan.nodes.iter().zip(members.forwards.get().into_iter().flatten())
+    {
+        let ports = members.session.chain.ports(node.index);
+        let usual = ports.metrics_path.map(|path| (&forwards.http, path, None));
+        let named = ports.named.into_iter().filter_map(|port| {
+            Some((forwards.named.get(&port.name)?, port.metrics_path?, Some(port.process)))
+        });
+        for (address, path, process) in usual.into_iter().chain(named) {
+            let region = node.region.as_deref().unwrap_or_default();
+            let mut labels = json!({ "testnet": testnet, "node": node.name, "group": node.group, "role": node.role.as_str(), "region": region });
+            if path != "/metrics" {
+                labels["__metrics_path__"] = path.into();
+            }
+            if let Some(process) = process {
+                labels["process"] = process.into();
+            }
+            targets.push(json!({ "targets": [address], "labels": labels }));
         }
-        json!({ "targets": [address], "labels": labels })
-    });
-    std::iter::once(whole).chain(nodes).collect()
+    }
+    targets.into()
 }
 
 pub fn write(dir: &TestnetDir, list: &Value) -> Result<()> {

@@ -93,16 +93,19 @@ pub(super) async fn follow(
         tick.tick().await;
         let Ok(heard) = links.as_ref().map(|links| links.heard()).transpose() else { return };
         let placed = pods.borrow().placed(&configs.borrow());
-        let port = configs.borrow().ports.api;
+        let port_of = |pod: &Placed| {
+            let config = configs.borrow();
+            config.group_of(&pod.node).map_or(&config.ports, |group| config.ports_of(group)).api
+        };
         let suspects = unheard_machines(placed, &heard.unwrap_or_default());
         let asked = Instant::now();
-        let answers = join_all(suspects.values().map(|pods| any_answers(pods, port))).await;
+        let answers = join_all(suspects.values().map(|pods| any_answers(pods, &port_of))).await;
         let silent = suspects.keys().zip(answers).filter(|(_, answers)| !answers);
         let silent: Vec<&str> = silent.map(|(name, _)| name.as_str()).collect();
         let machine = |(name, since): (&str, Instant)| LostMachine {
             name: name.to_owned(),
             nodes: suspects[name].iter().map(|pod| pod.node.clone()).collect(),
-            port,
+            port: port_of(&suspects[name][0]),
             since,
         };
         lost.send_replace(silences.see(&silent, asked, Instant::now()).map(machine));
@@ -120,7 +123,7 @@ fn unheard_machines(placed: Vec<Placed>, heard: &BTreeSet<String>) -> BTreeMap<S
 }
 
 /// Checks whether the kernel behind one of these pods accepts or refuses a connection.
-async fn any_answers(pods: &[Placed], port: u16) -> bool {
+async fn any_answers(pods: &[Placed], port_of: &(dyn Fn(&Placed) -> u16 + Sync)) -> bool {
     let ask = |(turn, address): (u32, SocketAddr)| async move {
         sleep(STAGGER * turn).await;
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
@@ -130,7 +133,7 @@ async fn any_answers(pods: &[Placed], port: u16) -> bool {
         }
     };
     let addresses: Vec<SocketAddr> =
-        pods.iter().take(TRIED).map(|pod| SocketAddr::new(pod.address, port)).collect();
+        pods.iter().take(TRIED).map(|pod| SocketAddr::new(pod.address, port_of(pod))).collect();
     let tries: FuturesUnordered<_> = (0..).zip(addresses).map(ask).collect();
     tries.any(std::future::ready).await
 }
@@ -183,8 +186,8 @@ mod tests {
         let hanging = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = hanging.local_addr().unwrap().port();
         let pods = [pod("v-0", "a", true)];
-        assert!(any_answers(&pods, port).await);
+        assert!(any_answers(&pods, &|_| port).await);
         drop(hanging);
-        assert!(any_answers(&pods, port).await);
+        assert!(any_answers(&pods, &|_| port).await);
     }
 }

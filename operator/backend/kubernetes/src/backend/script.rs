@@ -13,7 +13,7 @@ use kube::{
     api::{DeleteParams, ListParams, LogParams, PostParams},
     runtime::{WatchStreamExt as _, watcher},
 };
-use netsplit_backend::{BackendError, Reached, ScriptExit, ScriptRequest, ScriptSink};
+use netsplit_backend::{BackendError, ScriptExit, ScriptRequest, ScriptSink};
 use netsplit_host::error_chain;
 use serde_json::json;
 use tokio::{
@@ -282,11 +282,8 @@ fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, Back
             .filter(|(name, _)| COUNTED.contains(&name.as_str()))
             .collect::<BTreeMap<_, _>>()
     };
-    let reached = |node: &String| Reached {
-        api: format!("{}:{}", config.host(node), script.api_port),
-        metrics: format!("{}:{}", config.host(node), script.metrics_port),
-    };
-    let environment = script.environment(&script.nodes.iter().map(reached).collect::<Vec<_>>());
+    let addresses = script.ports.iter().map(|port| format!("{}:{}", config.host(&port.node), port.number));
+    let environment = script.environment(&addresses.collect::<Vec<_>>());
     let metadata = config.pod.metadata.clone().unwrap_or_default();
     let mut labels = metadata.labels.unwrap_or_default();
     let ours = [

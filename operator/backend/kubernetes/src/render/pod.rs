@@ -75,6 +75,7 @@ pub(super) fn template(
     all_labels.extend(labels(config, Some(group)));
     let mut annotations = metadata.annotations.unwrap_or_default();
     annotations.insert(FILES.to_owned(), files.digest.clone());
+    annotations.extend(config.ports_of(group).annotations());
     let pull_secret = |name: &String| LocalObjectReference { name: name.clone() };
     let mut pull_secrets: Vec<_> = config.images.pull_secrets.iter().map(pull_secret).collect();
     for secret in spec.image_pull_secrets.take().into_iter().flatten() {
@@ -99,8 +100,8 @@ pub(super) fn template(
     first.extend(files.has_patches.then(|| own_image::patcher(config, group)));
     first.extend(config.faults.then(|| agent(config, group, files)));
     let mut node = node(config, group, files);
-    if let Some(own) = &config.own_image {
-        node = own_image::adapt(node, config, own, files);
+    if config.own_image.is_some() {
+        node = own_image::adapt(node, config, group, files);
         volumes.extend(own_image::volumes(config));
         first.extend((!config.faults).then(|| own_image::installer(config, group)));
     } else if files.program.is_empty() {
@@ -227,8 +228,8 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
         read_only: Some(true),
         ..mount(OWN_VOLUME, at(path))
     });
-    let port = |(name, protocol, port): (&str, &str, u16)| ContainerPort {
-        name: Some(name.to_owned()),
+    let port = |(name, protocol, port): (String, &str, u16)| ContainerPort {
+        name: Some(name),
         protocol: Some(protocol.to_owned()),
         container_port: port.into(),
         ..ContainerPort::default()
@@ -252,7 +253,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
         args: Some(files.args.to_vec()),
         working_dir: Some(NODE_FOLDER.to_owned()),
         env: Some([field("POD_NAME", "metadata.name")].into_iter().chain(environment).collect()),
-        ports: Some(config.ports.listed().into_iter().map(port).collect()),
+        ports: Some(config.ports_of(group).listed().into_iter().map(port).collect()),
         volume_mounts: Some(
             shared
                 .chain(own)
@@ -261,7 +262,7 @@ fn node(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) ->
                 .collect(),
         ),
         readiness_probe: Some(Probe {
-            http_get: Some(get("/ready", config.ports.http)),
+            http_get: Some(get("/ready", config.ports_of(group).http)),
             period_seconds: Some(1),
             timeout_seconds: Some(2),
             failure_threshold: Some(3),
@@ -306,7 +307,7 @@ fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -
         text("--token"),
         format!("{TABLES_FOLDER}/{TOKEN_FILE}"),
         text("--peer-port"),
-        config.ports.peer.to_string(),
+        config.ports_of(group).peer.to_string(),
         text("--keeper"),
         text(SHIM_FOLDER),
         text("--fault-lease-ms"),

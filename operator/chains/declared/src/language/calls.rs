@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use borsh::{BorshDeserialize, BorshSerialize};
 use hyper::Method;
 use minijinja::{
     Environment, Error, ErrorKind, State, Value,
@@ -18,9 +19,26 @@ use serde_json::{Map, Value as Json};
 const ANSWERS: &str = "the answers";
 
 /// The functions that send a request to the node.
-pub(super) const CALLS: [&str; 5] = ["rpc", "get", "post", "put", "metric"];
+pub(super) const CALLS: [&str; 6] = ["rpc", "rpcAt", "get", "post", "put", "metric"];
 
 pub(super) const MIXED_PARAMETERS: &str = "JSON-RPC takes parameters by position or by name, not both";
+
+/// A request, and the port to which it goes.
+#[derive(Clone, Debug, PartialEq, Eq, BorshSerialize, BorshDeserialize)]
+pub(crate) struct Call {
+    /// A name from `ports.named`, or `None` for the API or metrics port.
+    pub port: Option<String>,
+    pub request: Request,
+}
+
+impl std::fmt::Display for Call {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(port) = &self.port {
+            write!(f, "{port}: ")?;
+        }
+        write!(f, "{}", self.request)
+    }
+}
 
 /// A request from an expression to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +80,7 @@ pub(super) struct Answers(Mutex<Replay>);
 #[derive(Debug)]
 struct Replay {
     known: std::vec::IntoIter<Value>,
-    wanted: Option<Request>,
+    wanted: Option<Call>,
 }
 
 impl Object for Answers {}
@@ -78,7 +96,7 @@ impl Answers {
     }
 
     /// Returns the request at which the evaluation was aborted, if it was.
-    pub fn wanted(&self) -> Option<Request> {
+    pub fn wanted(&self) -> Option<Call> {
         self.0.lock().wanted.take()
     }
 }
@@ -87,7 +105,11 @@ fn refused(why: impl Into<String>) -> Error {
     Error::new(ErrorKind::InvalidOperation, why.into())
 }
 
-fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>) -> Result<Value, Error> {
+fn call(
+    state: &State<'_, '_>,
+    port: Option<String>,
+    request: impl FnOnce() -> Result<Request, Error>,
+) -> Result<Value, Error> {
     let answers = state.lookup(ANSWERS).and_then(|answers| answers.downcast_object::<Answers>());
     let answers = answers.ok_or_else(|| refused("cannot call a node here, because no node runs yet"))?;
     let mut replay = answers.0.lock();
@@ -98,7 +120,7 @@ fn call(state: &State<'_, '_>, request: impl FnOnce() -> Result<Request, Error>)
     if request.size() > super::MAX_CREATED {
         return Err(refused(super::too_large("the request")));
     }
-    replay.wanted = Some(request);
+    replay.wanted = Some(Call { port, request });
     Err(refused("it waits for an answer"))
 }
 
@@ -144,20 +166,77 @@ fn params(arguments: Vec<Value>) -> Result<Json, Error> {
     }
 }
 
+fn port(keywords: &Kwargs) -> Result<Option<String>, Error> {
+    let port = keywords.get("port")?;
+    keywords.assert_all_used()?;
+    Ok(port)
+}
+
+fn rpc(
+    state: &State<'_, '_>,
+    port: Option<String>,
+    method: String,
+    rest: Rest<ValueOrKwargs>,
+) -> Result<Value, Error> {
+    call(state, port, || Ok(Request::Rpc { method, params: params(rest.into_values())? }))
+}
+
 pub(super) fn add_to(environment: &mut Environment<'static>) {
     environment.add_function("rpc", |state: &State<'_, '_>, method: String, rest: Rest<ValueOrKwargs>| {
-        call(state, || Ok(Request::Rpc { method, params: params(rest.into_values())? }))
+        rpc(state, None, method, rest)
     });
-    environment.add_function("get", |state: &State<'_, '_>, to: &str| {
-        call(state, || Ok(Request::Get { path: path(to)? }))
+    // `rpc` cannot take `port=`, because its keywords are the parameters of the method.
+    environment.add_function(
+        "rpcAt",
+        |state: &State<'_, '_>, port: String, method: String, rest: Rest<ValueOrKwargs>| {
+            rpc(state, Some(port), method, rest)
+        },
+    );
+    environment.add_function("get", |state: &State<'_, '_>, to: &str, keywords: Kwargs| {
+        call(state, port(&keywords)?, || Ok(Request::Get { path: path(to)? }))
     });
     for (name, method) in [("post", Method::POST), ("put", Method::PUT)] {
-        environment.add_function(name, move |state: &State<'_, '_>, to: &str, body: Option<Value>| {
-            let body = || body.as_ref().map_or_else(|| Ok(Json::Object(Map::new())), json);
-            call(state, || Ok(Request::Write { method: method.clone(), path: path(to)?, body: body()? }))
-        });
+        environment.add_function(
+            name,
+            move |state: &State<'_, '_>, to: &str, body: Option<Value>, keywords: Kwargs| {
+                let body = || body.as_ref().map_or_else(|| Ok(Json::Object(Map::new())), json);
+                call(state, port(&keywords)?, || {
+                    Ok(Request::Write { method: method.clone(), path: path(to)?, body: body()? })
+                })
+            },
+        );
     }
-    environment.add_function("metric", |state: &State<'_, '_>, name: String| {
-        call(state, || Ok(Request::Metric { name }))
+    environment.add_function("metric", |state: &State<'_, '_>, name: String, keywords: Kwargs| {
+        call(state, port(&keywords)?, || Ok(Request::Metric { name }))
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        language::{Expression, Outcome},
+        variables::Scope,
+    };
+
+    #[test]
+    fn each_call_can_choose_a_port() {
+        for (text, wanted) in [
+            ("get('/a', port='b')", "b: GET /a"),
+            ("post('/a', port='b')", "b: POST /a {}"),
+            ("put('/a', {'port': 1}, port='b')", r#"b: PUT /a {"port":1}"#),
+            ("post('/a', dict(port='b'))", r#"POST /a {"port":"b"}"#),
+            ("metric('a', port='b')", "b: metric a"),
+            ("rpcAt('b', 'a', 1)", "b: rpc a [1]"),
+            ("rpcAt('b', 'a', port=1)", r#"b: rpc a {"port":1}"#),
+            ("rpc('a', port=1)", r#"rpc a {"port":1}"#),
+        ] {
+            let expression = Expression::of_query(text).unwrap();
+            expression.validate().unwrap();
+            let outcome = expression.begin(&Scope::default());
+            assert!(
+                matches!(&outcome, Outcome::Wants(call) if call.to_string() == wanted),
+                "{text}: {outcome:?}"
+            );
+        }
+    }
 }

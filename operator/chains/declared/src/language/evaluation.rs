@@ -12,7 +12,7 @@ use minijinja::{Environment, Error, ErrorKind, Value, machinery};
 use parking_lot::Mutex;
 
 use super::{
-    EXPRESSIONS, Expression, MAX_CREATED, Request, TEMPLATES,
+    Call, EXPRESSIONS, Expression, MAX_CREATED, TEMPLATES,
     calls::Answers,
     comparisons::{self, GUARDED},
     explain, inline, rewrite, size, too_large,
@@ -46,7 +46,7 @@ pub(crate) enum Outcome {
     /// The value, and the memory that it may take in addition to the answers.
     Value(Data, usize),
     /// The evaluation must be repeated with the answer to this request.
-    Wants(Request),
+    Wants(Call),
     /// A message for the user.
     Failed(String),
 }

@@ -40,6 +40,7 @@ pub(super) struct Analysis {
     /// See [`rewrite::Rewritten`].
     names: BTreeSet<String>,
     sliced_names: BTreeSet<String>,
+    ports: BTreeSet<String>,
     /// A mistake that validation reports, but that does not stop a stored testnet from starting.
     mistake: Option<String>,
 }
@@ -63,7 +64,7 @@ impl Job for Analyse {
         let strict = rewrite::expression(&self.0).map_err(|error| explain(&error))?;
         machinery::parse_expr(&strict.source).map_err(|error| explain(&error))?;
         let mistake = strict.wrong_call.map(|(problem, _)| problem);
-        Ok(Analysis { names: strict.names, sliced_names: strict.sliced_names, mistake })
+        Ok(Analysis { names: strict.names, sliced_names: strict.sliced_names, ports: strict.ports, mistake })
     }
 }
 
@@ -77,7 +78,7 @@ impl Expression {
         own: &[&str],
     ) -> Result<Self, ArtifactsError> {
         let place = chain.place_of(field);
-        let compiled = Self::compile(field, text, own);
+        let compiled = Self::compile(field, text, own).and_then(|it| it.check_ports(chain).map(|()| it));
         let compiled =
             compiled.map_err(|problem| ArtifactsError::Declared { place: place.clone(), problem })?;
         Ok(Self { place, ..compiled })
@@ -114,6 +115,11 @@ impl Expression {
     /// Checks for an unknown filter, test, function or argument. The error is a message for the user.
     pub fn validate(&self) -> Result<(), String> {
         self.analysis.mistake.clone().map_or(Ok(()), Err)
+    }
+
+    /// Checks that the Chain has each port that the expression calls. The error is a message for the user.
+    pub fn check_ports(&self, chain: &Declaration) -> Result<(), String> {
+        self.analysis.ports.iter().try_for_each(|name| chain.named_port(name).map(drop))
     }
 
     /// Checks that the expression can be evaluated up to its first call.

@@ -27,7 +27,7 @@ use netsplit_chain_api::ArtifactsError;
 use netsplit_spec::Declaration;
 
 pub(crate) use self::{
-    calls::Request,
+    calls::{Call, Request},
     evaluation::{Evaluator, Outcome, Received},
     expression::Expression,
     templates::Templates,

@@ -41,6 +41,8 @@ pub(super) struct Rewritten {
     /// The variables and functions that are used outside of a sliced value, and those that are used in one.
     pub names: BTreeSet<String>,
     pub sliced_names: BTreeSet<String>,
+    /// The named ports to which calls go.
+    pub ports: BTreeSet<String>,
     /// The macros that the template has declared so far.
     macros: BTreeSet<String>,
     has_size_guards: bool,
@@ -250,7 +252,12 @@ impl Rewritten {
         self.needs_worker |= !CALLS.contains(&callee.as_str());
         match &call.expr {
             Expr::Var(function) if self.macros.contains(function.id) => {}
-            Expr::Var(function) => self.check(Kind::Function, function.id, &call.args, call.span()),
+            Expr::Var(function) => {
+                self.check(Kind::Function, function.id, &call.args, call.span());
+                if let Some(port) = port_of(function.id, &call.args) {
+                    self.note_port(port, call.span());
+                }
+            }
             Expr::GetAttr(method) if !matches!(callee.as_str(), "loop.cycle" | "loop.changed") => {
                 let problem = format!("unknown method `{}`: use a filter or a test instead", method.name);
                 self.report(problem, call.span());
@@ -297,6 +304,17 @@ impl Rewritten {
         }
     }
 
+    fn note_port(&mut self, port: &Expr<'_>, span: Span) {
+        if let Some(name) = constant_text(port) {
+            self.ports.insert(name.to_owned());
+        } else {
+            self.report(
+                "the port must be a name from `ports.named` in quotes, such as `'beacon'`".to_owned(),
+                span,
+            );
+        }
+    }
+
     fn report(&mut self, problem: String, span: Span) {
         self.wrong_call.get_or_insert((problem, span.start_line.into()));
     }
@@ -335,6 +353,16 @@ fn guard_of(expr: &Expr<'_>, optional: Optional) -> Option<(&'static str, String
         _ => return None,
     };
     Some((VALUE_GUARD, what))
+}
+
+/// Returns the argument with which a call of the node chooses a port.
+fn port_of<'a, 's>(function: &str, arguments: &'a [CallArg<'s>]) -> Option<&'a Expr<'s>> {
+    arguments.iter().find_map(|argument| match (function, argument) {
+        ("rpcAt", CallArg::Pos(port)) | ("get" | "post" | "put" | "metric", CallArg::Kwarg("port", port)) => {
+            Some(port)
+        }
+        _ => None,
+    })
 }
 
 fn constant_text<'a>(expr: &'a Expr<'_>) -> Option<&'a str> {

@@ -66,8 +66,10 @@ const TESTS: &[Signature] = &[
 
 const FUNCTIONS: &[Signature] = &[
     ("rpc", 1..=MANY, ANY_KEYWORD),
-    ("get metric loop", 1..=1, &[]),
-    ("post put", 1..=2, &[]),
+    ("rpcAt", 2..=MANY, ANY_KEYWORD),
+    ("get metric", 1..=1, &["port"]),
+    ("post put", 1..=2, &["port"]),
+    ("loop", 1..=1, &[]),
     ("range", 1..=3, &[]),
     ("dict namespace", 0..=1, ANY_KEYWORD),
     ("debug", 0..=MANY, &[]),
@@ -138,7 +140,7 @@ pub(super) fn check(kind: Kind, name: &str, arguments: Arguments<'_>) -> Result<
             Err("`map` takes either `attribute=`, or the name of a filter and its positional arguments"
                 .to_owned())
         }
-        (Kind::Function, "rpc") if given > 1 && !arguments.keywords.is_empty() => {
+        (Kind::Function, "rpc" | "rpcAt") if given > *counts.start() && !arguments.keywords.is_empty() => {
             Err(super::calls::MIXED_PARAMETERS.to_owned())
         }
         _ => Ok(()),
@@ -196,6 +198,9 @@ mod tests {
             ("get('/') | map('int', default=1)", "`map` takes either"),
             ("get('/') and get('/', timeout=1)", "unknown argument `timeout` of the function `get`"),
             ("get('/') and rpc('a', 1, b=2)", "by position or by name"),
+            ("rpcAt('p', 'a', 1, b=2)", "by position or by name"),
+            ("get('/', port=9596)", "the port must be a name"),
+            ("rpcAt(node.name, 'a')", "the port must be a name"),
             ("get('/') and node()", "unknown function `node`"),
             ("get('/').name.startswith('a')", "unknown method `startswith`"),
             ("gte('/')", "`gte` is not known here, did you mean `get`?"),

@@ -42,6 +42,8 @@ pub(super) enum HttpError {
     Unreachable(Cause),
     /// The path or a header does not form a valid request.
     Malformed(String),
+    /// The node does not speak TLS, or has another certificate.
+    Handshake(String),
     TooLarge,
     Memory(Exhausted),
 }
@@ -84,8 +86,10 @@ impl Http {
         }
         let request = request.body(Full::from(body.unwrap_or_default()));
         let request = request.map_err(|error| HttpError::Malformed(error.to_string()))?;
-        let answer =
-            self.client.request(request).await.map_err(|error| HttpError::Unreachable(error.into()))?;
+        let answer = self.client.request(request).await.map_err(|error| match tls_error(&error) {
+            Some(why) => HttpError::Handshake(why),
+            None => HttpError::Unreachable(error.into()),
+        })?;
         let status = answer.status();
         let mut frames = answer.into_body();
         let mut body = Vec::new();
@@ -101,6 +105,12 @@ impl Http {
         }
         Ok(Answer { status, body: body.into() })
     }
+}
+
+/// Returns the reason why TLS refused a connection, or `None` if the connection was merely lost.
+fn tls_error(error: &dyn std::error::Error) -> Option<String> {
+    let cause = error.source()?.downcast_ref::<io::Error>()?.get_ref()?;
+    cause.is::<rustls::Error>().then(|| cause.to_string())
 }
 
 /// Makes connections for hyper's pool.

@@ -12,7 +12,7 @@ use serde_json::Value as Json;
 use tokio::time::timeout;
 
 use super::{Failure, Node, READ_LIMIT, With, values};
-use crate::language::{Expression, Outcome, Request};
+use crate::language::{Call, Expression, Outcome, Request};
 
 const WANTED: &str = "a value: an empty or missing result does not count as agreement";
 
@@ -70,9 +70,14 @@ impl Inspector for Nodes {
     fn check(&self, expression: &str) -> Result<(), String> {
         let expression = Expression::of_query(expression)?;
         expression.validate()?;
-        let Some(node) = self.0.first() else { return Ok(()) };
+        // In a testnet with several Chains, a query may be meant for the nodes of only one.
+        let has_ports = |node: &&Node| expression.check_ports(&node.chain.declaration).is_ok();
+        let Some(node) = self.0.iter().find(has_ports).or(self.0.first()) else { return Ok(()) };
+        expression.check_ports(&node.chain.declaration)?;
         match (expression.begin(&node.chain.variables.scope(Some(node.index), &[])), &node.rpc) {
-            (Outcome::Wants(Request::Rpc { method, params }), Some(rpc)) => rpc.check(&method, &params),
+            (Outcome::Wants(Call { request: Request::Rpc { method, params }, .. }), Some(rpc)) => {
+                rpc.check(&method, &params)
+            }
             (Outcome::Failed(why), _) => Err(why),
             _ => Ok(()),
         }
@@ -85,12 +90,12 @@ impl Inspector for Nodes {
         }
     }
 
-    async fn scrape(&self, node: usize) -> Result<String, ClientError> {
+    async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError> {
         const CALL: &str = "its metrics";
         let node = &self.0[node];
-        let request = Request::Metric { name: String::new() };
+        let call = Call { port: port.map(str::to_owned), request: Request::Metric { name: String::new() } };
         let refused = |message| ClientError::Refused { node: node.name().to_owned(), call: CALL, message };
-        match timeout(READ_LIMIT, node.send_request(&request)).await {
+        match timeout(READ_LIMIT, node.send_request(&call)).await {
             Ok(Ok(answer)) if answer.status.is_success() => {
                 Ok(String::from_utf8_lossy(&answer.body).into_owned())
             }

@@ -3,6 +3,7 @@
 mod blocks;
 mod client;
 mod cosmos;
+mod endpoints;
 mod follower;
 mod history;
 mod http;
@@ -21,21 +22,18 @@ use std::{
 };
 
 use async_trait::async_trait;
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use hyper::Method;
 use minijinja::Value;
 use netsplit_chain_api::{ClientError, Complaint, Id, Network, Sender};
 use parking_lot::Mutex;
-use serde_json::json;
 use tokio::time::timeout;
 
-use self::http::{Answer, Http, HttpError, MAX_ANSWER_BYTES};
 pub use self::inspect::Rpc;
 pub(crate) use self::{client::Client, inspect::Nodes, misbehaviour::Misbehaviour, values::abbreviate};
+use self::{endpoints::Endpoints, http::Answer};
 use crate::{
     Shared,
-    language::{Expression, Outcome, Received, Request, size, worker::Data},
+    language::{Call, Expression, Outcome, Received, Request, size, worker::Data},
     memory::{Exhausted, Reservation},
     variables::Variables,
 };
@@ -87,13 +85,13 @@ fn shorten(text: &str) -> String {
 pub(crate) struct Evaluated {
     pub value: Value,
     /// Each request, and the start of its answer.
-    calls: Vec<(Request, Bytes)>,
+    calls: Vec<(Call, Bytes)>,
     memory: Reservation,
 }
 
 impl Evaluated {
     fn exchanges(&self) -> Vec<Exchange> {
-        let exchange = |(request, answer): &(Request, Bytes)| Exchange {
+        let exchange = |(request, answer): &(Call, Bytes)| Exchange {
             request: shorten(&request.to_string()),
             answer: shorten(&String::from_utf8_lossy(answer)),
         };
@@ -136,8 +134,7 @@ impl Default for With<'_> {
 pub(crate) struct Node {
     pub chain: Arc<Shared>,
     pub index: usize,
-    api: Http,
-    metrics: Http,
+    endpoints: Endpoints,
     /// A handler that replaces JSON-RPC on the `api` port.
     rpc: Option<Arc<dyn Rpc>>,
     last_sent: Mutex<Option<Id>>,
@@ -146,13 +143,8 @@ pub(crate) struct Node {
 
 impl Node {
     pub fn new(chain: Arc<Shared>, index: usize, network: &Network) -> Self {
-        let declaration = &chain.declaration;
-        let name = &chain.plan.nodes[index].name;
-        let authorization = declaration.auth.as_ref().map(|auth| format!("Basic {}", STANDARD.encode(auth)));
-        let at = |port| Http::new(network(name, port), port, authorization.clone(), chain.memory.clone());
-        let api = at(declaration.ports.api);
-        let metrics = at(declaration.ports.metrics.unwrap_or(declaration.ports.api));
-        Self { chain, index, api, metrics, rpc: None, last_sent: Mutex::default(), reads_results: false }
+        let endpoints = Endpoints::new(&chain, index, network);
+        Self { chain, index, endpoints, rpc: None, last_sent: Mutex::default(), reads_results: false }
     }
 
     pub fn with_rpc(self, rpc: Option<Arc<dyn Rpc>>) -> Self {
@@ -248,27 +240,27 @@ impl Node {
         let mut received = Received::default();
         for _ in 0..=MAX_CALLS {
             received.bytes = evaluated.memory.bytes() + with.source.map_or(0, |source| source.memory.bytes());
-            let request = match self.chain.evaluator.evaluate(expression, &scope, &received).await {
-                Outcome::Wants(request) => request,
+            let call = match self.chain.evaluator.evaluate(expression, &scope, &received).await {
+                Outcome::Wants(call) => call,
                 Outcome::Failed(why) => return Err(Failure::Unusable(why)),
                 Outcome::Value(value, bytes) => {
                     evaluated.value = value.0;
                     return Ok(evaluated.memory.grow(bytes)?);
                 }
             };
-            evaluated.memory.grow(REQUEST_COPIES * request.size())?;
-            let answer = self.send_request(&request).await?;
+            evaluated.memory.grow(REQUEST_COPIES * call.request.size())?;
+            let answer = self.send_request(&call).await?;
             let start = Bytes::copy_from_slice(&answer.body[..answer.body.len().min(4 * SHOWN + 4)]);
-            evaluated.calls.push((request.clone(), start));
+            evaluated.calls.push((call.clone(), start));
             let mut memory = self.chain.memory.reserve();
             if is_json(&answer.body) {
                 memory.grow(size::when_parsed(&answer.body))?;
-            } else if !matches!(request, Request::Metric { .. }) {
+            } else if !matches!(call.request, Request::Metric { .. }) {
                 memory.grow(answer.body.len())?;
             }
             let is_small = answer.body.len() <= SMALL_ANSWER;
             // The parser keeps the reservation, because a timeout does not stop its thread.
-            let parse = move || (interpret(&request, &answer), memory);
+            let parse = move || (interpret(&call, &answer), memory);
             let (value, memory) = if is_small {
                 parse()
             } else {
@@ -281,52 +273,14 @@ impl Node {
         }
         Err(Failure::Unusable(format!("it makes more than {MAX_CALLS} calls")))
     }
-
-    async fn send_request(&self, request: &Request) -> Result<Answer, Failure> {
-        let declaration = &self.chain.declaration;
-        let sent = match request {
-            Request::Rpc { method, params } => {
-                if let Some(rpc) = &self.rpc {
-                    return self.call_through(rpc, method, params).await;
-                }
-                let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
-                self.api
-                    .send(
-                        Method::POST,
-                        declaration.rpc_path.as_deref().unwrap_or("/"),
-                        Some(body.to_string()),
-                    )
-                    .await
-            }
-            Request::Get { path } => self.api.send(Method::GET, path, None).await,
-            Request::Write { method, path, body } => {
-                self.api.send(method.clone(), path, Some(body.to_string())).await
-            }
-            Request::Metric { .. } => {
-                self.metrics.send(Method::GET, declaration.metrics_path().unwrap_or("/metrics"), None).await
-            }
-        };
-        sent.map_err(|error| match error {
-            HttpError::Unreachable(cause) => Failure::Unreachable(cause),
-            HttpError::Malformed(why) => {
-                Failure::Unusable(format!("`{request}` is not a valid request: {why}"))
-            }
-            HttpError::Memory(error) => error.into(),
-            HttpError::TooLarge => Failure::Unusable(format!(
-                "the answer to `{}` is larger than {} MiB",
-                shorten(&request.to_string()),
-                MAX_ANSWER_BYTES >> 20
-            )),
-        })
-    }
 }
 
 /// Describes the field `error` of an answer, unless it is missing or empty.
-fn refusal_in(request: &Request, body: &[u8]) -> Option<String> {
+fn refusal_in(call: &Call, body: &[u8]) -> Option<String> {
     let error = crate::language::json::parse(body).ok()?.get_attr("error").ok().filter(Value::is_true)?;
     Some(format!(
         "`{}` was answered with the error {}",
-        shorten(&request.to_string()),
+        shorten(&call.to_string()),
         shorten(&error.to_string())
     ))
 }
@@ -337,11 +291,12 @@ fn is_json(body: &[u8]) -> bool {
 
 /// Converts an answer to the value that the expression receives. JSON is parsed, and anything else becomes a
 /// string.
-fn interpret(request: &Request, Answer { status, body }: &Answer) -> Result<Value, Failure> {
+fn interpret(call: &Call, Answer { status, body }: &Answer) -> Result<Value, Failure> {
     let text = || String::from_utf8_lossy(body);
     let refused = |why: &str| {
-        Failure::Refused(format!("`{}` was answered with {}", shorten(&request.to_string()), shorten(why)))
+        Failure::Refused(format!("`{}` was answered with {}", shorten(&call.to_string()), shorten(why)))
     };
+    let request = &call.request;
     let json = crate::language::json::parse(body).ok();
     let field = |name| json.as_ref()?.get_attr(name).ok().filter(|value| !value.is_undefined());
     // Some servers send a JSON-RPC error with status 200, and others with status 500.
@@ -407,7 +362,8 @@ mod tests {
 
     #[test]
     fn only_an_error_that_is_not_empty_is_a_refusal() {
-        let of = |body: &str| refusal_in(&Request::Get { path: "/send".to_owned() }, body.as_bytes());
+        let call = Call { port: None, request: Request::Get { path: "/send".to_owned() } };
+        let of = |body: &str| refusal_in(&call, body.as_bytes());
         assert_eq!(of(r#"{"error": "full"}"#).unwrap(), "`GET /send` was answered with the error full");
         for body in [r#"{"error": null}"#, r#"{"error": ""}"#, r#"{"error": 0}"#, "{}", "error"] {
             assert_eq!(of(body), None, "{body}");

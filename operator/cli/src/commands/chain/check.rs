@@ -11,8 +11,8 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use futures::{StreamExt as _, TryStreamExt as _, future::join_all};
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Connector, Launch as _, LoadSource,
-    Network, NodeHost, Process, StartAt,
+    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Launch as _, LoadSource, Network, NodeHost,
+    Process, StartAt,
 };
 use netsplit_declared::{Declared, Step};
 use netsplit_host::paths::TestnetDir;
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::{sync::watch, time::timeout};
 
-use super::listeners;
+use super::{listeners, network};
 use crate::{
     chains,
     cli::ChainCheckArgs,
@@ -155,7 +155,7 @@ impl Trial<'_> {
         let Some(found) = self.target.get(&launched.name).await? else { return Ok(()) };
         let state = found.state;
         self.note_commands(&state)?;
-        let network = self.network(launched, &state);
+        let network = network::of(&self.chain, &*launched.handle, &state);
         let clients: Vec<_> =
             state.nodes.iter().map(|node| self.chain.client(&node.name, &network)).collect();
         let all_run = state.nodes.iter().all(|node| node.state == "running");
@@ -175,18 +175,6 @@ impl Trial<'_> {
             self.found.problems.push(format!("{}: {error:#}", self.declaration.place_of(field)));
         }
         Ok(())
-    }
-
-    fn network(&self, launched: &Launched, state: &State) -> Network {
-        let ports = self.chain.ports();
-        let mut connectors: HashMap<(String, u16), Connector> = HashMap::new();
-        for node in &state.nodes {
-            for (port, address) in [(ports.http, &node.http), (ports.api, &node.api)] {
-                let there = Node { api: address.clone(), ..node.clone() };
-                connectors.insert((node.name.clone(), port), launched.handle.connector(&there, port));
-            }
-        }
-        Arc::new(move |node, port| Arc::clone(&connectors[&(node.to_owned(), port)]))
     }
 
     /// Records the setup and node commands, as rendered for the nodes' addresses. Records nothing for pods
@@ -293,12 +281,11 @@ impl Trial<'_> {
     }
 
     fn note_ports(&mut self, state: &State) {
-        let ports = self.chain.ports();
-        let declared: Vec<u16> =
-            ports.peer.iter().map(|port| port.number).chain([ports.api, ports.http]).collect();
+        let ports = self.chain.ports(0);
+        let is_declared = |port| ports.is_called(port) || ports.peer.iter().any(|peer| peer.number == port);
         let Some(node) = state.nodes.iter().find(|node| node.pid != 0) else { return };
         let mut others = listeners::of(node.pid);
-        others.retain(|open| !open.ip().is_loopback() && !declared.contains(&open.port()));
+        others.retain(|open| !open.ip().is_loopback() && !is_declared(open.port()));
         for open in others {
             self.found.notes.push(format!(
                 "{} also listens on {open}, which `ports` does not name: add it to `ports.peer` if nodes use it",

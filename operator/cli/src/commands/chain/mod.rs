@@ -2,6 +2,7 @@
 
 mod check;
 mod listeners;
+mod network;
 
 use anyhow::Result;
 use netsplit_engine::table;

@@ -51,8 +51,8 @@ pub async fn begin(
     }
     let plan = plan_testnet(testnet);
     let chain = crate::chains::of(&plan)?;
-    let port = chain.ports().api;
     let first = plan.nodes.iter().find(|node| node.serves_honestly());
+    let port = chain.ports(first.map_or(0, |node| node.index)).api;
     may_forward(cluster, &pod_name(&testnet.name, first.map_or("", |node| &node.name)), port).await?;
     let extras = chain.extras(&plan, &cluster.network(&testnet.name))?;
     let slot = LoadSlot::new(extras.load, plan.time_to_finality());

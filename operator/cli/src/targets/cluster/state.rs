@@ -58,7 +58,6 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let ip_family = spec.ip_family.map(family);
     // A declared chain is unknown until the operator has accepted the testnet.
     let Ok(chain) = crate::chains::of(&plan) else { return Ok(state) };
-    let ports = chain.ports();
     let pods: HashMap<String, Pod> = cluster
         .pods_of(&name)
         .await?
@@ -75,7 +74,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let query = async |node: &PlannedNode| {
         let pod = Some(pod_name(&name, &node.name)).filter(|pod| answers(node) && pods.contains_key(pod))?;
         if spec.declaration.is_none() {
-            return metrics(cluster, &pod, ports.http).await;
+            return metrics(cluster, &pod, chain.ports(node.index).http).await;
         }
         let client = chain.client(&node.name, &network);
         let status = tokio::time::timeout(ANSWER_TIMEOUT, client.status()).await.ok()?.ok()?;
@@ -97,6 +96,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let unknown = crd::SoftwareStatus::default();
     let node = |(node, metrics): (&PlannedNode, Option<Metrics>)| {
         let pod = pods.get(&pod_name(&name, &node.name));
+        let ports = chain.ports(node.index);
         let is_unknown = metrics.is_none();
         let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, peers: 0 });
         let host = format!("{}.{name}.{}.svc", pod_name(&name, &node.name), cluster.namespace);
@@ -117,6 +117,12 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             restarts: pod.map_or(0, pod_restarts),
             api: format!("{host}:{}", ports.api),
             http: format!("{host}:{}", ports.http),
+            ports: ports
+                .named
+                .into_iter()
+                .map(|port| (port.name, format!("{host}:{}", port.number)))
+                .collect(),
+            https_ports: ports.https,
             is_unknown,
             version: runs.version.clone(),
             program: runs.program.clone(),

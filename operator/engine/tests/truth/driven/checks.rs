@@ -55,7 +55,7 @@ impl Inspector for Nodes {
         nodes.iter().map(|node| check(&self.0).answer(*node, now_ms())).collect()
     }
 
-    async fn scrape(&self, index: usize) -> Result<String, ClientError> {
+    async fn scrape(&self, index: usize, _: Option<&str>) -> Result<String, ClientError> {
         let node = self.0.model().chain.nodes[index];
         if !node.is_up() || node.is_paused {
             return Err(ClientError::unreachable("a node", "its metrics", "no answer"));

@@ -77,8 +77,8 @@ impl Launch for Nodes {
         Err("a model has no pods".to_owned())
     }
 
-    fn ports(&self) -> Ports {
-        Ports { peer: Vec::new(), api: 0, http: 0, metrics_path: None, are_known: true }
+    fn ports(&self, _: usize) -> Ports {
+        Ports { are_known: true, ..Ports::default() }
     }
 
     fn build(&self, _: &TestnetPlan, _: &[NodeHost]) -> Result<Vec<NodeArtifacts>, ArtifactsError> {

@@ -13,9 +13,7 @@ use netsplit_backend::LAUNCH_FILE;
 use super::{
     DATA_VOLUME, GroupFiles, OWN_VOLUME, SHIM_VOLUME, confined, helper_resources, restricted, shim_command,
 };
-use crate::config::{
-    GroupSpec, INSTALL_COMMAND, KubernetesConfig, NODE_FOLDER, OwnImage, SHIM_FOLDER, SHIM_PROGRAM,
-};
+use crate::config::{GroupSpec, INSTALL_COMMAND, KubernetesConfig, NODE_FOLDER, SHIM_FOLDER, SHIM_PROGRAM};
 
 pub(super) const TMP_VOLUME: &str = "tmp";
 /// The mount path of the launch file. It is outside the node's folder, which belongs entirely to the node.
@@ -29,7 +27,7 @@ pub(super) fn mount(volume: &str, path: &str) -> VolumeMount {
 pub(super) fn adapt(
     node: Container,
     config: &KubernetesConfig,
-    own: &OwnImage,
+    group: &GroupSpec,
     files: &GroupFiles<'_>,
 ) -> Container {
     let launch_file = files.own.iter().map(|(_, key)| VolumeMount {
@@ -39,7 +37,7 @@ pub(super) fn adapt(
     });
     let folders =
         [mount(DATA_VOLUME, NODE_FOLDER), mount(TMP_VOLUME, "/tmp"), mount(SHIM_VOLUME, SHIM_FOLDER)];
-    let listens = TCPSocketAction { port: IntOrString::Int(config.ports.api.into()), host: None };
+    let listens = TCPSocketAction { port: IntOrString::Int(config.ports_of(group).api.into()), host: None };
     Container {
         command: Some(launcher_command(config)),
         args: Some(vec!["--launch".to_owned(), LAUNCH_PATH.to_owned()]),
@@ -50,8 +48,8 @@ pub(super) fn adapt(
             ..probe
         }),
         security_context: Some(SecurityContext {
-            run_as_user: own.user.map(i64::from),
-            run_as_non_root: own.user.filter(|user| *user > 0).map(|_| true),
+            run_as_user: group.user.map(i64::from),
+            run_as_non_root: group.user.filter(|user| *user > 0).map(|_| true),
             // The image may expect to write anywhere.
             read_only_root_filesystem: None,
             ..confined(&[])

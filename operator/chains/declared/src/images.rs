@@ -1,0 +1,54 @@
+//! Renders the images in which nodes run as pods.
+
+use std::collections::BTreeMap;
+
+use netsplit_chain_api::{ArtifactsError, Pods, launch::PodImage};
+
+use crate::{Declared, Shared, language::Templates, variables::Scope};
+
+/// Renders an optional template. An empty result counts as omitted.
+pub(crate) fn optional_text(
+    field: &str,
+    template: Option<&str>,
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<Option<String>, ArtifactsError> {
+    let Some(template) = template else { return Ok(None) };
+    Ok(Some(templates.text(field, template, scope)?.trim().to_owned()).filter(|text| !text.is_empty()))
+}
+
+impl Shared {
+    /// Renders the Chain's `image`, which is the same for all its nodes.
+    pub(crate) fn image(&self, templates: &Templates<'_>) -> Result<Option<String>, ArtifactsError> {
+        optional_text("image", self.declaration.image.as_deref(), templates, &self.variables.scope(None, &[]))
+    }
+
+    /// Returns the image of a group, which may name its `own`.
+    fn pod_image(&self, own: Option<&String>) -> Result<PodImage, String> {
+        let chain = &self.declaration;
+        let name = &chain.name;
+        let rendered = self.image(&Templates::new(chain)).map_err(|error| error.to_string())?;
+        let image = own.cloned().or(rendered).ok_or_else(|| match &chain.image {
+            Some(template) => format!(
+                "spec.chain: pods need an image, but `{template}` in the Chain `{name}` is empty: set the parameters that it reads"
+            ),
+            None => format!(
+                "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
+            ),
+        })?;
+        Ok(PodImage { image, user: chain.user })
+    }
+}
+
+impl Declared {
+    pub(crate) fn pod_images(&self) -> Result<Pods, String> {
+        let nodes = &self.0.plan.nodes;
+        let mut groups = BTreeMap::new();
+        for node in nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
+            groups.insert(node.group.clone(), self.0.pod_image(node.software.image.as_ref())?);
+        }
+        // If every group has its own image, any of them can serve as the default.
+        let any = nodes.iter().find_map(|node| node.software.image.as_ref());
+        Ok(Pods::OwnImage { default: self.0.pod_image(None).or_else(|_| self.0.pod_image(any))?, groups })
+    }
+}
