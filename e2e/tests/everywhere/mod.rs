@@ -8,6 +8,7 @@ pub mod discovery;
 pub mod disks;
 pub mod files;
 pub mod halts;
+pub mod implementations;
 pub mod inside_nodes;
 pub mod node_faults;
 pub mod page;

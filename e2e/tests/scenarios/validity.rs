@@ -52,3 +52,12 @@ fn add_to_each_balance(database: &Path) {
     }
     store.commit(batch).and_then(|()| store.sync()).expect("the store can be written");
 }
+
+#[test]
+fn implementations_are_compared_and_a_failure_names_them() {
+    crate::everywhere::implementations::implementations_are_compared_and_a_failure_names_them(
+        &crate::here::Here::new(),
+        "perl",
+        "unused",
+    );
+}

@@ -101,10 +101,12 @@ pub fn parse_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document
 /// Does the same as [`parse_at`], but returns the problems individually.
 pub fn check_at(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Document>, Vec<Problem>> {
     let mut documents = parse_with_chains(text, path, set)?;
-    let declarations = documents.iter_mut().filter_map(|document| match document {
-        Document::Chain(declaration) => Some(declaration),
-        Document::Testnet(testnet) => testnet.declaration.as_mut(),
-        Document::Experiment(_) => None,
+    let declarations = documents.iter_mut().flat_map(|document| match document {
+        Document::Chain(declaration) => vec![declaration],
+        Document::Testnet(testnet) => {
+            testnet.declaration.iter_mut().chain(&mut testnet.group_declarations).collect()
+        }
+        Document::Experiment(_) => Vec::new(),
     });
     for declaration in declarations.filter(|declaration| declaration.runs_a_path()) {
         Arc::make_mut(declaration).folder = std::path::absolute(folder(path)).ok();
@@ -141,7 +143,7 @@ fn parse_with_chains(text: &str, path: &Path, set: &Overrides) -> Result<Vec<Doc
     }
     set.parse(text, &name(path), &named_files(text, path, set), &chains).map_err(|problems| {
         let mut problems = list(problems);
-        for problem in problems.iter_mut().filter(|problem| problem.path.ends_with("spec.chain.name")) {
+        for problem in problems.iter_mut().filter(|problem| problem.path.ends_with(".chain.name")) {
             if let Some((_, why)) = unavailable.iter().find(|(chain, _)| problem.message.contains(chain)) {
                 problem.message = format!("{}; {why}", problem.message);
             }

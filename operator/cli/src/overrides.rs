@@ -4,9 +4,9 @@ use netsplit_spec::{Origin, Override, Overrides, Testnet};
 
 use crate::problem::Usage;
 
-/// Returns the origins of a testnet and, if it has one, of its Chain.
+/// Returns the origins of a testnet and of its Chains.
 pub fn origins(testnet: &Testnet) -> Vec<&Origin> {
-    [&testnet.origin].into_iter().chain(testnet.declaration.as_ref().map(|chain| &chain.origin)).collect()
+    [&testnet.origin].into_iter().chain(testnet.chain_copies().map(|chain| &chain.origin)).collect()
 }
 
 /// Rejects each override that applies to none of the documents that a command uses.

@@ -65,10 +65,8 @@ fn with_source(testnet: &Testnet, program: &Program, error: anyhow::Error) -> an
             return anyhow::anyhow!("{}", testnet.origin.problem(&document, &path, format!("{error:#}")));
         }
     }
-    match &testnet.declaration {
-        Some(chain) if program.path.is_some() && chain.command.split_whitespace().next() == Some(name) => {
-            error.context(chain.place_of("command"))
-        }
+    match testnet.chain_copies().find(|chain| chain.command.split_whitespace().next() == Some(name)) {
+        Some(chain) if program.path.is_some() => error.context(chain.place_of("command")),
         _ => error,
     }
 }

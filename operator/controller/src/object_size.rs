@@ -58,7 +58,7 @@ pub fn check(testnet: &Testnet) -> Result<(), String> {
         |error: serde_json::Error| format!("it cannot be converted to a Kubernetes object: {error}");
     let spec =
         crd::Testnet::of(testnet).and_then(|it| serde_json::to_string(&it.spec)).map_err(unwritable)?;
-    let chain = testnet.declaration.as_ref().map(serde_json::to_string).transpose().map_err(unwritable)?;
+    let chain = AcceptedSpec::chain_of(testnet).map_err(unwritable)?;
     check_json(&spec, chain.as_deref(), 0)
 }
 

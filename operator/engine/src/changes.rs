@@ -56,6 +56,11 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
         let groups = current.nodes.iter().chain(&wanted.nodes);
         has_setup || groups.into_iter().any(|one| one.name == group && one.role == Role::Validator)
     };
+    // The nodes of a group that stays have the data of its old Chain.
+    let replaces_chain = |field: &str| {
+        is_of_chain(field)
+            && field.split('.').nth(1).is_some_and(|group| order(current, wanted).contains(&group))
+    };
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let mut differences: Vec<Difference> = names
         .into_iter()
@@ -64,7 +69,11 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
             field: field.clone(),
             current: old.get(field).map(|value| text(field, value)),
             wanted: new.get(field).map(|value| text(field, value)),
-            takes: if is_input_of_setup(field, current) { Takes::Genesis } else { takes(field, validates) },
+            takes: if is_input_of_setup(field, current) || replaces_chain(field) {
+                Takes::Genesis
+            } else {
+                takes(field, validates)
+            },
         })
         .collect();
     let (before, after) = (order(current, wanted), order(wanted, current));
@@ -98,7 +107,12 @@ fn is_input_of_setup(field: &str, testnet: &Testnet) -> bool {
     match field.split('.').collect::<Vec<_>>()[..] {
         ["nodes", _, "files", ..] => true,
         ["topology", ..] => {
-            let of_groups: Vec<_> = testnet.nodes.iter().map(|group| &group.software.files).collect();
+            let of_groups: Vec<_> = testnet
+                .nodes
+                .iter()
+                .map(|group| &group.software.files)
+                .chain(testnet.group_declarations.iter().map(|other| &other.files))
+                .collect();
             let templates = serde_json::json!([chain.setup, chain.files, of_groups]).to_string();
             templates.contains("dials") || templates.contains("neighbours")
         }
@@ -147,19 +161,31 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         fields.insert("topology".to_owned(), "mesh".into());
     }
     fields.insert("seed".to_owned(), testnet.seed().into());
-    fields.retain(|field, _| !field.starts_with("chain") && !field.starts_with("declaration"));
+    fields.remove("groupDeclarations");
+    fields.retain(|field, _| !is_of_chain(field) && !field.starts_with("declaration"));
+    let of_groups = testnet.nodes.iter().filter_map(|group| {
+        Some((
+            format!("nodes.{}.chain", group.name),
+            testnet.own_chain(group)?,
+            testnet.declaration_of(group),
+        ))
+    });
     // A testnet from an earlier release has no copy of its Chain document, and uses the bundled one.
-    let digest = testnet.declared().map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
-    fields.insert("chain".to_owned(), format!("{}{digest}", testnet.chain.as_str()).into());
-    if let Some(chain) = testnet.declared() {
-        for (name, value) in chain.parameters_for(&testnet.chain) {
-            fields.insert(format!("chain.parameters.{name}"), serde_json::json!(value));
+    for (field, named, chain) in of_groups.chain([("chain".to_owned(), &testnet.chain, testnet.declared())]) {
+        for (name, value) in chain.iter().flat_map(|chain| chain.parameters_for(named)) {
+            fields.insert(format!("{field}.parameters.{name}"), serde_json::json!(value));
         }
+        let digest = chain.map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
+        fields.insert(field, format!("{}{digest}", named.as_str()).into());
     }
     fields.insert("faults".to_owned(), testnet.faults.into());
     let accounts = testnet.load.map_or(Load::DEFAULT_ACCOUNTS, |load| load.accounts);
     fields.insert("load.accounts".to_owned(), accounts.into());
     fields
+}
+
+fn is_of_chain(field: &str) -> bool {
+    matches!(field.split('.').collect::<Vec<_>>()[..], ["chain", ..] | ["nodes", _, "chain", ..])
 }
 
 fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
@@ -184,7 +210,7 @@ fn collect(path: String, value: Value, fields: &mut BTreeMap<String, Value>) {
 fn text(field: &str, value: &Value) -> String {
     match value {
         // A parameter may contain a whole file.
-        Value::String(text) if field.starts_with("chain.") && text.len() > 80 => {
+        Value::String(text) if is_of_chain(field) && text.len() > 80 => {
             format!("{} bytes", text.len())
         }
         Value::String(text) => text.clone(),
@@ -227,6 +253,18 @@ mod tests {
 
     fn one(old: &str, new: &str, words: &str, takes: Takes) {
         assert_eq!(changes(old, new), [(words.to_owned(), takes)], "{old} -> {new}");
+    }
+
+    #[test]
+    fn only_a_new_group_can_bring_another_chain() {
+        let with = |group: &str| format!("chain: {{name: one}}, blockTime: 1s, nodes: [{{name: v}}{group}]");
+        let full = |chain: &str| with(&format!(", {{name: f, role: full, chain: {{name: {chain}}}}}"));
+        assert_eq!(changes(&with(", {name: f, role: full}"), &full("one")), []);
+        one(&full("one"), &full("two"), "nodes.f.chain (none -> two)", Takes::Genesis);
+        assert_eq!(
+            changes(&with(""), &full("two")).iter().map(|(_, takes)| *takes).max(),
+            Some(Takes::Restart)
+        );
     }
 
     #[test]

@@ -68,6 +68,12 @@ pub struct PlannedNode {
     /// A miner's hash rate, in millionths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash_rate: Option<u32>,
+    /// The Chain that its group names, unless that is the Testnet's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<Chain>,
+    /// The declaration of `chain`. See [`TestnetPlan::declaration_of`].
+    #[serde(skip)]
+    pub declaration: Option<Arc<Declaration>>,
     /// What its group adds to the chain's command and files.
     #[serde(skip)]
     pub software: Arc<Software>,
@@ -138,6 +144,26 @@ impl TestnetPlan {
         self
     }
 
+    /// Returns the chain that a node runs.
+    pub fn chain_of<'a>(&'a self, node: &'a PlannedNode) -> &'a Chain {
+        node.chain.as_ref().unwrap_or(&self.chain)
+    }
+
+    /// Returns the [completed](Testnet::completed) declaration of the chain that a node runs.
+    pub fn declaration_of<'a>(&'a self, node: &'a PlannedNode) -> Option<&'a Arc<Declaration>> {
+        if node.chain.is_some() { node.declaration.as_ref() } else { self.declaration.as_ref() }
+    }
+
+    /// Returns the nodes that run this Chain.
+    pub fn nodes_of<'a>(&'a self, chain: &'a Declaration) -> impl Iterator<Item = &'a PlannedNode> {
+        self.nodes.iter().filter(|node| self.declaration_of(node).is_some_and(|own| own.name == chain.name))
+    }
+
+    /// Returns whether the nodes run more than one Chain.
+    pub fn is_mixed(&self) -> bool {
+        self.nodes.iter().any(|node| node.chain.is_some())
+    }
+
     pub fn node(&self, name: &str) -> Option<&PlannedNode> {
         self.nodes.iter().find(|node| node.name == name)
     }
@@ -150,6 +176,7 @@ impl TestnetPlan {
 /// Returns the plan of a testnet, which [`netsplit_spec::parse`] or [`netsplit_spec::validate_testnet`] must
 /// have accepted.
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
+    let others: Vec<_> = testnet.group_declarations.iter().map(|chain| testnet.completed(chain)).collect();
     let members = testnet.nodes.iter().flat_map(|group| {
         let software = Arc::new(group.software.clone());
         (0..group.count).map(move |ordinal| (group, ordinal, Arc::clone(&software)))
@@ -164,6 +191,8 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             conduct: group.conduct.clone(),
             stake: group.stake,
             hash_rate: testnet.hash_rate_of(group),
+            chain: testnet.own_chain(group).cloned(),
+            declaration: others.iter().find(|it| it.name == testnet.chain_of(group).as_str()).cloned(),
             software,
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
@@ -174,7 +203,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
     TestnetPlan {
         name: testnet.name.clone(),
         chain: testnet.chain.clone(),
-        declaration: testnet.declared(),
+        declaration: testnet.declared().map(|chain| testnet.completed(&chain)),
         folder: testnet.folder.clone(),
         seed: testnet.seed(),
         block_time: testnet.consensus.block_time(),

@@ -86,22 +86,23 @@ pub fn renamed(spec: &str, name: &str) -> String {
     format!("{ELSEWHERE} Here:\n{}", rest.replacen(&format!("< {FOLDER}/{SPEC}"), &format!("< {name}"), 1))
 }
 
-/// Returns a YAML file with these experiments, their testnet and its Chain.
+/// Returns a YAML file with these experiments, their testnet and its Chains.
 pub fn yaml_of(testnet: Option<&Testnet>, experiments: &[Experiment]) -> Result<String> {
-    let chain = testnet.and_then(|testnet| testnet.declaration.as_ref());
-    let chain = chain.map(|chain| document("Chain", &chain.name, chain));
+    let chains = testnet.into_iter().flat_map(Testnet::chain_copies);
+    let chains = chains.map(|chain| document("Chain", &chain.name, chain));
     let testnet = testnet.map(|testnet| document("Testnet", &testnet.name, testnet));
     let experiments =
         experiments.iter().map(|experiment| document("Experiment", &experiment.name, experiment));
-    let documents: Vec<String> =
-        chain.into_iter().chain(testnet).chain(experiments).collect::<Result<_>>()?;
+    let documents: Vec<String> = chains.chain(testnet).chain(experiments).collect::<Result<_>>()?;
     Ok(documents.join("---\n"))
 }
 
 /// Returns the folder at which the relative paths of programs and scripts start, if there are any such paths.
 fn programs_folder<'a>(experiment: &'a Experiment, testnet: Option<&'a Testnet>) -> Option<&'a PathBuf> {
     let of_testnet = testnet.and_then(|testnet| testnet.folder.as_ref());
-    of_testnet.or(experiment.folder.as_ref()).or_else(|| testnet?.declaration.as_ref()?.folder.as_ref())
+    of_testnet
+        .or(experiment.folder.as_ref())
+        .or_else(|| testnet?.chain_copies().find_map(|chain| chain.folder.as_ref()))
 }
 
 fn timestamp(unix_ms: u64) -> Timestamp {

@@ -45,13 +45,19 @@ impl Testnet {
     /// and the version of a bundled chain.
     #[must_use]
     pub fn inheriting(mut self, existing: &Self) -> Self {
-        if let (Some(own), Some(kept)) = (&self.declaration, &existing.declaration)
-            && EARLIER_DIGESTS.contains(&(own.name.as_str(), kept.digest().as_str()))
-            && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
-            && self.chain.parameters().keys().all(|name| kept.parameters.contains_key(name))
-        {
-            let folder = own.folder.clone();
-            self.declaration = Some(Arc::new(Declaration { folder, ..Declaration::clone(kept) }));
+        let mut copies: Vec<_> = self.chain_copies().cloned().collect();
+        for own in &mut copies {
+            if let Some(kept) = existing.chain_copies().find(|kept| kept.name == own.name)
+                && EARLIER_DIGESTS.contains(&(own.name.as_str(), kept.digest().as_str()))
+                && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
+                && let Some((_, named)) = self.chain_fields().find(|(_, named)| named.as_str() == kept.name)
+                && named.parameters().keys().all(|name| kept.parameters.contains_key(name))
+            {
+                *own = Arc::new(Declaration { folder: own.folder.clone(), ..Declaration::clone(kept) });
+            }
+        }
+        for (own, copy) in self.declaration.iter_mut().chain(&mut self.group_declarations).zip(copies) {
+            *own = copy;
         }
         self.or_rules(existing.rules)
     }

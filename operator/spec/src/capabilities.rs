@@ -1,10 +1,11 @@
 //! The capabilities of a chain, as plain data. A spec is checked against these, and never against a chain's
 //! name.
 
+use std::sync::Arc;
+
 use crate::check::MAX_VALIDATORS;
 use crate::declaration::{Declaration, Quorum};
 use crate::testnet::{Chain, Testnet};
-use crate::unsupported::Unsupported;
 
 /// A feature that only some chains have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +65,10 @@ pub struct Capabilities {
     pub quorum: Option<Quorum>,
     /// Under `bft`, the number of blocks that must follow a block before it is final.
     pub depth: u32,
-    pub(crate) unsupported: Unsupported,
+    /// The Chain of each group, after the number of its nodes.
+    pub(crate) groups: Vec<(usize, Option<Arc<Declaration>>)>,
+    /// The features that one of several Chains rules out, each with the missing field and its Chain.
+    lacks: Vec<(Feature, &'static str, String)>,
 }
 
 impl Capabilities {
@@ -76,7 +80,39 @@ impl Capabilities {
     /// that names that field.
     pub fn lack_of(&self, feature: Feature) -> Option<String> {
         let (_, field) = DECLARABLE.into_iter().find(|(one, _)| *one == feature && !self.has(feature))?;
-        Some(format!("needs `{field}` in the Chain `{}`: add it there", self.name))
+        let lack = self.lacks.iter().find(|(one, ..)| *one == feature);
+        let (field, name) = lack.map_or((field, &self.name), |(_, field, name)| (*field, name));
+        Some(format!("needs `{field}` in the Chain `{name}`: add it there"))
+    }
+
+    /// Adds the Chains of the groups. One that sends is enough for a load, but all must report what is read.
+    fn with_groups(mut self, testnet: &Testnet) -> Self {
+        self.groups =
+            testnet.nodes.iter().map(|group| (group.count as usize, testnet.declaration_of(group))).collect();
+        if testnet.group_declarations.is_empty() && !testnet.is_declaration_missing() {
+            return self;
+        }
+        // A Chain that has not been looked up yet may be the one that sends.
+        if self
+            .groups
+            .iter()
+            .any(|(count, chain)| *count > 0 && chain.as_ref().is_none_or(|it| it.send.is_some()))
+        {
+            self.features.push(Feature::Load);
+        }
+        for chain in testnet.declarations() {
+            for (feature, field, is_given) in [
+                (Feature::Load, "block.transactions", chain.block.transactions.is_some()),
+                (Feature::States, "block.state", chain.block.state.is_some()),
+                (Feature::Peers, "peers", chain.peers.is_some()),
+            ] {
+                if !is_given && self.has(feature) {
+                    self.features.retain(|one| *one != feature);
+                    self.lacks.push((feature, field, chain.name.clone()));
+                }
+            }
+        }
+        self
     }
 
     fn declared(declaration: &Declaration) -> Self {
@@ -93,7 +129,8 @@ impl Capabilities {
             max_validators: None,
             quorum: declaration.quorum,
             depth: declaration.finality.depth(),
-            unsupported: declaration.unsupported.clone().unwrap_or_default(),
+            groups: Vec::new(),
+            lacks: Vec::new(),
         }
     }
 }
@@ -103,7 +140,7 @@ impl Testnet {
     /// assumed to have every feature that a Chain can declare.
     pub fn capabilities(&self) -> Capabilities {
         let name = self.chain.as_str().to_owned();
-        match self.declared() {
+        let of_testnet = match self.declared() {
             Some(declaration) => Capabilities::declared(&declaration),
             None if self.chain == Chain::Netsplit => Capabilities {
                 name,
@@ -111,7 +148,8 @@ impl Testnet {
                 max_validators: Some(MAX_VALIDATORS),
                 quorum: Some(Quorum::TWO_THIRDS),
                 depth: 0,
-                unsupported: Unsupported::default(),
+                groups: Vec::new(),
+                lacks: Vec::new(),
             },
             None => {
                 let features = DECLARABLE.map(|(feature, _)| feature).into();
@@ -121,9 +159,11 @@ impl Testnet {
                     max_validators: None,
                     quorum: None,
                     depth: 0,
-                    unsupported: Unsupported::default(),
+                    groups: Vec::new(),
+                    lacks: Vec::new(),
                 }
             }
-        }
+        };
+        of_testnet.with_groups(self)
     }
 }

@@ -44,11 +44,13 @@ pub fn named_chains(text: &str) -> BTreeSet<String> {
 }
 
 pub(crate) fn chains_named(text: &str, overrides: &Overrides) -> BTreeSet<String> {
-    let named = |document: &Node| {
-        let chain = field(field(document, "spec")?, "chain")?;
+    let named = |owner: &Node| {
+        let chain = field(owner, "chain")?;
         field(chain, "name").and_then(scalar).or(field(chain, "cometbft").map(|_| "cometbft".to_owned()))
     };
-    let named: BTreeSet<String> = documents(text, overrides).iter().filter_map(named).collect();
+    let documents = documents(text, overrides);
+    let specs = documents.iter().filter_map(|document| field(document, "spec"));
+    let named: BTreeSet<String> = specs.flat_map(groups_and_spec).filter_map(named).collect();
     if named.is_empty() { named } else { &named - &declared_chains(text) }
 }
 
@@ -84,18 +86,22 @@ fn documents(text: &str, overrides: &Overrides) -> Vec<Node> {
 fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
-    let groups = match field(spec, "nodes").map(|nodes| &nodes.value) {
-        Some(Value::List(groups)) => groups.as_slice(),
-        _ => &[],
-    };
-    let parameters = field(spec, "chain").and_then(|chain| field(chain, "parameters"));
-    let maps = groups.iter().chain([spec]).filter_map(|owner| field(owner, "files")).chain(parameters);
+    let parameters = groups_and_spec(spec).filter_map(|owner| field(field(owner, "chain")?, "parameters"));
+    let maps = groups_and_spec(spec).filter_map(|owner| field(owner, "files")).chain(parameters);
     let files = maps.flat_map(|map| match &map.value {
         Value::Map(entries) => entries.as_slice(),
         _ => &[],
     });
     let given = files.filter_map(|file| field(&file.value, "from"));
     matrix.into_iter().chain(given).filter_map(scalar).collect()
+}
+
+fn groups_and_spec(spec: &Node) -> impl Iterator<Item = &Node> {
+    let groups = match field(spec, "nodes").map(|nodes| &nodes.value) {
+        Some(Value::List(groups)) => groups.as_slice(),
+        _ => &[],
+    };
+    groups.iter().chain([spec])
 }
 
 fn scalar(node: &Node) -> Option<String> {

@@ -33,6 +33,7 @@ mod expectation;
 mod experiment;
 mod files;
 mod form;
+mod implementations;
 mod links;
 pub mod misbehaviour;
 mod overrides;
@@ -135,7 +136,9 @@ pub fn parse_with(
 pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Value> {
     let mut value = serde_json::to_value(document)?;
     if let Some(fields) = value.as_object_mut() {
-        fields.retain(|field, _| !["name", "declaration", "folder"].contains(&field.as_str()));
+        fields.retain(|field, _| {
+            !["name", "declaration", "groupDeclarations", "folder"].contains(&field.as_str())
+        });
     }
     Ok(value)
 }

@@ -165,7 +165,7 @@ fn unique_names(drafts: &mut [(Report, Draft)]) {
     }
 }
 
-/// Gives each testnet a copy of the chain that it names. The chain comes from the same file, from a sibling
+/// Gives each testnet a copy of each chain that it names. A chain comes from the same file, from a sibling
 /// file, or from the bundled chains.
 fn find_chains(drafts: &mut [(Report, Draft)], external: Option<ExternalInputs<'_>>) {
     let mut known = Vec::new();
@@ -186,20 +186,27 @@ fn find_chains(drafts: &mut [(Report, Draft)], external: Option<ExternalInputs<'
     for (report, draft) in drafts {
         let Draft::Testnet(draft) = draft else { continue };
         let testnet = &mut draft.testnet;
-        let name = testnet.chain.as_str();
-        if testnet.chain == Chain::Netsplit || broken.iter().any(|one| one == name) {
-            continue;
+        let mut found = Vec::new();
+        for (field, chain) in testnet.chain_fields() {
+            let name = chain.as_str();
+            if *chain == Chain::Netsplit || broken.iter().any(|one| one == name) {
+                continue;
+            }
+            let bundled = || external.and(bundled::find(name)).map(bundled::Bundled::declaration);
+            let declaration = known.iter().find(|chain| chain.name == name).cloned().or_else(bundled);
+            if external.is_some() && declaration.is_none() {
+                let names = known
+                    .iter()
+                    .map(|chain| chain.name.as_str())
+                    .chain(bundled::ALL.iter().map(|one| one.name));
+                let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
+                let message =
+                    format!("{unknown} (put your own `kind: Chain` in this file, or in the same folder)");
+                report.problem(&format!("{field}.name"), message);
+            }
+            found.extend(declaration);
         }
-        let bundled = || external.and(bundled::find(name)).map(bundled::Bundled::declaration);
-        testnet.declaration = known.iter().find(|chain| chain.name == name).cloned().or_else(bundled);
-        if external.is_some() && testnet.declaration.is_none() {
-            let names =
-                known.iter().map(|chain| chain.name.as_str()).chain(bundled::ALL.iter().map(|one| one.name));
-            let unknown = suggest::unknown("chain", name, &names.collect::<Vec<_>>());
-            let message =
-                format!("{unknown} (put your own `kind: Chain` in this file, or in the same folder)");
-            report.problem("spec.chain.name", message);
-        }
+        testnet.copy_chains(&found);
     }
 }
 

@@ -39,6 +39,10 @@ pub struct Testnet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub declaration: Option<Arc<Declaration>>,
+    /// The testnet's copies of the other Chains that its groups name. Users cannot set this field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(skip)]
+    pub group_declarations: Vec<Arc<Declaration>>,
     /// The consensus says how the nodes agree on blocks. It also holds the value of `spec.blockTime`, so a
     /// testnet is compared and serialized in the same way wherever its file sets the block time.
     #[field(flatten = ConsensusFields, with = consensus_of, or = Consensus::default())]
@@ -156,7 +160,7 @@ impl Testnet {
 
     /// Returns whether the testnet names a chain whose declaration it does not have.
     pub fn is_declaration_missing(&self) -> bool {
-        self.chain != Chain::Netsplit && self.declared().is_none()
+        self.declarations().len() < self.chain_names().len()
     }
 
     /// Returns how many blocks must follow a block before it is final.
@@ -177,11 +181,13 @@ impl Testnet {
     /// grace period.
     pub fn extra_shutdown_time(&self) -> Duration {
         const DEFAULT_GRACE: Duration = Duration::from_secs(5);
-        let chain = self.declared();
-        let grace = chain.as_ref().and_then(|chain| chain.grace_period).unwrap_or(DEFAULT_GRACE);
-        let of_chain = chain.map_or(0, |chain| chain.sidecars.len());
-        let of_group = self.nodes.iter().map(|group| group.software.sidecars.len()).max().unwrap_or(0);
-        grace.saturating_mul((1 + of_chain + of_group) as u32).saturating_sub(DEFAULT_GRACE)
+        let of_group = |group: &NodeGroup| {
+            let chain = self.declaration_of(group);
+            let grace = chain.as_ref().and_then(|chain| chain.grace_period).unwrap_or(DEFAULT_GRACE);
+            let sidecars = chain.map_or(0, |chain| chain.sidecars.len()) + group.software.sidecars.len();
+            grace.saturating_mul(1 + sidecars as u32)
+        };
+        self.nodes.iter().map(of_group).max().unwrap_or_default().saturating_sub(DEFAULT_GRACE)
     }
 
     /// Returns the configured topology, or else one that suits the number of nodes.
@@ -275,6 +281,10 @@ pub struct NodeGroup {
     #[serde(default = "one")]
     #[field(form = between(0, 200), or = 1)]
     pub count: u32,
+    /// The Chain that the group runs, as `{name: NAME}` with optional `parameters`, if it is another
+    /// implementation than `spec.chain`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chain: Option<Chain>,
     /// The regions of the group's nodes (see [`Self::region`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(flatten = read::Regions, with = read::regions, or = Vec::new())]

@@ -48,6 +48,16 @@ impl Unsupported {
 }
 
 impl<N> FaultKind<N> {
+    /// Returns the nodes whose processes the fault stops, or `None` for other kinds of fault.
+    pub(crate) fn targets(&self) -> Option<&[N]> {
+        match self {
+            Self::KillOne { kill: nodes, .. }
+            | Self::PauseOne { pause: nodes, .. }
+            | Self::Upgrade { upgrade: nodes, .. } => Some(nodes),
+            _ => self.of_nodes().map(|(_, nodes)| nodes),
+        }
+    }
+
     /// Returns the key with which an experiment writes this kind of fault.
     pub fn key(&self) -> &'static str {
         match self {
@@ -67,23 +77,49 @@ impl<N> FaultKind<N> {
 }
 
 impl Capabilities {
-    /// Checks that the Chain does not refuse the faults with this [key](FaultKind::key). The error is a message
-    /// for the user.
+    /// Checks that no Chain refuses the faults with this [key](FaultKind::key). The error is a message for the
+    /// user.
     pub fn allows_fault(&self, key: &str) -> Result<(), String> {
-        self.unsupported.faults.get(key).map_or(Ok(()), |reason| Err(self.refusal(key, reason)))
+        self.allows_fault_of(key, None)
     }
 
-    fn refusal(&self, what: &str, reason: &str) -> String {
-        format!("the Chain `{}` does not support `{what}` ({:.300})", self.name, reason.trim())
+    /// Works like [`Self::allows_fault`], but if `nodes` are given, only their Chains count.
+    pub(crate) fn allows_fault_of(&self, key: &str, nodes: Option<&[usize]>) -> Result<(), String> {
+        let mut members = 0..0;
+        for (count, chain) in &self.groups {
+            members = members.end..members.end + count;
+            if let Some(chain) = chain
+                && let Some(reason) = chain.unsupported.as_ref().and_then(|all| all.faults.get(key))
+                && nodes.is_none_or(|nodes| nodes.iter().any(|node| members.contains(node)))
+            {
+                return Err(refusal(&chain.name, key, reason));
+            }
+        }
+        Ok(())
     }
 }
 
+impl Testnet {
+    /// Checks that the Chains of a manual fault's nodes do not refuse it. The error is a message for the user.
+    pub fn allows_fault(&self, kind: &FaultKind) -> Result<(), String> {
+        let names = crate::node_names(self);
+        let index = |name: &String| names.iter().position(|one| one == name);
+        let nodes: Option<Vec<usize>> = kind.targets().and_then(|nodes| nodes.iter().map(index).collect());
+        self.capabilities().allows_fault_of(kind.key(), nodes.as_deref())
+    }
+}
+
+fn refusal(chain: &str, what: &str, reason: &str) -> String {
+    format!("the Chain `{chain}` does not support `{what}` ({:.300})", reason.trim())
+}
+
 pub(crate) fn check_roles(report: &mut Report, testnet: &Testnet) {
-    let chain = testnet.capabilities();
     for (n, group) in testnet.nodes.iter().enumerate() {
         let role = group.role.as_str();
-        if let Some(reason) = chain.unsupported.roles.get(role) {
-            let refusal = chain.refusal(&format!("role: {role}"), reason);
+        if let Some(chain) = testnet.declaration_of(group)
+            && let Some(reason) = chain.unsupported.as_ref().and_then(|all| all.roles.get(role))
+        {
+            let refusal = refusal(&chain.name, &format!("role: {role}"), reason);
             report.problem(&format!("spec.nodes[{n}].role"), format!("{refusal}: write `role: validator`"));
         }
     }

@@ -17,6 +17,9 @@ pub struct ValidExperiment {
     pub testnet: String,
     /// All nodes of the testnet, by index.
     pub nodes: Vec<String>,
+    /// The name of each node's Chain. It is empty unless the testnet has several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chains: Vec<String>,
     /// The testnet's block time. A stall only becomes visible after several block times.
     #[serde(with = "units::serde_duration")]
     pub block_time: Duration,

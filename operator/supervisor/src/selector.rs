@@ -33,7 +33,7 @@ pub fn requested(testnet: &Testnet, request: &AddFaultRequest) -> Result<Shape, 
         None => shape,
     };
     shape.names_every_node(testnet)?;
-    testnet.capabilities().allows_fault(shape.kind().key())?;
+    testnet.allows_fault(&shape.kind())?;
     Ok(shape)
 }
 

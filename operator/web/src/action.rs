@@ -29,14 +29,14 @@ impl Click {
             Self::Pause { nodes } => Shape::pause(testnet, &nodes)?,
             Self::Kill { nodes } => Shape::kill(testnet, &nodes)?,
             Self::Restart { node } if node_names(testnet).contains(&node) => {
-                testnet.capabilities().allows_fault("restart")?;
+                testnet.allows_fault(&netsplit_spec::FaultKind::Restart { restart: vec![node.clone()] })?;
                 return Ok(Action::Restart(node));
             }
             Self::Restart { node } => return Err(format!("no node is called `{node}`")),
             Self::Heal => return Ok(Action::Heal),
         };
         shape.names_every_node(testnet)?;
-        testnet.capabilities().allows_fault(shape.kind().key())?;
+        testnet.allows_fault(&shape.kind())?;
         Ok(Action::Fault(shape))
     }
 }

@@ -114,3 +114,12 @@ fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
         &place, "/perl", &image,
     );
 }
+
+#[test]
+fn implementations_are_compared_and_a_failure_names_them() {
+    let Some(place) = Namespaced::new("implementations") else { return };
+    let image = place.here.cluster.image_of("/usr/bin/perl".as_ref(), "1234:1234");
+    crate::everywhere::implementations::implementations_are_compared_and_a_failure_names_them(
+        &place, "/perl", &image,
+    );
+}

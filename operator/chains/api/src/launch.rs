@@ -325,7 +325,8 @@ impl Program {
 
 /// Returns whether a program is one of the node's own files, which will exist by the time the node starts.
 pub fn is_own_file(plan: &TestnetPlan, node: &PlannedNode, program: &str) -> bool {
-    let mut files = plan.declaration.iter().map(|chain| &chain.files).chain([&node.software.files]);
+    let mut files =
+        plan.declaration_of(node).into_iter().map(|chain| &chain.files).chain([&node.software.files]);
     program.contains('/') && files.any(|files| files.contains_key(program.trim_start_matches("./")))
 }
 

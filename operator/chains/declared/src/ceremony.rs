@@ -52,7 +52,12 @@ pub(crate) fn render(
             steps.extend(renderer.step(&format!("setup.commands[{n}]"), &step, node, folder)?);
         }
     }
-    let of_node = |node| patches::of_node(chain, plan, node, templates, &renderer.scope(Some(node)));
+    let of_node = |node: &PlannedNode| {
+        let own = declared.chain_of(node.index);
+        let scope = renderer.variables.for_chain(&own.variables).scope(Some(node.index), &[]);
+        templates
+            .of_chain(&own.declaration, || patches::of_node(&own.declaration, plan, node, templates, &scope))
+    };
     let patches = plan.nodes.iter().map(of_node).collect::<Result<_, _>>()?;
     Ok(Some(Ceremony { folders, steps, patches }))
 }
@@ -159,8 +164,8 @@ impl Renderer<'_> {
 
     /// Returns the first validator's image, or that of the node if the Chain has opted in.
     fn default_image(&self, node: Option<&PlannedNode>) -> Option<String> {
-        let first = self.plan.validators().chain(&self.plan.nodes).next();
-        let owner = node.filter(|_| self.setup.use_group_program).or(first)?;
+        let first = self.plan.validators().chain(&self.plan.nodes).find(|node| node.chain.is_none());
+        let owner = node.filter(|node| self.setup.use_group_program && node.chain.is_none()).or(first)?;
         owner.software.image.as_ref().or(self.image.as_ref()).cloned()
     }
 
@@ -172,7 +177,8 @@ impl Renderer<'_> {
         node: Option<&PlannedNode>,
     ) -> Result<(), ArtifactsError> {
         if self.setup.use_group_program
-            && let Some(owner) = node.or_else(|| self.plan.validators().next())
+            && let Some(owner) = node.or_else(|| self.plan.validators().find(|node| node.chain.is_none()))
+            && owner.chain.is_none()
             && let Some(of_group) = &owner.software.program
             && self.templates.command("command", &self.chain.command, &self.scope(Some(owner)))?[0]
                 == *program

@@ -60,20 +60,21 @@ impl Hooks {
 
     /// Returns the variables for hooks. In these, `host` is always a node's IP address, even in a pod, where
     /// the address changes with the pod.
-    fn variables(&self, processes: &Processes) -> Variables {
+    fn variables(&self, processes: &Processes, node: usize) -> Variables {
+        let of_chain = &self.nodes[node].chain.variables;
         let unknown = IpAddr::from([0, 0, 0, 0]);
         let address =
             |node| processes.borrow().get(node).copied().flatten().map_or(unknown, |it: Process| it.address);
         let addresses: Vec<IpAddr> = (0..self.nodes.len()).map(address).collect();
         let mut state = self.state.lock();
         if let Some((_, variables)) = state.located.as_ref().filter(|(known, _)| *known == addresses) {
-            return variables.clone();
+            return variables.for_chain(of_chain);
         }
         let hosts: Vec<NodeHost> =
             addresses.iter().map(|address| NodeHost::local(*address, PathBuf::from("."))).collect();
         let variables = Variables::of(&self.chain.declaration, &self.chain.plan, Some(&hosts));
         state.located = Some((addresses, variables.clone()));
-        variables
+        variables.for_chain(of_chain)
     }
 
     /// Evaluates a hook on a node, records any error, and returns whether it succeeded.
@@ -99,7 +100,7 @@ impl Hooks {
     /// Runs `afterStart` for each new process of one node, and keeps the node connected to the peers that it
     /// dials.
     async fn supervise_node(&self, processes: &Processes, node: usize) {
-        let expressions = &self.chain.expressions;
+        let expressions = &self.nodes[node].chain.expressions;
         let dials = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
         // The pair of processes that was last connected, for each peer.
         let mut connected: BTreeMap<usize, [Process; 2]> = BTreeMap::new();
@@ -113,7 +114,7 @@ impl Hooks {
                         let Some(pair) = pair.filter(|pair| connected.get(peer) != Some(pair)) else {
                             continue;
                         };
-                        let variables = self.variables(processes);
+                        let variables = self.variables(processes, node);
                         let own = [("peer", variables.node(*peer))];
                         let with =
                             With { own: &own, variables: Some(&variables), source: None, limit: CALL_LIMIT };
@@ -132,14 +133,14 @@ impl Hooks {
         if self.nodes[node].heights().await.is_err() {
             return;
         }
-        if self.set_up(processes, node, self.chain.expressions.after_start.as_ref()).await {
+        if self.set_up(processes, node, self.nodes[node].chain.expressions.after_start.as_ref()).await {
             self.state.lock().started.insert(node, process);
         }
     }
 
     async fn set_up(&self, processes: &Processes, node: usize, expression: Option<&Expression>) -> bool {
         let Some(expression) = expression else { return true };
-        let variables = self.variables(processes);
+        let variables = self.variables(processes, node);
         self.call(
             node,
             expression,
@@ -154,19 +155,18 @@ impl Hooks {
             None => 0,
         };
         *self.chain.prepared_height.lock() = Some(prepared_height);
-        if let Some(produce) = &self.chain.expressions.produce {
-            self.produce(processes, produce, prepared_height).await;
-        }
+        self.produce(processes, prepared_height).await;
     }
 
-    /// Runs `prepare` on the first node, and returns that node's height afterwards.
+    /// Runs `prepare` on the first node of the Testnet's Chain, and returns that node's height afterwards.
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
+        let Some(&node) = self.chain.members.first() else { return 0 };
         *self.chain.prepared_height.lock() = None;
-        while self.started(processes, 0).is_none() || !self.set_up(processes, 0, Some(prepare)).await {
+        while self.started(processes, node).is_none() || !self.set_up(processes, node, Some(prepare)).await {
             sleep(RETRY_INTERVAL).await;
         }
         loop {
-            match self.nodes[0].heights().await {
+            match self.nodes[node].heights().await {
                 Ok(heights) => return heights.newest,
                 Err(_) => sleep(RETRY_INTERVAL).await,
             }
@@ -182,9 +182,14 @@ impl Hooks {
     /// Runs `produce` once per block time. Each validator has one turn per round, so every side of a
     /// partition gets its share of blocks. A validator that is down, or still busy with its previous block,
     /// loses its turn to the next one.
-    async fn produce(&self, processes: &Processes, produce: &Expression, prepared_height: u64) {
+    async fn produce(&self, processes: &Processes, prepared_height: u64) {
         let plan = &self.chain.plan;
-        let validators: Vec<usize> = plan.validators().map(|node| node.index).collect();
+        let hook_of = |node: usize| self.nodes[node].chain.expressions.produce.as_ref();
+        let validators: Vec<usize> =
+            plan.validators().map(|node| node.index).filter(|node| hook_of(*node).is_some()).collect();
+        if validators.is_empty() {
+            return;
+        }
         let mut turns = (0_u64..).flat_map(|round| turn_order(plan.seed, round, &validators));
         let mut ticks = interval(plan.block_time);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -196,6 +201,7 @@ impl Hooks {
                 _ = ticks.tick() => {
                     let is_free = |node: &usize| !is_busy[*node] && self.started(processes, *node).is_some();
                     let Some(node) = turns.by_ref().take(2 * validators.len()).find(is_free) else { continue };
+                    let Some(produce) = hook_of(node) else { continue };
                     is_busy[node] = true;
                     calls.push(async move {
                         if self.has_reached(node, prepared_height).await {
@@ -215,17 +221,20 @@ impl Declared {
     /// Evaluates each hook up to its first call, on a node on which it will run. This finds a field that
     /// `node` or `peer` does not have.
     pub(crate) fn validate_hooks(&self) -> Result<(), ArtifactsError> {
-        let Shared { declaration, plan, expressions, .. } = &*self.0;
-        let variables = LazyCell::new(|| Variables::of(declaration, plan, Some(&sample_hosts(plan))));
-        for hook in expressions.after_start.iter().chain(&expressions.prepare) {
-            hook.validate_start(&variables.scope(Some(0), &[]))?;
-        }
-        let dial =
-            |node: &PlannedNode| Some((node.index, *node.peers.iter().find(|peer| **peer < node.index)?));
-        if let Some(connect) = &expressions.connect
-            && let Some((node, peer)) = plan.nodes.iter().find_map(dial)
-        {
-            connect.validate_start(&variables.scope(Some(node), &[("peer", variables.node(peer))]))?;
+        for chain in self.chains() {
+            let Shared { declaration, plan, expressions, members, .. } = &**chain;
+            let variables = LazyCell::new(|| Variables::of(declaration, plan, Some(&sample_hosts(plan))));
+            let prepare = expressions.prepare.iter().filter(|_| Arc::ptr_eq(chain, &self.0));
+            for hook in expressions.after_start.iter().chain(prepare) {
+                hook.validate_start(&variables.scope(members.first().copied(), &[]))?;
+            }
+            let dial =
+                |node: &PlannedNode| Some((node.index, *node.peers.iter().find(|peer| **peer < node.index)?));
+            if let Some(connect) = &expressions.connect
+                && let Some((node, peer)) = plan.nodes_of(declaration).find_map(dial)
+            {
+                connect.validate_start(&variables.scope(Some(node), &[("peer", variables.node(peer))]))?;
+            }
         }
         Ok(())
     }
@@ -244,8 +253,11 @@ fn turn_order(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
 #[async_trait]
 impl LifecycleHooks for Hooks {
     async fn run(self: Arc<Self>, processes: Processes, is_new: bool) {
-        let all = &self.chain.expressions;
-        if [&all.after_start, &all.prepare, &all.connect, &all.produce].iter().all(|hook| hook.is_none()) {
+        let has_hooks = |node: &Arc<Node>| {
+            let all = &node.chain.expressions;
+            [&all.after_start, &all.prepare, &all.connect, &all.produce].iter().any(|hook| hook.is_some())
+        };
+        if !self.nodes.iter().any(has_hooks) {
             return;
         }
         let nodes = join_all((0..self.nodes.len()).map(|node| self.supervise_node(&processes, node)));

@@ -45,7 +45,10 @@ impl Declared {
         let nodes = &self.0.plan.nodes;
         let mut groups = BTreeMap::new();
         for node in nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
-            groups.insert(node.group.clone(), self.0.pod_image(node.software.image.as_ref())?);
+            groups.insert(
+                node.group.clone(),
+                self.chain_of(node.index).pod_image(node.software.image.as_ref())?,
+            );
         }
         // If every group has its own image, any of them can serve as the default.
         let any = nodes.iter().find_map(|node| node.software.image.as_ref());

@@ -37,10 +37,12 @@ impl Launch for Declared {
         let mut of_steps: Vec<Vec<String>> = of_steps.filter(|command| !is_of_group(command)).collect();
         let mut programs = BTreeMap::new();
         for (node, artifacts) in plan.nodes.iter().zip(&mut nodes) {
-            let steps = of_steps.iter_mut().filter(|_| node.index == 0);
+            let steps = of_steps.iter_mut().filter(|_| self.0.members.first() == Some(&node.index));
             let names = artifacts.commands().chain(steps).filter_map(|command| command.first());
             for name in names.filter(|name| !is_own_file(plan, node, name)) {
-                programs.entry(name.clone()).or_insert_with(|| program(chain, plan, node, name));
+                programs
+                    .entry(name.clone())
+                    .or_insert_with(|| program(&self.chain_of(node.index).declaration, plan, node, name));
             }
         }
         Ok(programs.into_values().collect())
@@ -50,8 +52,8 @@ impl Launch for Declared {
         self.pod_images()
     }
 
-    fn ports(&self, _: usize) -> Ports {
-        let chain = &self.0.declaration;
+    fn ports(&self, node: usize) -> Ports {
+        let chain = &self.chain_of(node).declaration;
         let of = |port: &PeerPort| {
             let protocols: &[Protocol] = match port.only {
                 None => &[Protocol::Tcp, Protocol::Udp],
@@ -97,7 +99,7 @@ impl Launch for Declared {
     }
 
     fn identity(&self, _: &TestnetPlan, node: &PlannedNode) -> Option<String> {
-        self.0.expected.get(node.index)?.clone()
+        self.chain_of(node.index).expected.get(&node.index).cloned()
     }
 }
 
@@ -107,7 +109,9 @@ impl Declared {
         let chain = &self.0.declaration;
         let plan = &self.0.plan;
         let hosts = sample_hosts(plan);
-        self.0.image(&Templates::validating(&self.0.declaration))?;
+        for shared in self.chains() {
+            shared.image(&Templates::validating(&shared.declaration))?;
+        }
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
         ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
     }
@@ -124,8 +128,24 @@ impl Declared {
     ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         hosts_fit(plan, hosts)?;
         refuse_unread_parameters(plan)?;
-        let chain = &self.0.declaration;
         let variables = self.template_variables(plan, hosts);
+        let mut nodes = BTreeMap::new();
+        for shared in self.chains() {
+            let chain = &shared.declaration;
+            let variables = variables.for_chain(&shared.variables);
+            let rendered =
+                templates.of_chain(chain, || Self::render_nodes_of(chain, plan, &variables, templates))?;
+            nodes.extend(plan.nodes_of(chain).map(|node| node.index).zip(rendered));
+        }
+        Ok(nodes.into_values().collect())
+    }
+
+    fn render_nodes_of(
+        chain: &Declaration,
+        plan: &TestnetPlan,
+        variables: &Variables,
+        templates: &Templates<'_>,
+    ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
         // Files that are the same for all nodes, such as the genesis, are rendered once and share one buffer.
         let mut common = BTreeMap::new();
         let without_node = variables.scope(None, &[]);
@@ -168,17 +188,19 @@ impl Declared {
             }
             Ok(artifacts)
         };
-        plan.nodes.iter().map(of).collect()
+        plan.nodes_of(chain).map(of).collect()
     }
 }
 
 fn refuse_unread_parameters(plan: &TestnetPlan) -> Result<(), ArtifactsError> {
-    let mut parameters = plan.chain.parameters().iter();
-    let Some((name, _)) = parameters.find(|(_, value)| matches!(value, ParameterValue::Unread { .. })) else {
-        return Ok(());
-    };
+    let unread = plan.nodes.iter().find_map(|node| {
+        let mut parameters = plan.chain_of(node).parameters().iter();
+        Some((node, parameters.find(|(_, value)| matches!(value, ParameterValue::Unread { .. }))?.0))
+    });
+    let Some((node, name)) = unread else { return Ok(()) };
+    let owner = if node.chain.is_some() { format!("group `{}`: ", node.group) } else { "spec.".to_owned() };
     Err(ArtifactsError::Declared {
-        place: format!("Testnet/{}: spec.chain.parameters.{name}", plan.name),
+        place: format!("Testnet/{}: {owner}chain.parameters.{name}", plan.name),
         problem: "`from` works only if the `netsplit` command reads the file: write the value itself"
             .to_owned(),
     })

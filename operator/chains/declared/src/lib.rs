@@ -10,6 +10,7 @@
 //! * `language/rewrite.rs`, `language/fields.rs`, `language/signatures.rs` and `language/numbers.rs` handle
 //!   missing fields, known names and exact numbers in expressions.
 //! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
+//! * `implementations.rs` finds the Chain of each node, if groups name their own.
 //! * `node/client.rs` polls the nodes.
 //! * `transfers.rs` and `node/cosmos.rs` sign and submit the transfers of a signed load.
 //! * `node/misbehaviour.rs` reads the evidence in a block.
@@ -21,6 +22,7 @@
 mod ceremony;
 mod hooks;
 mod images;
+mod implementations;
 mod keys;
 mod language;
 mod launch;
@@ -39,7 +41,7 @@ use std::{collections::HashMap, sync::Arc};
 use netsplit_chain_api::{
     ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network,
 };
-use netsplit_plan::{PlannedNode, TestnetPlan};
+use netsplit_plan::TestnetPlan;
 use netsplit_spec::Declaration;
 use parking_lot::Mutex;
 
@@ -56,32 +58,36 @@ pub use self::{
     node::{Exchange, Rpc, Step, Trace},
 };
 
-/// A declared chain, for one testnet.
+/// The declared chains of one testnet: the Testnet's own Chain, and the others that its groups name.
 #[derive(Clone)]
-pub struct Declared(Arc<Shared>);
+pub struct Declared(Arc<Shared>, Vec<Arc<Shared>>);
 
+/// What the nodes of one Chain share. State that belongs to the whole testnet is behind an `Arc`, which all
+/// of its Chains hold.
 struct Shared {
     declaration: Arc<Declaration>,
     plan: TestnetPlan,
+    /// The nodes that run this Chain, in ascending order.
+    members: Vec<usize>,
     expressions: Expressions,
     evaluator: Evaluator,
     memory: memory::Account,
     /// The testnet's variables, without the nodes' addresses, which are not known yet.
     variables: Variables,
     /// The accounts of the load, if the Chain has `transfers`.
-    wallet: Option<Wallet>,
-    /// The value that `identity` must have, for each node.
-    expected: Vec<Option<String>>,
+    wallet: Option<Arc<Wallet>>,
+    /// The value that `identity` must have, by the index of the node.
+    expected: HashMap<usize, String>,
     /// The names of the nodes that have reported their identities, by identity.
-    names: Mutex<HashMap<String, String>>,
+    names: Arc<Mutex<HashMap<String, String>>>,
     /// The latest error that shows that `send`, `block.results` or a hook is declared incorrectly.
-    unusable: Mutex<Option<Complaint>>,
+    unusable: Arc<Mutex<Option<Complaint>>>,
     /// See [`netsplit_chain_api::LifecycleHooks::load_complaint`].
-    load_complaint: Mutex<Option<Complaint>>,
+    load_complaint: Arc<Mutex<Option<Complaint>>>,
     misbehaviour: Option<Misbehaviour>,
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
-    prepared_height: Mutex<Option<u64>>,
+    prepared_height: Arc<Mutex<Option<u64>>>,
     trace: Option<Trace>,
 }
 
@@ -91,70 +97,87 @@ impl std::fmt::Debug for Declared {
     }
 }
 
-impl Declared {
-    /// Compiles the Chain's expressions, and fails if one is invalid. `trace` is called for each evaluation.
-    pub fn new(plan: &TestnetPlan, trace: Option<Trace>) -> Result<Self, ArtifactsError> {
-        let unknown = || ArtifactsError::UnknownChain(plan.chain.as_str().to_owned());
-        let declaration = plan.declaration.clone().ok_or_else(unknown)?;
+impl Shared {
+    /// Compiles one Chain. `first` is the Testnet's Chain, unless that is the one to compile.
+    fn new(
+        declaration: Arc<Declaration>,
+        plan: &TestnetPlan,
+        first: Option<&Self>,
+        trace: Option<Trace>,
+    ) -> Result<Self, ArtifactsError> {
         let expressions = Expressions::of(&declaration)?;
         let variables = Variables::of(&declaration, plan, None);
-        let templates = Templates::new(&declaration);
-        let expected = |node: &PlannedNode| {
-            let Some(expression) = &expressions.expected_identity else { return Ok(None) };
-            let value = templates.value(expression, &variables.scope(Some(node.index), &[]))?;
-            Ok(Some(node::abbreviate(value.to_string())))
+        let members: Vec<usize> = plan.nodes_of(&declaration).map(|node| node.index).collect();
+        let mut expected = HashMap::new();
+        if let Some(expression) = &expressions.expected_identity {
+            let templates = Templates::new(&declaration);
+            for node in &members {
+                let value = templates.value(expression, &variables.scope(Some(*node), &[]))?;
+                expected.insert(*node, node::abbreviate(value.to_string()));
+            }
+        }
+        let wallet = match first {
+            Some(first) => first.wallet.clone(),
+            None => Wallet::of(&declaration, plan, &variables)?.map(Arc::new),
         };
-        let expected = plan.nodes.iter().map(expected).collect::<Result<_, ArtifactsError>>()?;
-        let wallet = Wallet::of(&declaration, plan, &variables)?;
         let misbehaviour = Misbehaviour::of(&declaration, plan, &variables)?;
-        let names = Mutex::default();
-        Ok(Self(Arc::new(Shared {
+        Ok(Self {
             declaration,
             plan: plan.clone(),
+            members,
             expressions,
             evaluator: Evaluator::default(),
-            memory: memory::Account::default(),
+            memory: first.map(|first| first.memory.clone()).unwrap_or_default(),
             variables,
             wallet,
             expected,
-            names,
-            load_complaint: Mutex::default(),
+            names: first.map(|first| Arc::clone(&first.names)).unwrap_or_default(),
+            load_complaint: first.map(|first| Arc::clone(&first.load_complaint)).unwrap_or_default(),
             misbehaviour,
-            unusable: Mutex::default(),
-            prepared_height: Mutex::new(Some(0)),
+            unusable: first.map(|first| Arc::clone(&first.unusable)).unwrap_or_default(),
+            prepared_height: first
+                .map_or_else(|| Arc::new(Mutex::new(Some(0))), |first| Arc::clone(&first.prepared_height)),
             trace,
-        })))
+        })
+    }
+}
+
+impl Declared {
+    /// Compiles the Chains' expressions, and fails if one is invalid. `trace` is called for each evaluation.
+    pub fn new(plan: &TestnetPlan, trace: Option<Trace>) -> Result<Self, ArtifactsError> {
+        let unknown = |chain: &netsplit_spec::Chain| ArtifactsError::UnknownChain(chain.as_str().to_owned());
+        let declaration = plan.declaration.clone().ok_or_else(|| unknown(&plan.chain))?;
+        let first = Shared::new(declaration, plan, None, trace)?;
+        let mut others: Vec<Arc<Shared>> = Vec::new();
+        for node in plan.nodes.iter().filter(|node| node.chain.is_some()) {
+            let own = plan.declaration_of(node).ok_or_else(|| unknown(plan.chain_of(node)))?;
+            if others.iter().all(|other| other.declaration.name != own.name) {
+                others.push(Shared::new(Arc::clone(own), plan, Some(&first), first.trace.clone())?.into());
+            }
+        }
+        Ok(Self(Arc::new(first), others))
     }
 
     /// Returns an inspector like [`Chain::inspector`]. If `rpc` is given, it answers the `rpc(...)` calls in
     /// place of JSON-RPC.
     pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
-        let node = |index| Node::new(Arc::clone(&self.0), index, network).with_rpc(rpc.cloned());
+        let node = |index| Node::new(Arc::clone(self.chain_of(index)), index, network).with_rpc(rpc.cloned());
         Arc::new(Nodes((0..self.0.plan.nodes.len()).map(node).collect()))
     }
 
     fn node(&self, index: usize, network: &Network) -> Arc<Node> {
-        Arc::new(Node::new(Arc::clone(&self.0), index, network))
+        Arc::new(Node::new(Arc::clone(self.chain_of(index)), index, network))
     }
 
     fn load(&self, network: &Network) -> Result<Option<LoadSource>, ArtifactsError> {
-        let Shared { declaration, plan, expressions, variables, wallet, .. } = &*self.0;
-        if expressions.send.is_none() && wallet.is_none() {
+        let Shared { plan, wallet, .. } = &*self.0;
+        if !self.chains().any(|chain| chain.can_send()) {
             return Ok(None);
         }
-        let node = |index| Arc::new(Node::new(Arc::clone(&self.0), index, network).with_results());
+        let node =
+            |index| Arc::new(Node::new(Arc::clone(self.chain_of(index)), index, network).with_results());
         let nodes: Vec<_> = (0..plan.nodes.len()).map(node).collect();
-        let mut senders = Vec::new();
-        let templates = Templates::new(declaration);
-        for (index, node) in nodes.iter().enumerate() {
-            let chosen = expressions
-                .senders
-                .as_ref()
-                .map(|chosen| templates.value(chosen, &variables.scope(Some(index), &[])));
-            if chosen.transpose()?.is_none_or(|chosen| chosen.is_true()) {
-                senders.push(Arc::clone(node));
-            }
-        }
+        let senders: Vec<_> = self.senders()?.into_iter().map(|index| Arc::clone(&nodes[index])).collect();
         let followed = nodes.into_iter().map(|node| Arc::new(Client::of_final_blocks(node)) as _).collect();
         let accounts = netsplit_chain_api::load::account_count(plan);
         Ok(Some(if wallet.is_some() {
@@ -162,7 +185,8 @@ impl Declared {
             LoadSource::Sequenced { nodes, followed, accounts }
         } else {
             let senders = senders.into_iter().map(|node| node as _).collect();
-            LoadSource::Sent { senders, followed, accounts, is_checked: declaration.signed }
+            let is_checked = self.chains().all(|chain| chain.declaration.signed || !chain.can_send());
+            LoadSource::Sent { senders, followed, accounts, is_checked }
         }))
     }
 }
@@ -172,7 +196,9 @@ impl Chain for Declared {
     /// the testnet's groups, for a missing field in what can be evaluated without a node, and for a topology
     /// that the Chain would ignore.
     fn validate(&self) -> Result<(), ArtifactsError> {
-        self.0.expressions.validate(&self.0.declaration, &self.0.variables, self.0.plan.nodes.len())?;
+        for chain in self.chains() {
+            chain.expressions.validate(&chain.declaration, &chain.variables, &chain.members)?;
+        }
         self.validate_templates()?;
         self.validate_hooks()?;
         self.validate_stake()?;

@@ -4,17 +4,18 @@
 use netsplit_chain_api::{ArtifactsError, Launch as _};
 use netsplit_plan::TestnetPlan;
 
-use crate::{Declared, launch::sample_hosts};
+use crate::{Declared, Shared, launch::sample_hosts};
 
 impl Declared {
     /// Fails if the topology leaves out a connection, but neither of its two nodes learns about that.
     pub(crate) fn validate_topology(&self) -> Result<(), ArtifactsError> {
         let plan = &self.0.plan;
         let is_mesh = plan.nodes.iter().all(|node| node.peers.len() + 1 == plan.nodes.len());
-        if is_mesh || self.has_hook_for_peers() {
+        if is_mesh || self.chains().all(|chain| chain.has_hook_for_peers()) {
             return Ok(());
         }
-        let unaware = self.nodes_that_ignore_their_peers()?;
+        let mut unaware = self.nodes_that_ignore_their_peers()?;
+        unaware.retain(|node| !self.chain_of(*node).has_hook_for_peers());
         let is_connected_to_the_others = |node: &usize| {
             unaware.iter().all(|other| other == node || plan.nodes[*node].peers.contains(other))
         };
@@ -26,7 +27,7 @@ impl Declared {
             problem: format!(
                 "the Chain `{}` would ignore this topology: remove it, or make the Chain use `node.dials`, \
                  `node.neighbours` or `connect`",
-                self.0.declaration.name
+                self.chain_of(unaware[0]).declaration.name
             ),
         })
     }
@@ -51,11 +52,13 @@ impl Declared {
         }
         Ok(unaware)
     }
+}
 
+impl Shared {
     /// Returns whether a hook may tell running nodes about their peers. Hooks cannot be evaluated without a
     /// node, so this looks at their text.
     fn has_hook_for_peers(&self) -> bool {
-        let chain = &self.0.declaration;
+        let chain = &self.declaration;
         let mut hooks = chain.after_start.iter().chain(&chain.prepare).chain(&chain.produce);
         chain.connect.is_some() || hooks.any(|text| text.contains("dials") || text.contains("neighbours"))
     }

@@ -94,7 +94,7 @@ impl Wallet {
 impl Shared {
     /// Returns the value of the variable `loadAccounts`.
     pub(crate) fn load_accounts(&self) -> Value {
-        self.wallet.as_ref().map(Wallet::funding).unwrap_or_default().into()
+        self.wallet.as_deref().map(Wallet::funding).unwrap_or_default().into()
     }
 }
 

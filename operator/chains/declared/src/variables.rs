@@ -91,7 +91,8 @@ impl Variables {
             ("prevoteMs", plan.timeouts.prevote),
             ("precommitMs", plan.timeouts.precommit),
         ];
-        let parameters = chain.parameters_for(&plan.chain);
+        let named = plan.nodes_of(chain).next().map_or(&plan.chain, |node| plan.chain_of(node));
+        let parameters = chain.parameters_for(named);
         let globals: [(&str, Value); GLOBALS.len() - 2] = [
             ("testnet", plan.name.as_str().into()),
             ("seed", plan.seed.into()),
@@ -110,6 +111,19 @@ impl Variables {
             nodes: plan.nodes.iter().map(node).collect(),
             validators: plan.validators().map(|node| node.index).collect(),
         })
+    }
+
+    /// Returns these variables with the `ports` and `parameters` of another Chain's variables.
+    pub fn for_chain(&self, other: &Self) -> Self {
+        let mut variables = self.clone();
+        for (n, (name, value)) in other.0.source.globals.iter().enumerate() {
+            if ["ports", "parameters"].contains(&name.as_str()) && self.0.globals[name] != value.0 {
+                let linked = Arc::make_mut(&mut variables.0);
+                linked.globals.insert(name.clone(), value.0.clone());
+                linked.source.globals[n].1 = value.clone();
+            }
+        }
+        variables
     }
 
     pub fn source(&self) -> &Source {
@@ -149,7 +163,7 @@ fn parameter(value: &ParameterValue) -> Value {
 
 fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Option<&NodeHost>) -> Map {
     let key = |(name, kind): (&String, &_)| {
-        (name.clone(), keys::derive(plan.seed, &chain.name, name, *kind, &node.name))
+        (name.clone(), keys::derive(plan.seed, plan.chain.as_str(), name, *kind, &node.name))
     };
     let mut all: Map = chain.keys.iter().map(key).collect();
     let mut own = vec![
@@ -161,6 +175,10 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
         ("index", node.index.into()),
         ("ordinal", node.ordinal.into()),
     ];
+    // A key with one of these names takes precedence, because stored Chains may read it as `node.NAME`.
+    all.entry("chain".to_owned()).or_insert_with(|| plan.chain_of(node).as_str().into());
+    all.entry("ports".to_owned())
+        .or_insert_with(|| crate::ports::variable(plan.declaration_of(node).map_or(chain, Arc::as_ref)));
     own.extend(chain.staked.then(|| ("stake", crate::stake::of(node).into())));
     if let Some(NodeHost { host, bind, folder, .. }) = host {
         own.push(("host", host.as_str().into()));

@@ -230,3 +230,37 @@ fn validation_refuses_a_value_that_is_not_there_but_a_stored_testnet_starts() {
         build(&chain_with(field), "mine").unwrap();
     }
 }
+
+#[test]
+fn each_node_is_rendered_from_the_chain_of_its_group() {
+    let head = "apiVersion: netsplit.dev/v1alpha1";
+    let chain = |name: &str, port: u16, more: &str| {
+        let words = "{{ parameters.size }} {{ ports.peer[0] }} {{ node.neighbours[0].chain }} \
+                     {{ node.neighbours[0].ports.peer[0] }} {{ nodes[0].keys.p2p.public }}";
+        format!(
+            "{head}\nkind: Chain\nmetadata: {{name: {name}}}\nspec:\n  command: {name} {words}\n  height: get('/')\n  \
+             block: {{id: get('/id')}}\n  ports: {{peer: [{port}]}}\n  \
+             parameters: {{size: {{type: integer, default: 1}}}}\n  {more}\n---\n"
+        )
+    };
+    let commands = |more: &str| {
+        let text = format!(
+            "{}{}{head}\nkind: Testnet\nmetadata: {{name: t}}\nspec:\n  chain: {{name: one}}\n  blockTime: 1s\n  \
+             nodes: [{{name: b, chain: {{name: two, parameters: {{size: 5}}}}}}, {{name: a}}]",
+            chain("one", 70, "keys: {p2p: ed25519}"),
+            chain("two", 80, more)
+        );
+        let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "c.yaml").unwrap().pop() else {
+            unreachable!()
+        };
+        let plan = plan_testnet(&testnet);
+        let hosts = vec![NodeHost::local(Ipv4Addr::LOCALHOST.into(), "/n".into()); 2];
+        let nodes = Declared::new(&plan, None).unwrap().build(&plan, &hosts);
+        nodes.map(|nodes| nodes.into_iter().map(|node| node.command).collect::<Vec<_>>())
+    };
+    let both = commands("").unwrap();
+    let key = both[0][5].as_str();
+    assert_eq!(both, [["two", "5", "80", "one", "70", key], ["one", "1", "70", "two", "80", key]]);
+    let error = commands("env: {A: '{{ 1 + }}'}").unwrap_err().to_string();
+    assert!(error.contains("Chain/two: spec.env.A"), "{error}");
+}

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use netsplit_proto::control::RestartRequest;
+use netsplit_spec::FaultKind;
 
 use crate::{
     cli::RestartArgs,
@@ -11,8 +12,10 @@ use crate::{
 
 pub async fn run(target: &dyn Target, args: &RestartArgs) -> Result<()> {
     let found = targets::find(target, args.testnet.testnet.as_deref()).await?;
-    let chain = found.handle.current_spec().await?.capabilities();
-    chain.allows_fault(if args.kill { "kill" } else { "restart" }).map_err(Usage)?;
+    let nodes = vec![args.node.clone()];
+    let kind =
+        if args.kill { FaultKind::Kill { kill: nodes } } else { FaultKind::Restart { restart: nodes } };
+    found.handle.current_spec().await?.allows_fault(&kind).map_err(Usage)?;
     found.handle.restart(RestartRequest { node: args.node.clone(), kill: args.kill }).await?;
     println!("{} was started again", args.node);
     Ok(())

@@ -2,10 +2,10 @@
 //! once and the testnet keeps a copy, so that editing or deleting the Chain later does not affect a running
 //! testnet.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use kube::Api;
-use netsplit_spec::{Chain, bundled, crd};
+use netsplit_spec::{Chain, Declaration, Testnet, bundled, crd};
 
 use super::{
     Error,
@@ -18,54 +18,72 @@ use crate::context::Context;
 /// because it may lag behind, and the testnet would then keep an outdated copy.
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
-/// Adds the declaration of its Chain to the testnet, or returns a refusal. `before` is the testnet with the
+/// Adds the declarations of its Chains to the testnet, or returns a refusal. `before` is the testnet with the
 /// spec that was accepted earlier, if there is one.
 pub async fn resolve(
     context: &Context,
     mut valid: Valid,
     before: Option<&Valid>,
 ) -> Result<Result<Valid, Refusal>, Error> {
-    let name = valid.spec.chain.as_str().to_owned();
-    if before.is_some_and(|before| before.spec.chain.as_str() != name) {
-        let why = "spec.chain: cannot be changed, since the nodes store the data of another chain: \
-                   make another testnet";
-        return Ok(Err(Refusal::invalid(vec![why.to_owned()])));
+    if let Some(why) = before.and_then(|before| forbidden_change(&before.spec, &valid.spec)) {
+        return Ok(Err(Refusal::invalid(vec![why])));
     }
-    if let Some(before) = before
-        && let Some(chain) = before.spec.declared()
-        && chain.parameters_for(&before.spec.chain) != chain.parameters_for(&valid.spec.chain)
-    {
-        let why = "spec.chain.parameters: cannot be changed, since the chain's genesis may depend on them: \
-                   make another testnet";
-        return Ok(Err(Refusal::invalid(vec![why.to_owned()])));
-    }
-    if valid.spec.chain == Chain::default() || valid.spec.declaration.is_some() {
+    let names = valid.spec.chain_names();
+    let mut known: Vec<_> = valid.spec.chain_copies().cloned().collect();
+    if known.len() == names.len() {
         return Ok(Ok(valid));
     }
-    let followed = context.fleet.testnet(&valid.key).filter(|followed| followed.uid == valid.uid);
-    let declaration =
-        if let Some(kept) = followed.and_then(|followed| followed.session.spec.declaration.clone()) {
-            kept
-        } else {
-            let chains = Api::<crd::Chain>::namespaced(context.client.clone(), &valid.key.0);
-            let read = chains.get_opt(&name).await.map_err(Error::Chain)?.map(|object| object.read());
-            match read.or_else(|| Some(Ok(bundled::find(&name)?.declaration()))) {
-                Some(Ok(declaration)) => declaration,
-                Some(Err(problems)) => {
-                    let of_chain =
-                        sentences(&problems).into_iter().map(|problem| format!("Chain/{name}: {problem}"));
-                    return Ok(Err(until_chain_is_fixed(of_chain.collect())));
-                }
-                None => {
-                    return Ok(Err(Refusal::temporary(
-                        "NoChain",
-                        format!("waits for the Chain `{name}`, which does not exist in this namespace"),
-                        LOOK_AGAIN,
-                    )));
-                }
+    if let Some(followed) = context.fleet.testnet(&valid.key).filter(|followed| followed.uid == valid.uid) {
+        known.extend(followed.session.spec.chain_copies().cloned());
+    }
+    let chains = Api::<crd::Chain>::namespaced(context.client.clone(), &valid.key.0);
+    for name in names {
+        if known.iter().any(|chain| chain.name == name) {
+            continue;
+        }
+        let read = chains.get_opt(name).await.map_err(Error::Chain)?.map(|object| object.read());
+        match read.or_else(|| Some(Ok(bundled::find(name)?.declaration()))) {
+            Some(Ok(declaration)) => known.push(declaration),
+            Some(Err(problems)) => {
+                let of_chain =
+                    sentences(&problems).into_iter().map(|problem| format!("Chain/{name}: {problem}"));
+                return Ok(Err(until_chain_is_fixed(of_chain.collect())));
             }
+            None => {
+                return Ok(Err(Refusal::temporary(
+                    "NoChain",
+                    format!("waits for the Chain `{name}`, which does not exist in this namespace"),
+                    LOOK_AGAIN,
+                )));
+            }
+        }
+    }
+    Ok(valid.declare(&known).map(|()| valid).map_err(until_chain_is_fixed))
+}
+
+/// Describes an edit that would give existing nodes another Chain, or other parameters.
+fn forbidden_change(before: &Testnet, after: &Testnet) -> Option<String> {
+    let compare = |owner: &str, old: &Chain, new: &Chain, copy: Option<Arc<Declaration>>| {
+        let (field, why) = if old.as_str() != new.as_str() {
+            ("chain", "the nodes store the data of another chain")
+        } else if copy.is_some_and(|chain| chain.parameters_for(old) != chain.parameters_for(new)) {
+            ("chain.parameters", "the chain's genesis may depend on them")
+        } else {
+            return None;
         };
-    Ok(valid.declare(declaration).map(|()| valid).map_err(until_chain_is_fixed))
+        Some(format!("{owner}.{field}: cannot be changed, since {why}: make another testnet"))
+    };
+    compare("spec", &before.chain, &after.chain, before.declared()).or_else(|| {
+        after.nodes.iter().enumerate().find_map(|(n, new)| {
+            let old = before.nodes.iter().find(|old| old.name == new.name)?;
+            compare(
+                &format!("spec.nodes[{n}]"),
+                before.chain_of(old),
+                after.chain_of(new),
+                before.declaration_of(old),
+            )
+        })
+    })
 }
 
 /// Returns a refusal that is checked again periodically, because an edit of the Chain may fix the problems.

@@ -11,35 +11,46 @@ use crate::{context::condition, fleet::Guarded};
 
 const UP_TO_DATE: &str = "ChainUpToDate";
 
-pub struct ChainCopy {
-    /// The declaration that the testnet runs, or `None` for the built-in chain.
-    copy: Option<Arc<Declaration>>,
+/// The declarations that a testnet runs. The built-in chain has none.
+pub struct ChainCopies(Vec<ChainCopy>);
+
+struct ChainCopy {
+    copy: Arc<Declaration>,
     /// The object that was compared last, and whether it matched. A Chain is too large to parse at each call.
     compared: Option<(Arc<Guarded<Chain>>, bool)>,
 }
 
 impl ChainCopy {
-    pub fn new(copy: Option<Arc<Declaration>>) -> Self {
-        Self { copy, compared: None }
+    fn matches(&mut self, object: Arc<Guarded<Chain>>) -> bool {
+        let is_same = match &self.compared {
+            Some((known, is_same)) if Arc::ptr_eq(known, &object) => *is_same,
+            _ => object.0.as_ref().is_ok_and(|chain| chain.read().is_ok_and(|current| current == self.copy)),
+        };
+        self.compared = Some((object, is_same));
+        is_same
+    }
+}
+
+impl ChainCopies {
+    pub fn new(copies: Vec<Arc<Declaration>>) -> Self {
+        Self(copies.into_iter().map(|copy| ChainCopy { copy, compared: None }).collect())
     }
 
     /// Sets the condition `ChainUpToDate`, or removes it if there is no Chain object to compare with.
     pub fn report(
         &mut self,
-        object: Option<Arc<Guarded<Chain>>>,
+        find: impl Fn(&str) -> Option<Arc<Guarded<Chain>>>,
         conditions: &mut Vec<Condition>,
         generation: Option<i64>,
     ) {
-        let (Some(copy), Some(object)) = (&self.copy, object) else {
+        let compared = self.0.iter_mut().filter_map(|one| {
+            let object = find(&one.copy.name)?;
+            Some((one.matches(object), &one.copy.name))
+        });
+        let Some((is_same, name)) = compared.min_by_key(|(is_same, _)| *is_same) else {
             conditions.retain(|condition| condition.type_ != UP_TO_DATE);
             return;
         };
-        let is_same = match &self.compared {
-            Some((known, is_same)) if Arc::ptr_eq(known, &object) => *is_same,
-            _ => object.0.as_ref().is_ok_and(|chain| chain.read().is_ok_and(|current| current == *copy)),
-        };
-        self.compared = Some((object, is_same));
-        let name = &copy.name;
         let (reason, message) = if is_same {
             ("Unchanged", format!("the testnet runs the current spec of the Chain `{name}`"))
         } else {
@@ -63,11 +74,11 @@ mod tests {
     fn the_condition_follows_the_edits_and_the_deletion_of_the_chain() {
         // A new leader reads the copy from the status.
         let stored = serde_json::to_string(&with_api_port(80).read().unwrap()).unwrap();
-        let mut copy = ChainCopy::new(Some(serde_json::from_str(&stored).unwrap()));
+        let mut copy = ChainCopies::new(vec![serde_json::from_str(&stored).unwrap()]);
         let mut conditions = Vec::new();
         let reasons = [Some(80), Some(81), Some(80), Some(26_603), None].map(|port| {
             let object = port.map(|port| Arc::new(DeserializeGuard(Ok(with_api_port(port)))));
-            copy.report(object, &mut conditions, None);
+            copy.report(|_| object.clone(), &mut conditions, None);
             conditions.iter().map(|condition| condition.reason.as_str()).collect::<String>()
         });
         assert_eq!(reasons, ["Unchanged", "ChainChanged", "Unchanged", "ChainChanged", ""]);

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::{
-    chain_copy::ChainCopy,
+    chain_copy::ChainCopies,
     conditions,
     expressions::ExpressionErrors,
     facts::Facts,
@@ -89,7 +89,7 @@ pub async fn publish(
     let mut links = Links { status: last.links.clone(), looked: None };
     let mut history = History::new(session.spec.consensus.block_time());
     let mut compared = Arc::clone(&facts.borrow().stored);
-    let mut chain_copy = ChainCopy::new(session.spec.declaration.clone());
+    let mut chain_copy = ChainCopies::new(session.spec.declarations());
     let mut expressions = ExpressionErrors::default();
     loop {
         tokio::select! {
@@ -109,7 +109,7 @@ pub async fn publish(
         } else {
             status.conditions.retain(|condition| condition.type_ != LOAD_MADE_WAY);
         }
-        let chain = context.fleet.chain(&namespace, session.spec.chain.as_str());
+        let chain = |name: &str| context.fleet.chain(&namespace, name);
         chain_copy.report(chain, &mut status.conditions, known.newest_generation);
         if session.spec.declaration.is_some() {
             expressions.report(session.last_unusable(), unix_ms(), &mut status.conditions, known.generation);

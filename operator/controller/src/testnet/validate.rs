@@ -50,13 +50,16 @@ pub struct Valid {
 }
 
 impl Valid {
-    /// Returns whether no operator has accepted this testnet with this topology and these nodes in it. Only
+    /// Returns whether no operator has accepted this testnet with these Chains, this topology and its nodes. Only
     /// then is its chain validated strictly, so that a testnet of an earlier release keeps running.
     pub fn is_new_network(&self) -> bool {
         let Some(accepted) = &self.status.accepted else { return true };
         let spec = serde_json::from_str(&accepted.spec).ok();
         match spec.and_then(|spec| Testnet::new(&self.key.1, spec).read().ok()) {
-            Some(before) => changes::affects_topology(&before, &self.spec),
+            Some(before) => {
+                changes::affects_topology(&before, &self.spec)
+                    || before.chain_names() != self.spec.chain_names()
+            }
             // The spec was too large for the status.
             None => self.spec.topology.is_some() && !self.was_accepted(),
         }
@@ -94,12 +97,12 @@ impl Valid {
         netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
     }
 
-    /// Stores a copy of the Chain that the testnet names. Fails with a list of problems if the testnet does
-    /// not fit that Chain.
-    pub fn declare(&mut self, declaration: Arc<Declaration>) -> Result<(), Vec<String>> {
-        let chain = serde_json::to_string(&declaration).map_err(|error| vec![error.to_string()])?;
-        Arc::make_mut(&mut self.accepted).chain = Some(chain);
-        self.spec.declaration = Some(declaration);
+    /// Stores a copy of each Chain that the testnet names. Fails with a list of problems if the testnet does
+    /// not fit them.
+    pub fn declare(&mut self, known: &[Arc<Declaration>]) -> Result<(), Vec<String>> {
+        self.spec.copy_chains(known);
+        Arc::make_mut(&mut self.accepted).chain =
+            AcceptedSpec::chain_of(&self.spec).map_err(|error| vec![error.to_string()])?;
         netsplit_spec::validate_testnet(&self.spec).map_err(|problems| sentences(&problems))
     }
 }
@@ -155,8 +158,8 @@ fn read(testnet: &Testnet) -> Result<Valid, Vec<String>> {
         annotation_bytes: object_size::of_annotations(testnet.annotations()),
         status: testnet.status.clone().unwrap_or_default(),
     };
-    if let Some(declaration) = valid.spec.declaration.clone() {
-        valid.declare(declaration)?;
+    if valid.spec.declaration.is_some() {
+        valid.declare(&valid.spec.declarations())?;
     }
     Ok(valid)
 }

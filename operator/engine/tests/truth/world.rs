@@ -253,6 +253,7 @@ impl World {
             name: "e".to_owned(),
             testnet: "t".to_owned(),
             nodes: (0..NODES).map(name).collect(),
+            chains: Vec::new(),
             block_time: time(BLOCK_MS),
             baseline: time(BASELINE_MS),
             settle: time(self.settle_ms),

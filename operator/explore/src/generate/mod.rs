@@ -190,7 +190,7 @@ impl Generator {
     }
 
     fn lists_transactions(&self) -> bool {
-        self.testnet.declared().is_none_or(|chain| chain.block.transactions.is_some())
+        self.testnet.declarations().iter().all(|chain| chain.block.transactions.is_some())
     }
 
     fn experiment(&self, name: String, faults: Vec<Fault>, expect: Vec<Expectation>) -> Experiment {

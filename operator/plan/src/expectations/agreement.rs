@@ -1,9 +1,7 @@
 //! `agreement`: no two nodes have different final blocks at one height, ever.
 
 use super::{Sides, ruling::Ruling};
-use crate::experiment::{
-    Reason, agreement::Conflict, evidence::Need, log::listed, nodes::Nodes, record::Record,
-};
+use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
@@ -43,22 +41,28 @@ pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
 /// Describes the sides of a fork, the last common block, and the faults. The text is meant to follow
 /// [`fork_text`].
 pub(crate) fn fork_context(conflict: &Conflict, record: &Record<'_>) -> String {
-    let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
+    let Conflict { height, nodes: (first, second), is_next, .. } = conflict;
     let mut parts = vec![String::new()];
-    // Only streams that are compared block by block show who is on which side.
-    if *is_next && first != second {
-        let dissents = |node: &usize| node == second || dissenters.contains(node);
-        let reporting =
-            record.honest().filter(|(_, node)| node.has_reported(*height)).map(|(index, _)| index);
-        let (others, agreeing): (Vec<usize>, Vec<usize>) = reporting.partition(dissents);
-        let names = |side: &[usize]| listed(side.iter().map(|node| record.nodes.name(*node).to_owned()));
-        if others.len() + agreeing.len() > 2 {
-            parts.push(format!("so far {} against {}", names(&agreeing), names(&others)));
-        }
-        if record.nodes.list[*first].has_reported(height - 1) {
-            parts.push(format!("their last common block is {}", height - 1));
-        }
+    parts.extend(sides_so_far(conflict, record));
+    if *is_next && first != second && record.nodes.list[*first].has_reported(height - 1) {
+        parts.push(format!("their last common block is {}", height - 1));
     }
     parts.push(record.faults_so_far());
     parts.join("; ")
+}
+
+/// Lists the nodes on each side of a conflict, if more than two have reported its height.
+pub(super) fn sides_so_far(conflict: &Conflict, record: &Record<'_>) -> Option<String> {
+    let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
+    let dissents = |node: &usize| node == second || dissenters.contains(node);
+    let reporting = record.honest().filter(|(_, node)| node.has_reported(*height)).map(|(index, _)| index);
+    let (others, agreeing): (Vec<usize>, Vec<usize>) = reporting.partition(dissents);
+    // Only streams that are compared block by block show who is on which side.
+    (*is_next && first != second && others.len() + agreeing.len() > 2).then(|| {
+        format!(
+            "so far {} against {}",
+            record.nodes.with_chains(&agreeing),
+            record.nodes.with_chains(&others)
+        )
+    })
 }

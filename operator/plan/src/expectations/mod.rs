@@ -27,7 +27,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{
     agreement::{fork_context, fork_text},
     checks::{Check, Turn},
-    validity::states_text,
+    validity::{states_context, states_text},
 };
 use self::{
     anonymity::Anonymity, converge::Converge, delay::Delay, download::Download, earlier_turns::EarlierTurns,
@@ -391,19 +391,19 @@ impl Judge {
 }
 
 /// Two nodes and what they reported.
-struct Sides<'a> {
-    first: &'a str,
-    second: &'a str,
+struct Sides {
+    first: String,
+    second: String,
     one: String,
     other: String,
 }
 
-impl<'a> Sides<'a> {
-    fn of(conflict: &Conflict, nodes: &'a Nodes) -> Self {
+impl Sides {
+    fn of(conflict: &Conflict, nodes: &Nodes) -> Self {
         let ((first, second), (one, other)) = (conflict.nodes, &conflict.reports);
         Self {
-            first: nodes.name(first),
-            second: nodes.name(second),
+            first: nodes.with_chains(&[first]),
+            second: nodes.with_chains(&[second]),
             one: short(one, other),
             other: short(other, one),
         }

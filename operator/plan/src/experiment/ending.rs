@@ -12,7 +12,7 @@ use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
 use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
-use crate::expectations::{Judge, fork_context, fork_text, states_text};
+use crate::expectations::{Judge, fork_context, fork_text, states_context, states_text};
 
 /// The end of a run whose outcome is known, but whose faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -105,6 +105,8 @@ impl State {
         }
         if let Some(fork) = self.agreement.conflict() {
             conflict.text.push_str(&fork_context(fork, &self.record(log.now_ms, false)));
+        } else if let Some(states) = self.validity.as_ref().and_then(Validity::conflict) {
+            conflict.text.push_str(&states_context(states, &self.record(log.now_ms, false)));
         }
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork just as they do in a partition.

@@ -231,7 +231,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
         pace: Pace::default(),
-        nodes: Nodes::new(&experiment.nodes),
+        nodes: Nodes { chains: experiment.chains.clone(), ..Nodes::new(&experiment.nodes) },
         faults: planned
             .iter()
             .map(|fault| FaultState::new(fault.clone(), &planned, extra_shutdown_ms))
@@ -400,6 +400,7 @@ mod tests {
             baseline: std::time::Duration::ZERO,
             settle: std::time::Duration::ZERO,
             faults: Vec::new(),
+            chains: Vec::new(),
             picks: Vec::new(),
             expect: Vec::new(),
             without_after: Vec::new(),

@@ -21,6 +21,9 @@ use super::verdict::TimelineKind;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Nodes {
     pub list: Vec<NodeState>,
+    /// See [`netsplit_spec::ValidExperiment::chains`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chains: Vec<String>,
     /// The highest final height on any node.
     pub height: u64,
     /// The time at which a node first had that height.
@@ -288,6 +291,19 @@ impl Nodes {
 
     pub fn name(&self, index: usize) -> &str {
         &self.list[index].name
+    }
+
+    /// Lists nodes for a message. In a testnet with several Chains, it groups them by Chain.
+    pub fn with_chains(&self, nodes: &[usize]) -> String {
+        let mut by_chain = std::collections::BTreeMap::<_, Vec<String>>::new();
+        for node in nodes {
+            by_chain.entry(self.chains.get(*node)).or_default().push(self.name(*node).to_owned());
+        }
+        let parts = by_chain.into_iter().map(|(chain, names)| {
+            let chain = chain.map(|chain| format!(" ({chain})")).unwrap_or_default();
+            format!("{}{chain}", super::log::listed(names.into_iter()))
+        });
+        parts.collect::<Vec<_>>().join(", ")
     }
 
     /// Discards the exits so far. Before the baseline, the nodes' pods may still be replaced.

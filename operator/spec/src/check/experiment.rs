@@ -105,6 +105,7 @@ pub(crate) fn check(
         name: experiment.name.clone(),
         testnet: experiment.testnet.clone(),
         nodes: context.table.nodes().to_vec(),
+        chains: context.table.chains.clone(),
         block_time: context.block_time,
         faults,
         picks,

@@ -43,10 +43,27 @@ pub(crate) fn check(
     chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
-    if let Err(refusal) = chain.allows_fault(kind.key()) {
+    let mut allowed = chain.allows_fault(kind.key());
+    let mut resolved = None;
+    // With several Chains, a refusal depends on the nodes.
+    if allowed.is_ok() || !selection.table.chains.is_empty() {
+        let kind = resolved.insert(resolve(report, path, kind, chain, selection)?);
+        allowed = chain.allows_fault_of(kind.key(), kind.targets());
+    }
+    if let Err(refusal) = allowed {
         report.problem(&format!("{path}.{}", kind.key()), format!("{refusal}: remove the fault"));
         return None;
     }
+    resolved
+}
+
+fn resolve(
+    report: &mut Report,
+    path: &str,
+    kind: &FaultKind,
+    chain: &Capabilities,
+    selection: &mut NodeSelector<'_>,
+) -> Option<FaultKind<NodeIndex>> {
     match kind {
         FaultKind::Partition { partition, rest } => {
             partition_of(report, path, partition, rest.as_ref(), selection)

@@ -5,6 +5,7 @@ mod custom_expectations;
 pub(crate) mod declaration;
 pub(crate) mod experiment;
 pub(crate) mod fault;
+mod implementations;
 pub(crate) mod links;
 mod node_table;
 mod parameters;

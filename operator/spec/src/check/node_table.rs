@@ -29,6 +29,8 @@ pub(crate) struct NodeTable {
     pub standing: Standing,
     pub finality: Finality,
     pub extra_shutdown_time: Duration,
+    /// See [`crate::ValidExperiment::chains`].
+    pub chains: Vec<String>,
     /// The work budget, which any code that lists nodes must charge.
     pub allowance: Allowance,
 }
@@ -88,9 +90,9 @@ impl NodeTable {
         let mut groups = BTreeMap::new();
         let (mut roles, mut attacks) = (Vec::new(), Vec::new());
         let mut regions: BTreeMap<String, Vec<NodeIndex>> = BTreeMap::new();
-        let chain = testnet.declared();
         let mut software = Vec::new();
         for group in &testnet.nodes {
+            let chain = testnet.declaration_of(group);
             let first = roles.len();
             for region in &group.regions {
                 regions.entry(region.clone()).or_default();
@@ -108,18 +110,13 @@ impl NodeTable {
             let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
             let env = of_chain.chain(group.software.env.clone()).collect();
             let drops_args = super::software::drops_args(testnet, group);
-            software.push(GroupSoftware {
-                end: roles.len(),
-                sidecars,
-                env,
-                drops_args,
-                chain: chain.clone(),
-            });
+            software.push(GroupSoftware { end: roles.len(), sidecars, env, drops_args, chain });
         }
         Self {
             finality: finality(testnet, &roles),
             extra_shutdown_time: testnet.extra_shutdown_time(),
             nodes,
+            chains: testnet.chains_by_node(),
             by_name,
             groups,
             roles,

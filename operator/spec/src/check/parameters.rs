@@ -5,7 +5,7 @@ use serde_json::json;
 use super::software::identifiers;
 use crate::report::Report;
 use crate::units::clip;
-use crate::{Declaration, ParameterType, ParameterValue, Testnet, suggest};
+use crate::{Chain, Declaration, ParameterType, ParameterValue, Testnet, suggest};
 
 pub(super) fn declared(report: &mut Report, chain: &Declaration) {
     identifiers(report, "spec.parameters", chain.parameters.keys());
@@ -30,10 +30,18 @@ pub(super) fn declared(report: &mut Report, chain: &Declaration) {
 }
 
 pub(super) fn given(report: &mut Report, testnet: &Testnet) {
-    let Some(chain) = testnet.declared() else { return };
-    let path = |name: &str| format!("spec.chain.parameters.{}", clip(name));
+    let chains = testnet.declarations();
+    for (field, named) in testnet.chain_fields() {
+        if let Some(chain) = chains.iter().find(|chain| chain.name == named.as_str()) {
+            values(report, &field, named, chain);
+        }
+    }
+}
+
+fn values(report: &mut Report, field: &str, named: &Chain, chain: &Declaration) {
+    let path = |name: &str| format!("{field}.parameters.{}", clip(name));
     let known: Vec<&str> = chain.parameters.keys().map(String::as_str).collect();
-    let given = testnet.chain.parameters();
+    let given = named.parameters();
     for (name, value) in given {
         let why = match chain.parameters.get(name) {
             Some(parameter) => mismatch(parameter.kind, value),

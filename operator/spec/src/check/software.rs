@@ -1,6 +1,6 @@
 //! Checks the software that nodes run: the variables, files and sidecars of a chain or a group, and upgrades.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::{label, shell};
 use crate::declaration::ChainFile;
@@ -15,9 +15,9 @@ use crate::units::clip;
 const RESERVED_FOLDER: &str = ".netsplit";
 
 pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
-    let chain = testnet.declared();
-    let of_chain = chain.as_ref().map_or(&[][..], |chain| &chain.sidecars);
     for (n, group) in testnet.nodes.iter().enumerate() {
+        let chain = testnet.declaration_of(group);
+        let of_chain = chain.as_ref().map_or(&[][..], |chain| &chain.sidecars);
         let path = format!("spec.nodes[{n}]");
         let own = &group.software;
         program_and_image(report, &path, own.program.as_deref(), own.image.as_deref());
@@ -57,7 +57,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
 /// Returns whether additional `args` would fail to reach the nodes of this group.
 pub(super) fn drops_args(testnet: &Testnet, group: &NodeGroup) -> bool {
     group.software.program.is_none()
-        && testnet.declared().is_some_and(|chain| shell::drops_arguments(&chain.command))
+        && testnet.declaration_of(group).is_some_and(|chain| shell::drops_arguments(&chain.command))
 }
 
 /// Checks the target of an upgrade. `path` is the path of the fault's `to`.
@@ -162,13 +162,19 @@ pub enum Place {
 pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
     let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
     let groups = || testnet.nodes.iter().enumerate().filter(|(_, group)| group.count > 0);
-    let usual = groups().map(|(_, group)| &group.software).filter(|own| own.program.is_none());
-    let are_mixed = usual.map(|own| &own.image).collect::<BTreeSet<_>>().len() > 1;
+    // Without `program`, the groups of one Chain run the same program on one machine.
+    let are_mixed = |group: &NodeGroup| {
+        groups().any(|(_, other)| {
+            testnet.chain_of(other).as_str() == testnet.chain_of(group).as_str()
+                && other.software.program.is_none()
+                && other.software.image != group.software.image
+        })
+    };
     for (n, group) in groups() {
         let own = &group.software;
         let path = format!("spec.nodes[{n}]");
         match (place, &own.program, &own.image) {
-            (Place::OneMachine, None, Some(_)) if are_mixed => {
+            (Place::OneMachine, None, Some(_)) if are_mixed(group) => {
                 report.problem(&format!("{path}.image"), NEEDS_PROGRAM);
             }
             (Place::Pods, Some(program), None) if is_local_file(program, testnet, [group]) => {
@@ -219,6 +225,8 @@ fn is_local_file<'a>(
 ) -> bool {
     let path = program.trim_start_matches("./");
     is_relative(program)
-        && !testnet.declared().is_some_and(|chain| chain.files.contains_key(path))
-        && !groups.into_iter().any(|group| group.software.files.contains_key(path))
+        && !groups.into_iter().any(|group| {
+            group.software.files.contains_key(path)
+                || testnet.declaration_of(group).is_some_and(|chain| chain.files.contains_key(path))
+        })
 }

@@ -40,6 +40,7 @@ pub(crate) fn check(
         label(report, "metadata.name", &testnet.name);
     }
     super::parameters::given(report, testnet);
+    super::implementations::check(report, testnet);
     consensus::check(report, testnet);
     if with_nodes {
         nodes(report, testnet);

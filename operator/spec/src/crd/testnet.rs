@@ -67,14 +67,14 @@ impl Testnet {
     /// chain, it uses the copy that the operator has stored in the status, if there is one.
     pub fn read(&self) -> Result<crate::Testnet, Problems> {
         let accepted = self.status.as_ref().and_then(|status| status.accepted.as_ref());
-        self.read_with(accepted.and_then(AcceptedSpec::declaration))
+        self.read_with(&accepted.map(AcceptedSpec::declarations).unwrap_or_default())
     }
 
-    /// Works like [`Self::read`], but uses this declaration if its name matches the testnet's chain.
-    pub fn read_with(&self, declaration: Option<Arc<Declaration>>) -> Result<crate::Testnet, Problems> {
+    /// Works like [`Self::read`], but takes the Chains that the testnet names from `known`.
+    pub fn read_with(&self, known: &[Arc<Declaration>]) -> Result<crate::Testnet, Problems> {
         let name = self.metadata.name.as_deref().unwrap_or_default();
         let mut testnet = crate::parse::testnet_object(name, &self.spec)?;
-        testnet.declaration = declaration.filter(|declaration| declaration.name == testnet.chain.as_str());
+        testnet.copy_chains(known);
         if testnet.declaration.is_some() {
             crate::validate_testnet(&testnet)?;
         }

@@ -69,7 +69,7 @@ pub struct AcceptedSpec {
     pub generation: i64,
     /// The spec as JSON. It includes the testnet's `rules`, unless they are revision 1.
     pub spec: String,
-    /// The testnet's own copy of its Chain, as JSON.
+    /// The testnet's own copy of its Chain, as JSON. It is a list if groups name other Chains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chain: Option<String>,
 }
@@ -84,9 +84,21 @@ impl AcceptedSpec {
         serde_json::from_str(&self.spec).map_or(crate::Testnet::FIRST_RULES, |named: Named| named.rules)
     }
 
-    /// Returns the stored Chain, or `None` if there is none or this release cannot read it.
-    pub fn declaration(&self) -> Option<std::sync::Arc<crate::Declaration>> {
-        serde_json::from_str(self.chain.as_ref()?).ok()
+    /// Returns the stored Chains, or none if this release cannot read them.
+    pub fn declarations(&self) -> Vec<std::sync::Arc<crate::Declaration>> {
+        let json = self.chain.as_deref().unwrap_or("[]");
+        serde_json::from_str(json)
+            .or_else(|_| serde_json::from_str(json).map(|one| vec![one]))
+            .unwrap_or_default()
+    }
+
+    /// Returns the value of [`Self::chain`] for a testnet.
+    pub fn chain_of(testnet: &crate::Testnet) -> serde_json::Result<Option<String>> {
+        match testnet.chain_copies().collect::<Vec<_>>().as_slice() {
+            [] => Ok(None),
+            [one] => serde_json::to_string(one).map(Some),
+            all => serde_json::to_string(all).map(Some),
+        }
     }
 }
 

@@ -51,7 +51,12 @@ pub(crate) fn read(
         );
     }
     if let Some(tables) = tables {
-        fill_parameters(report, &mut testnet.chain, tables);
+        fill_parameters(report, "spec.chain", &mut testnet.chain, tables);
+        for (n, group) in testnet.nodes.iter_mut().enumerate() {
+            if let Some(chain) = &mut group.chain {
+                fill_parameters(report, &format!("spec.nodes[{n}].chain"), chain, tables);
+            }
+        }
     }
     let is_known =
         |n| ["name", "count", "regions"].map(|field| report.was_read(&format!("spec.nodes[{n}].{field}")));
@@ -61,14 +66,14 @@ pub(crate) fn read(
 }
 
 /// Replaces each `{from: FILE}` among the parameters by the text of that file.
-fn fill_parameters(report: &mut Report, chain: &mut Chain, files: &Tables<'_>) {
+fn fill_parameters(report: &mut Report, field: &str, chain: &mut Chain, files: &Tables<'_>) {
     let Chain::WithParameters { parameters, .. } = chain else { return };
     for (name, value) in parameters {
         let ParameterValue::Unread { from } = value else { continue };
         match files.text(from) {
             Ok(text) => *value = ParameterValue::String(text.to_owned()),
             Err(why) => {
-                let path = format!("spec.chain.parameters.{}", clip(name));
+                let path = format!("{field}.parameters.{}", clip(name));
                 report.problem(&format!("{path}.from"), format!("cannot read `{}`: {why}", clip(from)));
                 report.not_read(&path);
             }

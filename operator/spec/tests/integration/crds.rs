@@ -203,7 +203,10 @@ fn a_document_survives_conversion_to_an_object() {
         for document in parse(text, "file").unwrap() {
             let read = match &document {
                 Document::Testnet(testnet) => Document::Testnet(
-                    crd::Testnet::of(testnet).unwrap().read_with(testnet.declaration.clone()).unwrap(),
+                    crd::Testnet::of(testnet)
+                        .unwrap()
+                        .read_with(&testnet.chain_copies().cloned().collect::<Vec<_>>())
+                        .unwrap(),
                 ),
                 Document::Chain(chain) => Document::Chain(crd::Chain::of(chain).unwrap().read().unwrap()),
                 Document::Experiment(experiment) => {

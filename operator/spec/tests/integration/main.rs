@@ -6,6 +6,7 @@ mod checks;
 mod crds;
 mod documents;
 mod hostile;
+mod implementations;
 mod meaning;
 mod overrides;
 mod peers;

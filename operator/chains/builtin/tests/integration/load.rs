@@ -19,6 +19,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         seed: Some(1),
         chain: netsplit_spec::Chain::Netsplit,
         declaration: None,
+        group_declarations: Vec::new(),
         consensus: Consensus::Bft { block_time: Duration::from_millis(500), timeouts: Timeouts::default() },
         nodes: vec![NodeGroup {
             name: "validator".to_owned(),
@@ -29,6 +30,7 @@ fn plan(accounts: u32) -> TestnetPlan {
             conduct: netsplit_spec::Conduct::default(),
             stake: None,
             hash_rate: None,
+            chain: None,
             software: netsplit_spec::Software::default(),
         }],
         topology: None,

@@ -172,12 +172,12 @@ impl Expressions {
     }
 
     /// Checks the names that each expression calls. Also evaluates the expressions that cannot call a node,
-    /// once for each of the `nodes` nodes.
+    /// once for each of these nodes.
     pub fn validate(
         &self,
         chain: &Declaration,
         variables: &Variables,
-        nodes: usize,
+        nodes: &[usize],
     ) -> Result<(), ArtifactsError> {
         // Destructure `self`, so that a new field cannot be forgotten.
         let Self {
@@ -235,8 +235,8 @@ impl Expressions {
         for expression in
             expected_identity.iter().chain(senders.iter().filter(|_| send.is_some() || broadcast.is_some()))
         {
-            for node in 0..nodes {
-                templates.value(expression, &variables.scope(Some(node), &[]))?;
+            for node in nodes {
+                templates.value(expression, &variables.scope(Some(*node), &[]))?;
             }
         }
         Ok(())

@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -33,6 +34,8 @@ pub(crate) struct Templates<'a> {
     bytes_left: Cell<usize>,
     /// The start of an error's location, while the templates of a group are being rendered.
     group: RefCell<Option<String>>,
+    /// The Chain whose templates are being rendered in place of those of `chain`.
+    other_chain: RefCell<Option<Arc<Declaration>>>,
     is_validating: bool,
     worker: RefCell<Worker>,
 }
@@ -44,6 +47,7 @@ impl<'a> Templates<'a> {
             began: Instant::now(),
             bytes_left: Cell::new(MAX_BYTES),
             group: RefCell::default(),
+            other_chain: RefCell::default(),
             is_validating: false,
             worker: RefCell::default(),
         }
@@ -70,6 +74,14 @@ impl<'a> Templates<'a> {
         self.group.replace(Some(format!("Testnet/{testnet}: group `{group}`")));
         let rendered = render();
         self.group.take();
+        rendered
+    }
+
+    /// Calls `render`, and attributes its errors to this Chain.
+    pub fn of_chain<T>(&self, chain: &Arc<Declaration>, render: impl FnOnce() -> T) -> T {
+        self.other_chain.replace(Some(Arc::clone(chain)));
+        let rendered = render();
+        self.other_chain.take();
         rendered
     }
 
@@ -134,7 +146,8 @@ impl<'a> Templates<'a> {
 
     pub fn error_at(&self, field: &str, problem: impl Into<String>) -> ArtifactsError {
         let of_group = self.group.borrow().as_ref().map(|group| format!("{group}: {field}"));
-        let place = of_group.unwrap_or_else(|| self.chain.place_of(field));
+        let place = of_group
+            .unwrap_or_else(|| self.other_chain.borrow().as_deref().unwrap_or(self.chain).place_of(field));
         ArtifactsError::Declared { place, problem: problem.into() }
     }
 

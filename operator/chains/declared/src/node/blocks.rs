@@ -88,7 +88,8 @@ impl Node {
         seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
-            seen.state_root = Some(self.read(state, with, values::label).await?.0.into());
+            let convert = if self.chain.plan.is_mixed() { values::plain_hex } else { values::label };
+            seen.state_root = Some(self.read(state, with, convert).await?.0.into());
         }
         let mut is_without_evidence = false;
         if let Some(misbehaviour) = self.chain.misbehaviour.as_ref().filter(|_| query.state_roots) {

@@ -162,7 +162,8 @@ async fn voting_power_that_is_not_proportional_to_the_stakes_is_reported() {
         let own = Client::of_final_blocks(Arc::clone(&node)).status().await.unwrap();
         let mut other = NodeState { name: "n-1".to_owned(), ..NodeState::default() };
         other.consensus.own_power = Some(Ok(70));
-        let found = Declared(Arc::clone(&node.chain)).check_voting_powers([own, other].iter()).err();
+        let found =
+            Declared(Arc::clone(&node.chain), Vec::new()).check_voting_powers([own, other].iter()).err();
         assert_eq!(found.is_some(), problem.is_some(), "{found:?}");
         assert!(found.unwrap_or_default().contains(problem.unwrap_or_default()));
         assert!(node.chain.unusable.lock().is_none());

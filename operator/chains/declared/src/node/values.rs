@@ -27,6 +27,14 @@ pub(super) fn label(value: &Value) -> Result<String, &'static str> {
     text(value).map(abbreviate)
 }
 
+/// Works like [`label`], but writes hex in lower case and without `0x`, in which implementations differ.
+pub(super) fn plain_hex(value: &Value) -> Result<String, &'static str> {
+    let text = text(value)?;
+    let digits = text.strip_prefix("0x").unwrap_or(&text);
+    let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+    Ok(abbreviate(if is_hex { digits.to_ascii_lowercase() } else { text }))
+}
+
 /// Formats a value for a message.
 pub(super) fn shown(value: &Value) -> String {
     match value.kind() {

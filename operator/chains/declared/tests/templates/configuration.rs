@@ -29,7 +29,7 @@ fn testnet(chain: &str, parameters: &str, group: &str) -> Result<Testnet, String
     // Whatever a file can say must survive a testnet's folder and the API server.
     assert_eq!(Testnet::from_stored(&serde_json::to_vec(&testnet).unwrap()).unwrap(), testnet);
     let chain = crd::Chain::of(&testnet.declared().unwrap()).unwrap().read().unwrap();
-    assert_eq!(crd::Testnet::of(&testnet).unwrap().read_with(Some(chain)).unwrap(), testnet);
+    assert_eq!(crd::Testnet::of(&testnet).unwrap().read_with(&[chain]).unwrap(), testnet);
     Ok(testnet)
 }
 

@@ -2,7 +2,7 @@
 //! and reports the problems.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     path::Path,
     sync::Arc,
     time::Duration,
@@ -280,17 +280,24 @@ impl Trial<'_> {
         Ok(())
     }
 
+    /// Records the undeclared ports of the first node of each Chain.
     fn note_ports(&mut self, state: &State) {
-        let ports = self.chain.ports(0);
-        let is_declared = |port| ports.is_called(port) || ports.peer.iter().any(|peer| peer.number == port);
-        let Some(node) = state.nodes.iter().find(|node| node.pid != 0) else { return };
-        let mut others = listeners::of(node.pid);
-        others.retain(|open| !open.ip().is_loopback() && !is_declared(open.port()));
-        for open in others {
-            self.found.notes.push(format!(
-                "{} also listens on {open}, which `ports` does not name: add it to `ports.peer` if nodes use it",
-                node.name
-            ));
+        let mut seen = HashSet::new();
+        for (planned, node) in self.plan.nodes.iter().zip(&state.nodes) {
+            if node.pid == 0 || !seen.insert(self.plan.chain_of(planned).as_str()) {
+                continue;
+            }
+            let ports = self.chain.ports(planned.index);
+            let is_declared =
+                |port| ports.is_called(port) || ports.peer.iter().any(|peer| peer.number == port);
+            let mut others = listeners::of(node.pid);
+            others.retain(|open| !open.ip().is_loopback() && !is_declared(open.port()));
+            for open in others {
+                self.found.notes.push(format!(
+                    "{} also listens on {open}, which `ports` does not name: add it to `ports.peer` if nodes use it",
+                    node.name
+                ));
+            }
         }
     }
 

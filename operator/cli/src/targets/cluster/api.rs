@@ -197,13 +197,10 @@ impl Cluster {
             && let Some(uid) = &found.metadata.uid
         {
             self.delete(&self.testnets(), name, uid).await?;
-            if let Some(chain) = found
-                .read()
-                .ok()
-                .map(|testnet| testnet.chain)
-                .filter(|it| *it != netsplit_spec::Chain::default())
-            {
-                self.withdraw(chain.as_str(), name).await?;
+            if let Ok(testnet) = found.read() {
+                for chain in testnet.chain_names() {
+                    self.withdraw(chain, name).await?;
+                }
             }
         }
         // Wait for the child objects, so that a new testnet with the same name does not find them.

@@ -83,7 +83,7 @@ impl Cluster {
     /// or has reserved it.
     pub async fn withdraw(&self, name: &str, testnet: &str) -> Result<()> {
         let names_it =
-            |object: &crd::Testnet| object.read().is_ok_and(|testnet| testnet.chain.as_str() == name);
+            |object: &crd::Testnet| object.read().is_ok_and(|testnet| testnet.chain_names().contains(&name));
         for _ in 0..ATTEMPTS {
             let there = match self.chains().get_opt(name).await {
                 // A user who may not read the object cannot have created it.

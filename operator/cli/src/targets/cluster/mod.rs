@@ -160,12 +160,12 @@ impl Target for Kubernetes {
         let object = crd::Testnet::of(testnet).map_err(|error| {
             Usage(format!("testnet `{name}` cannot be converted to a Kubernetes object: {error}"))
         })?;
-        if let Some(declaration) = &testnet.declaration {
+        for declaration in testnet.chain_copies() {
             self.0.provide(declaration, &name).await?;
         }
         let object = self.0.create(&self.0.testnets(), &object).await?;
         let handle = Box::new(Applied {
-            spec: object.read_with(testnet.declaration.clone()),
+            spec: object.read_with(&testnet.declarations()),
             recorder: Mutex::new(Some(Recorder::start(&self.0, testnet))),
             ..Applied::of(&self.0, &object)?
         });
@@ -327,8 +327,9 @@ async fn ensure_replaceable(cluster: &Cluster, name: &str) -> Result<()> {
 
 fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
     let wanted = wanted.clone().inheriting(running);
-    let both = running.declaration.as_ref().zip(wanted.declaration.as_ref());
-    both.is_some_and(|(running, wanted)| running.digest() != wanted.digest())
+    running
+        .chain_copies()
+        .any(|old| wanted.chain_copies().any(|new| old.name == new.name && old.digest() != new.digest()))
 }
 
 /// A testnet whose object exists.
@@ -417,6 +418,10 @@ impl Handle for Applied {
         }
         object_size::check(wanted)
             .map_err(|why| Usage(format!("testnet `{}` cannot be changed: {why}", self.name)))?;
+        let in_use = self.spec()?.chain_names();
+        for added in wanted.group_declarations.iter().filter(|chain| !in_use.contains(&chain.name.as_str())) {
+            self.cluster.provide(added, &self.name).await?;
+        }
         // The API server rejects changes to immutable fields, with the messages from the schema.
         self.cluster.change(wanted).await?;
         if wanted.declaration.is_none() {

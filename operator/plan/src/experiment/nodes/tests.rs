@@ -1,6 +1,14 @@
 //! Tests how the reports of nodes are recorded.
 
 use super::*;
+
+#[test]
+fn the_nodes_of_a_side_are_grouped_by_their_chain() {
+    let mut nodes = Nodes::new(&["a-0", "b-0", "c-0"].map(str::to_owned));
+    assert_eq!(nodes.with_chains(&[0, 1, 2]), "a-0, b-0 and c-0");
+    nodes.chains = ["one", "two", "one"].map(str::to_owned).into();
+    assert_eq!(nodes.with_chains(&[0, 1, 2]), "a-0 and c-0 (one), b-0 (two)");
+}
 use crate::experiment::observed::FinalBlock;
 
 /// Heights are contiguous, so three blocks are missing between heights 1 and 5.

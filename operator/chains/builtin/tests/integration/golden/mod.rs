@@ -20,6 +20,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         conduct: netsplit_spec::Conduct::default(),
         stake: None,
         hash_rate: None,
+        chain: None,
         software: netsplit_spec::Software::default(),
     };
     Testnet {
@@ -27,6 +28,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         seed: Some(7),
         chain,
         declaration: None,
+        group_declarations: Vec::new(),
         consensus: Consensus::Bft {
             block_time: Duration::from_millis(500),
             timeouts: Timeouts { propose: Some(Duration::from_millis(1500)), ..Timeouts::default() },
