@@ -47,6 +47,7 @@ pub mod lease;
 pub mod links;
 mod load;
 mod load_script;
+pub mod log_text;
 mod memory;
 pub mod outcome;
 mod record;

@@ -35,6 +35,7 @@ mod launcher;
 mod lease;
 mod log_file;
 mod member;
+pub mod node_log;
 pub mod output;
 pub mod patcher;
 mod patches;

@@ -22,8 +22,9 @@ use nix::{
 
 use crate::{
     ProcessFault, kernel,
-    launch::not_started,
+    launch::{MAIN_PROCESS, not_started},
     launch_error::LaunchError,
+    node_log,
     output::Tail,
     processes::{Process, Suspension},
     redirection::{REPEATING_LOG, RedirectionCheck, TAIL_RESTARTS},
@@ -50,8 +51,6 @@ pub(crate) struct Member {
     redirection: Option<RedirectionCheck>,
     /// When output was last received.
     pub wrote_at: Instant,
-    /// Whether that output has ended without a line feed.
-    is_within_line: bool,
     /// The running process. Its id cannot be reused before the launcher has reaped it.
     pub pid: Option<Pid>,
     last_pid: Option<Pid>,
@@ -80,7 +79,6 @@ impl Member {
             evidence: ShutdownEvidence::default(),
             redirection: None,
             wrote_at: Instant::now(),
-            is_within_line: false,
             pid: None,
             last_pid: None,
             status: None,
@@ -112,7 +110,7 @@ impl Member {
     pub fn check_redirection(&mut self, captured: &[Channel]) -> Option<Instant> {
         let check = self.redirection.as_mut()?;
         if let Some(notice) = check.run(Instant::now(), self.pid?, captured) {
-            write_to_log(notice.as_bytes());
+            node_log::write(MAIN_PROCESS, notice.as_bytes());
         }
         check.due_at
     }
@@ -135,21 +133,16 @@ impl Member {
             relayed += bytes.len();
             self.tail.push(bytes);
             self.wrote_at = Instant::now();
-            self.is_within_line = !bytes.ends_with(b"\n");
-            write_to_log(bytes);
+            node_log::write(&self.name, bytes);
             if let Some(notice) = self.redirection.as_mut().and_then(|check| check.repeat_after(bytes)) {
-                write_to_log(notice.as_bytes());
+                node_log::write(MAIN_PROCESS, notice.as_bytes());
             }
         }
         Ok(())
     }
 
-    /// Ends the last line of a process that has exited. If the next process continued that line, a pattern
-    /// with `^` or `$` would match neither part.
-    pub fn finish_line(&mut self) {
-        if std::mem::take(&mut self.is_within_line) {
-            write_to_log(b"\n");
-        }
+    pub fn finish_line(&self) {
+        node_log::finish_line(&self.name);
     }
 
     /// Applies the suspension that a fault requests for this process, or ends the current one.
@@ -179,7 +172,7 @@ impl Member {
         }
         if self.pid.is_none() {
             if is_node_tailed {
-                write_to_log(format!("{REPEATING_LOG}{TAIL_RESTARTS}\n").as_bytes());
+                node_log::write(MAIN_PROCESS, format!("{REPEATING_LOG}{TAIL_RESTARTS}\n").as_bytes());
             }
             let started = self.command.spawn();
             let program = self.command.get_program().to_string_lossy();
@@ -231,12 +224,6 @@ pub(crate) fn tie_to_parent(command: &mut Command) {
     unsafe {
         command.pre_exec(prepare);
     }
-}
-
-fn write_to_log(bytes: &[u8]) {
-    let mut log = io::stdout();
-    // A full disk must not end the node, and the log is the only place where the error could be reported.
-    log.write_all(bytes).and_then(|()| log.flush()).ok();
 }
 
 /// Sends both output streams into one pipe, which preserves their order. The command keeps the writing end,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_engine::outcome::NodeLog;
+use netsplit_engine::{log_text::split_tag, outcome::NodeLog};
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
 use serde_json::Value;
 
@@ -76,7 +76,9 @@ pub(crate) fn file_name(node: &str) -> String {
 
 /// Returns the error lines, and the last lines if the node has exited, in their original order.
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
-    let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+    // `compare` identifies a panic by its lines, which have no tags in the reports of earlier releases.
+    let lines: Vec<&str> =
+        log.lines().map(|line| split_tag(line).1).filter(|line| !line.trim().is_empty()).collect();
     let is_error = |line: &str| line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark));
     let end = without_backtrace(&lines).len();
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };

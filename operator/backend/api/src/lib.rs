@@ -44,6 +44,7 @@ pub use netsplit_node_shim::{
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
     launch::{Patch, Sidecar},
+    node_log::split_tag,
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},
     script::Script,
 };

@@ -51,4 +51,7 @@ pub struct LogsArgs {
     /// Print only the last N lines of each node's log
     #[arg(short = 'n', long, value_name = "N")]
     pub lines: Option<usize>,
+    /// Print only the lines of this sidecar, or with `node`, those of the nodes' own process
+    #[arg(long, value_name = "NAME")]
+    pub process: Option<String>,
 }

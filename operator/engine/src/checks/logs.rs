@@ -4,7 +4,7 @@
 use std::{
     collections::{BTreeMap, HashSet},
     hash::BuildHasher as _,
-    sync::{Arc, LazyLock},
+    sync::Arc,
     time::Duration,
 };
 
@@ -17,7 +17,11 @@ use regex::Regex;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use super::shown;
-use crate::{Session, unix_ms};
+use crate::{
+    Session,
+    log_text::{plain, split_tag},
+    unix_ms,
+};
 
 /// The maximum length of a line. A longer line is matched in pieces, so a match that spans two pieces would
 /// be missed.
@@ -27,10 +31,6 @@ const OPEN_LIMIT: Duration = Duration::from_secs(15);
 
 const RESTARTED: &str = "its container was restarted";
 const MUTE: &str = "it has never written to its standard output or error, where netsplit reads its log";
-
-/// Matches terminal colour codes. Many logs have them between words, where a user does not see them.
-static COLOURS: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\x1b(\[[0-9;:?]*[A-Za-z]|\(B)").expect("it is a pattern"));
 
 const REPEATED: &str =
     "a matching line may be an old one that `tail` has printed again: use `2>&1 | tee FILE`";
@@ -347,14 +347,12 @@ impl Pattern {
     }
 }
 
-/// Returns the text as a user sees it: without colours, and with a replacement for each byte that is not UTF-8.
-fn plain(text: &[u8]) -> String {
-    COLOURS.replace_all(&String::from_utf8_lossy(text), "").into_owned()
-}
-
-/// Splits text into lines. A lone carriage return also ends a line, as it does in a progress bar.
+/// Splits text into lines, without the tags of sidecars. A lone carriage return also ends a line, as it does in
+/// a progress bar.
 fn lines_of(text: &str) -> impl Iterator<Item = &str> {
-    text.split('\n').flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
+    text.split('\n')
+        .map(|line| split_tag(line).1)
+        .flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
 }
 
 #[cfg(test)]
@@ -381,6 +379,8 @@ mod tests {
         for line in [&b"50 %\rA B\n"[..], b"A\xffB\n", b"\x1b[38:5:1mA\x1b(B\x1b[m B\n"] {
             assert!(first(&scanned("^A.B$", &[line])).is_some(), "{line:?}");
         }
+        assert!(first(&scanned("^up$", &[b"[sidecar app] up\n"])).is_some());
+        assert_eq!(first(&scanned("app", &[b"[sidecar app] up\n"])), None);
         assert_eq!(first(&scanned("^$", &[b"a\r\nb\r\n"])), None);
         assert_eq!(first(&scanned(r"a\sb", &[b"a\nb\n"])), None);
     }

@@ -125,7 +125,9 @@ fn the_node_is_stopped_before_its_sidecars_and_each_gets_one_sigterm() {
     fs::write(node.folder.path().join("go"), "").unwrap();
     let (status, exits) = node.ended();
     assert!(
-        node.log().ends_with("runs\nnode stops\nnode stopped\napp stops\nfirst stops\n"),
+        node.log().ends_with(
+            "runs\nnode stops\nnode stopped\n[sidecar app] app stops\n[sidecar first] first stops\n"
+        ),
         "{}",
         node.log()
     );

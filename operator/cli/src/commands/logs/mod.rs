@@ -1,11 +1,13 @@
 //! `netsplit logs`: prints the log of one node, or the logs of several nodes merged by time.
 
 mod merge;
+mod process;
 
 use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{Stream, StreamExt as _, stream};
+use netsplit_engine::log_text::{split_tag, without_colours};
 
 use self::merge::{Added, Merge, Sink};
 use crate::{
@@ -27,16 +29,28 @@ pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
         args.nodes.iter().flat_map(|list| list.split(',')).map(str::to_owned).collect();
     let logged = target.logged(&testnet).await?;
     let nodes = select(&testnet, &logged, &selectors)?;
-    let mut merge = Merge::new(nodes.iter().map(|node| target.log(&testnet, node, args.lines)).collect());
+    let only = args.process.as_deref();
+    let sidecars = logged.spec.as_ref().map(|spec| process::sidecars(spec, &nodes));
+    if let Some((name, sidecars)) = only.zip(sidecars.as_ref()) {
+        process::ensure_known(name, sidecars)?;
+    }
+    let open = |node: &str, lines| match only {
+        Some(name) => process::only(target.log(&testnet, node, None), name.to_owned(), lines),
+        None => target.log(&testnet, node, lines),
+    };
+    let mut merge = Merge::new(nodes.iter().map(|node| open(node, args.lines)).collect());
     // The format depends on the selectors rather than on the number of nodes, so that a script's input does
     // not change with the size of a group.
     let is_one_by_name = nodes.len() == 1 && nodes == selectors;
     let width = nodes.iter().map(String::len).max().filter(|_| !is_one_by_name);
+    let suffix = sidecars.iter().flatten().map(|name| 1 + name.len()).max().filter(|_| only.is_none());
+    let width = width.map(|width| width + suffix.unwrap_or_default());
     let mut printer = Printer { nodes, width, text: String::new(), failures: 0 };
     merge.past(&mut printer).await?;
     if args.follow {
         let interrupt = Interrupt::catch(&[Signal::CtrlC])?;
-        let added = added(target, &testnet, &selectors, logged.nodes);
+        let added = added(target, &testnet, &selectors, logged.nodes)
+            .map(|node| Added { log: open(&node, None), node });
         merge.follow(&mut printer, added, interrupt.signalled()).await?;
     }
     printer.flush()?;
@@ -76,13 +90,13 @@ fn select(testnet: &str, logged: &Logged, selectors: &[String]) -> Result<Vec<St
     Ok(nodes.into_iter().collect())
 }
 
-/// Returns a stream that yields the complete log of each selected node that appears and is not in `known`.
+/// Returns a stream that yields the name of each selected node that appears and is not in `known`.
 fn added<'a>(
     target: &'a dyn Target,
     testnet: &'a str,
     selectors: &'a [String],
     known: Vec<String>,
-) -> impl Stream<Item = Added> {
+) -> impl Stream<Item = String> {
     let rounds = stream::unfold(known, move |mut known| async move {
         tokio::time::sleep(NEW_NODES_EVERY).await;
         // Ignore errors: a testnet that is gone has no new nodes, and its open logs report the problem
@@ -93,7 +107,7 @@ fn added<'a>(
             // A pod has no log until its container has started.
             if !known.contains(&node) && target.end_of_log(testnet, &node, 0).await.is_ok() {
                 known.push(node.clone());
-                new.push(Added { log: target.log(testnet, &node, None), node });
+                new.push(node);
             }
         }
         Some((stream::iter(new), known))
@@ -116,12 +130,16 @@ impl Sink for Printer {
         self.nodes.push(node);
     }
 
-    fn line(&mut self, log: usize, line: &str) -> Result<()> {
+    fn line(&mut self, log: usize, mut line: &str) -> Result<()> {
         if let Some(width) = self.width {
-            let name = format!("{:<width$} | ", self.nodes[log]);
-            self.text.push_str(&name);
+            let (sidecar, text) = split_tag(line);
+            let node = &self.nodes[log];
+            let source = sidecar.map_or_else(|| node.clone(), |sidecar| format!("{node}/{sidecar}"));
+            let prefix = format!("{source:<width$} | ");
+            self.text.push_str(&prefix);
+            line = text;
         }
-        self.text.push_str(line);
+        self.text.push_str(&without_colours(line));
         self.text.push('\n');
         if self.text.len() >= PIECE { self.flush() } else { Ok(()) }
     }

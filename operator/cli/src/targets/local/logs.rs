@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use netsplit_engine::log_text::{split_tag, without_colours};
 use netsplit_host::paths::{self, TestnetDir};
 
 use super::launch;
@@ -117,6 +118,7 @@ impl Log {
 /// Parses the timestamp at the start of a line, either as `2026-01-31T12:00:00.5Z` or as CometBFT's
 /// `I[2026-01-31|12:00:00.500]`. The latter has no time zone, but all nodes of a testnet use the same zone.
 fn time(line: &str) -> Option<Timestamp> {
+    let line = without_colours(split_tag(line).1);
     let word = line.split(' ').next()?;
     let Some((_level, rest)) = word.split_once('[') else { return word.parse().ok() };
     let local: DateTime = rest.strip_suffix(']')?.replace('|', "T").parse().ok()?;
