@@ -483,7 +483,13 @@ pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
         admin_socket: node.admin_socket,
         is_launched: false,
     };
-    let sidecar = |netsplit_chain_api::Sidecar { name, command, port }| Sidecar { name, command, port };
+    let sidecar = |netsplit_chain_api::Sidecar { name, command, port, image, init }| Sidecar {
+        name,
+        command,
+        port,
+        image,
+        init,
+    };
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),

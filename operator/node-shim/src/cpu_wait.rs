@@ -21,7 +21,7 @@ use std::{
 
 use nix::unistd::Pid;
 
-use crate::{kernel, processes};
+use crate::{containers, kernel, processes};
 
 /// The file in which a shim publishes its totals for the agent, which cannot see the processes in the node's
 /// container.
@@ -107,8 +107,8 @@ impl Meter {
         self.totals
     }
 
-    /// Measures all descendants of this process except the families of `scripts`, and writes the totals into
-    /// the folder. It does nothing if the last sample is recent. Only the shim calls this.
+    /// Measures the sidecars' containers, and all descendants of this process except the families of `scripts`.
+    /// It writes the totals into the folder, unless the last sample is recent. Only the shim calls this.
     pub fn publish(&mut self, folder: &Path, scripts: &[Pid], now: Instant) -> io::Result<()> {
         if self.last.as_ref().is_some_and(|(then, _)| now < *then + PUBLISH_EVERY) {
             return Ok(());
@@ -116,6 +116,7 @@ impl Meter {
         let table = kernel::ProcessTable::read();
         let of_scripts = table.families(scripts.iter().copied());
         let below = table.families([Pid::this()]).into_iter().skip(1).filter(|pid| !of_scripts.contains(pid));
+        let below = below.chain(containers::processes());
         let resident_bytes: u64 = below.clone().filter_map(kernel::resident_bytes).sum();
         let CpuWait { measured_ms, waited_ms } = self.sample(below, now);
         processes::replace(folder, FILE, &format!("{measured_ms} {waited_ms}"))?;

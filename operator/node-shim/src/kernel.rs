@@ -40,6 +40,12 @@ pub fn is_stopped(pid: Pid) -> bool {
     stat(pid).is_some_and(|fields| fields.starts_with('T'))
 }
 
+/// Returns whether a process is running or can be woken. After SIGSTOP it is neither, although it may be
+/// waiting for a disk or in `vfork` rather than stopped.
+pub(crate) fn is_responsive(pid: Pid) -> bool {
+    stat(pid).is_some_and(|fields| fields.starts_with(['R', 'S']))
+}
+
 /// Returns the parent of a process, or `None` if its `stat` file cannot be read.
 pub fn parent_of(pid: Pid) -> Option<Pid> {
     stat(pid)?.split(' ').nth(1)?.parse().ok().map(Pid::from_raw)

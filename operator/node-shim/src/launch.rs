@@ -6,7 +6,7 @@ use std::{
     io::{self, ErrorKind, Write as _},
     os::unix::{
         fs::{MetadataExt as _, OpenOptionsExt as _},
-        process::{CommandExt as _, ExitStatusExt as _},
+        process::ExitStatusExt as _,
     },
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
@@ -20,13 +20,15 @@ use nix::sys::{
 
 use crate::{
     BY_SIGNAL,
+    command_line::CommandLine,
+    containers::Container,
     launch_error::LaunchError,
     launcher,
     member::Member,
     patcher::Patcher,
     patches::{self, PatchedFiles},
     processes, records,
-    upgrade::{self, Upgrade},
+    upgrade::Upgrade,
 };
 
 /// The name of the node's own process, as opposed to those of its sidecars.
@@ -39,6 +41,8 @@ const SHUTDOWN_SLACK: Duration = Duration::from_secs(2);
 pub const RECORDS: &str = ".netsplit";
 /// The marker file that exists once `init` has succeeded.
 const READY: &str = ".netsplit/ready";
+/// The folder with a marker file for each sidecar whose `init` has succeeded.
+const READY_SIDECARS: &str = ".netsplit/ready-sidecars";
 /// The marker file that asks for the node's folder to be emptied, because of a fault or because `init` did
 /// not finish.
 const WIPE_MARKER: &str = ".netsplit/forget";
@@ -69,6 +73,10 @@ pub struct Sidecar {
     pub command: Vec<String>,
     /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
+    /// The image of the sidecar's own container, which only a pod has.
+    pub image: Option<String>,
+    /// The commands that initialize a new folder, after the patches.
+    pub init: Vec<Vec<String>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -126,6 +134,15 @@ impl Launch {
         for sidecar in &self.sidecars {
             record("sidecar", format!("{} {}", sidecar.port.unwrap_or_default(), sidecar.name).as_bytes());
             sidecar.command.iter().for_each(|word| record("sidecar-word", word.as_bytes()));
+            if let Some(image) = &sidecar.image {
+                record("sidecar-image", image.as_bytes());
+            }
+            for command in &sidecar.init {
+                record("sidecar-init", &[]);
+                for word in command {
+                    record("sidecar-init-word", word.as_bytes());
+                }
+            }
         }
         for file in &self.files {
             record("file", format!("{:o} {}", file.mode, file.path).as_bytes());
@@ -170,9 +187,12 @@ impl Launch {
                 "sidecar" => {
                     let (port, name) = text()?.split_once(' ')?;
                     let port = Some(port.parse().ok()?).filter(|port| *port > 0);
-                    launch.sidecars.push(Sidecar { name: name.to_owned(), command: Vec::new(), port });
+                    launch.sidecars.push(Sidecar { name: name.to_owned(), port, ..Sidecar::default() });
                 }
                 "sidecar-word" => launch.sidecars.last_mut()?.command.push(text()?.to_owned()),
+                "sidecar-image" => launch.sidecars.last_mut()?.image = Some(text()?.to_owned()),
+                "sidecar-init" => launch.sidecars.last_mut()?.init.push(Vec::new()),
+                "sidecar-init-word" => launch.sidecars.last_mut()?.init.last_mut()?.push(text()?.to_owned()),
                 "command" => launch.init.push(Vec::new()),
                 "word" => launch.init.last_mut()?.push(text()?.to_owned()),
                 _ => return None,
@@ -183,11 +203,13 @@ impl Launch {
     }
 
     /// Applies an upgrade. A new program also replaces the node's program in `init` and in the sidecars, so
-    /// that the same version creates and reads the data.
+    /// that the same version creates and reads the data. A sidecar with its own image has its own version.
     pub(crate) fn upgrade(&mut self, upgrade: Upgrade) {
         let usual = self.command.first().cloned();
         self.command = upgrade.command(&self.command);
-        let others = self.init.iter_mut().chain(self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command));
+        let sidecars = self.sidecars.iter_mut().filter(|sidecar| sidecar.image.is_none());
+        let of_sidecars = sidecars.flat_map(|sidecar| sidecar.init.iter_mut().chain([&mut sidecar.command]));
+        let others = self.init.iter_mut().chain(of_sidecars);
         for first in others.filter_map(|command| command.first_mut()) {
             if let Some(program) = upgrade.program.as_ref().filter(|_| usual.as_ref() == Some(first)) {
                 first.clone_from(program);
@@ -205,6 +227,7 @@ impl Launch {
             wipe(folder).map_err(cannot("delete the node's data"))?;
             eprintln!("netsplit: this node starts without its data");
         }
+        let is_new = !folder.join("data").exists();
         for below in [RECORDS, "data"] {
             fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
@@ -215,17 +238,40 @@ impl Launch {
         }
         if !self.init.is_empty() && !folder.join(READY).exists() {
             forget(folder).map_err(cannot("record the start of `init`"))?;
-            self.run_init(folder)?;
+            self.run_init(&self.init, folder, None)?;
             fs::rename(folder.join(WIPE_MARKER), folder.join(READY))
                 .map_err(cannot("record the end of `init`"))?;
         }
-        Ok(patched.update(&self.patches, patcher)?)
+        patched.update(&self.patches, patcher)?;
+        for sidecar in &self.sidecars {
+            let ready = folder.join(READY_SIDECARS).join(&sidecar.name);
+            if sidecar.init.is_empty() || ready.exists() {
+                continue;
+            }
+            // A sidecar that is added later must not cost the node its data if its `init` fails.
+            if is_new {
+                forget(folder).map_err(cannot("record the start of `init`"))?;
+            }
+            self.run_init(&sidecar.init, folder, Container::of(sidecar))?;
+            write_atomically(folder, &ready, 0o644, &[])
+                .and_then(|()| remove(&folder.join(WIPE_MARKER)))
+                .map_err(cannot("record the end of `init`"))?;
+        }
+        Ok(())
     }
 
-    fn run_init(&self, folder: &Path) -> Result<(), LaunchError> {
-        for words in &self.init {
-            let status = self.command_of(words, folder)?.status();
-            let status = status.map_err(|error| not_started(&words[0], &error))?;
+    fn run_init(
+        &self,
+        commands: &[Vec<String>],
+        folder: &Path,
+        mut container: Option<Container>,
+    ) -> Result<(), LaunchError> {
+        for words in commands {
+            let command = self.command_line(words, folder);
+            let status = match &mut container {
+                Some(container) => container.run(&command)?,
+                None => command.build()?.status().map_err(|error| not_started(&words[0], &error))?,
+            };
             if !status.success() {
                 // `compare` identifies this failure by its text, also in the reports of earlier releases.
                 return Err(format!("`{}` of `init` has failed ({status})", words.join(" ")).into());
@@ -234,17 +280,16 @@ impl Launch {
         Ok(())
     }
 
-    pub(crate) fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
-        let (program, arguments) = words.split_first().ok_or("a command has no program")?;
-        let mut command = Command::new(find(program));
-        // Many programs write below HOME, which must not be the user's own.
-        command.args(arguments).current_dir(folder).env("HOME", folder);
-        for inherited in ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"] {
-            command.env_remove(inherited);
+    fn command_line(&self, words: &[String], folder: &Path) -> CommandLine {
+        CommandLine {
+            words: words.to_vec(),
+            environment: self.environment.clone(),
+            folder: Some(folder.to_owned()),
         }
-        command.env_remove(upgrade::VARIABLE).env_remove(processes::FOLDER_VARIABLE);
-        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        Ok(command)
+    }
+
+    pub(crate) fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
+        self.command_line(words, folder).build()
     }
 }
 
@@ -323,7 +368,7 @@ fn wipe(folder: &Path) -> io::Result<()> {
             remove(&entry.path())?;
         }
     }
-    [READY, SPECIFIED_FILES, patches::RECORD, WIPE_MARKER]
+    [READY, READY_SIDECARS, SPECIFIED_FILES, patches::RECORD, WIPE_MARKER]
         .into_iter()
         .try_for_each(|record| remove(&folder.join(record)))
 }
@@ -344,18 +389,19 @@ pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
         launch.prepare(&folder, patcher)?;
     }
     let mut members = Vec::new();
-    for Sidecar { name, command, port } in &launch.sidecars {
-        members.push(Member::new(name, launch.command_of(command, &folder)?, *port)?);
+    for sidecar in &launch.sidecars {
+        let mut member =
+            Member::new(&sidecar.name, launch.command_line(&sidecar.command, &folder), sidecar.port)?;
+        member.container = Container::of(sidecar);
+        members.push(member);
     }
-    members.push(Member::new(MAIN_PROCESS, launch.command_of(&launch.command, &folder)?, None)?);
+    members.push(Member::new(MAIN_PROCESS, launch.command_line(&launch.command, &folder), None)?);
     supervise(members, launch.grace.unwrap_or(GRACE))
 }
 
 /// Works like [`run`] for a node that needs nothing but its command, and that inherits the environment.
 pub fn run_command(words: &[String]) -> Result<u8, LaunchError> {
-    let (program, arguments) = words.split_first().ok_or("a command has no program")?;
-    let mut command = Command::new(find(program));
-    command.arg0(program).args(arguments).env_remove(processes::FOLDER_VARIABLE);
+    let command = CommandLine { words: words.to_vec(), ..CommandLine::default() };
     supervise(vec![Member::new(MAIN_PROCESS, command, None)?], GRACE)
 }
 
@@ -387,66 +433,4 @@ fn die_by(signal: Signal) -> nix::Result<()> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::patches::tests::append;
-
-    fn launch(config: &str, init: &str) -> Launch {
-        let file = |path: &str, mode, text: &str| File { path: path.to_owned(), mode, contents: text.into() };
-        Launch {
-            files: vec![file("config/a b", 0o644, config), file("data/signed", 0o600, config)],
-            environment: vec![("WORD".to_owned(), "a=\nb".to_owned())],
-            init: vec![["sh", "-c", init].map(str::to_owned).to_vec()],
-            sidecars: vec![Sidecar {
-                name: "app".to_owned(),
-                command: vec!["node".to_owned()],
-                port: Some(9),
-            }],
-            patches: Vec::new(),
-            is_laid_out: false,
-            grace: Some(Duration::from_secs(90)),
-            command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
-        }
-    }
-
-    #[test]
-    fn a_launch_is_read_as_it_was_written_and_a_part_of_one_never_panics() {
-        let launch = launch("word 3\n\0", "true");
-        let bytes = launch.encode();
-        assert_eq!(Launch::decode(&bytes), Some(launch.clone()));
-        assert!((0..bytes.len()).all(|end| Launch::decode(&bytes[..end]).as_ref() != Some(&launch)));
-    }
-
-    #[test]
-    fn an_upgrade_replaces_the_nodes_program_wherever_it_runs() {
-        let mut launch = launch("", "true");
-        launch.upgrade(Upgrade {
-            program: Some("new".to_owned()),
-            args: vec!["-x".to_owned()],
-            ..Upgrade::default()
-        });
-        assert_eq!(launch.command, ["new", "", "two\nlines", "-x"]);
-        assert_eq!([&launch.sidecars[0].command[0], &launch.init[0][0]], ["new", "sh"]);
-    }
-
-    #[test]
-    fn init_runs_once_for_each_new_folder_and_files_change_only_when_they_are_given_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        let read = || {
-            ["config/a b", "data/signed", "runs"].map(|path| fs::read_to_string(folder.join(path)).unwrap())
-        };
-        let init = "printf x >>runs; printf + >>'config/a b'";
-        let failed = launch("1", "printf half >>runs; false").prepare(folder, append).unwrap_err().message;
-        assert!(failed.contains("of `init` has failed"), "{failed}");
-        for _ in 0..2 {
-            launch("1", init).prepare(folder, append).unwrap();
-            assert_eq!(read(), ["1+", "1", "x"]);
-        }
-        launch("2", init).prepare(folder, append).unwrap();
-        assert_eq!(read(), ["2", "1", "x"]);
-        forget(folder).unwrap();
-        launch("3", init).prepare(folder, append).unwrap();
-        assert_eq!(read(), ["3+", "3", "x"]);
-    }
-}
+mod tests;

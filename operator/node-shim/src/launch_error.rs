@@ -1,7 +1,7 @@
 //! The error with which a launcher exits.
 
 /// The reason why a launcher could not run its node.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct LaunchError {
     /// The message for the user.
     pub message: String,

@@ -1,5 +1,6 @@
 //! The launcher as the parent of a node's processes. It starts them, relays their output, shuts them down and
-//! records their exits. They share its process group, so a pause of the node reaches each of them.
+//! records their exits. They share its process group, so a pause of the node reaches each of them. The
+//! exception is a sidecar in a [container of its own](crate::containers).
 //!
 //! A process that exits by itself ends the node. There is one exception: while a fault keeps one process
 //! down, others may exit because they depend on it, and they then restart with it in their usual order. A
@@ -44,7 +45,7 @@ use crate::{
 
 /// The interval at which the launcher reads the suspensions of single processes, repeats SIGKILL, and
 /// inspects the outputs during a shutdown.
-const TICK: Duration = Duration::from_millis(50);
+pub(crate) const TICK: Duration = Duration::from_millis(50);
 /// The size of the relay buffer, which is the default capacity of a pipe. With a smaller buffer, the lines of
 /// two processes could be mixed.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -316,7 +317,10 @@ impl Launcher<'_> {
         let later_children = self.children.iter().filter(|child| child.member < index).map(|child| child.pid);
         let spared = table.families(later_members.chain(later_children));
         let launcher = getpid();
-        let mut all = table.families(self.members[index].pid.into_iter().chain([launcher]));
+        let member = &self.members[index];
+        let contained = member.container.iter().flat_map(|container| container.processes(&table));
+        let others = contained.filter(|pid| Some(*pid) != member.pid).chain([launcher]);
+        let mut all = table.families(member.pid.into_iter().chain(others));
         all.retain(|pid| *pid != launcher && !spared.contains(pid));
         all
     }
@@ -327,7 +331,7 @@ impl Launcher<'_> {
             let is_known = self.members.iter().any(|known| known.pid == Some(pid))
                 || self.children.iter().any(|known| known.pid == pid);
             if !is_known && let Some(name) = kernel::name_of_running(pid) {
-                let is_traced = reaper::trace(pid).is_ok();
+                let is_traced = self.members[member].trace(pid);
                 // A process that has just exited cannot be traced either.
                 if is_traced || kernel::name_of_running(pid).is_some() {
                     self.children.push(Child { pid, name, member, is_traced });
@@ -352,8 +356,14 @@ impl Launcher<'_> {
                 _ => {}
             }
         }
-        let reaped =
+        let mut reaped =
             reaper::reap().map_err(|errno| format!("cannot wait for the node's processes: {errno}"))?;
+        for container in self.members.iter_mut().rev().filter_map(|member| member.container.as_mut()) {
+            let contained = container.reap();
+            reaped.has_no_children &= contained.has_no_children;
+            // A sidecar's exit comes first, since it may have caused the others.
+            reaped.exits = [contained.exits, reaped.exits].concat();
+        }
         // Relay the output after reaping, so that the last lines of the reaped processes are complete.
         for member in &mut self.members {
             member.relay_output(&mut self.buffer)?;
@@ -380,6 +390,7 @@ impl Launcher<'_> {
 
     fn poll(&self, until: Option<Instant>) -> Result<(), String> {
         let fds = self.members.iter().map(Member::output).chain([self.signals.as_fd()]);
+        let fds = fds.chain(self.members.iter().filter_map(|member| member.container.as_ref()?.fd()));
         let mut fds: Vec<PollFd<'_>> = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         kernel::poll_until(&mut fds, until).map(drop).map_err(|errno| format!("cannot wait: {errno}"))
     }
@@ -424,8 +435,13 @@ impl Launcher<'_> {
 
     fn record(&mut self, Ended { pid, member, mut exit }: Ended) {
         self.members[member].evidence.complete(pid, &mut exit);
-        if exit.is_killed_by_others() && kernel::out_of_memory_kills() > self.earlier_kills {
-            exit.out_of_memory_bytes = kernel::peak_bytes_of_children();
+        if exit.is_killed_by_others() {
+            let container = self.members[member].container.as_ref();
+            let peak_bytes = container.map_or_else(kernel::peak_bytes_of_children, |own| own.peak_bytes);
+            exit.out_of_memory_bytes =
+                peak_bytes.filter(|_| kernel::out_of_memory_kills() > self.earlier_kills);
+            // The real status was lost with the container.
+            exit.may_hide_panic |= peak_bytes.is_none() && exit.cause != Cause::ByItself;
         }
         if exit.child_of.is_none() {
             self.members[member].finish_line();

@@ -17,11 +17,14 @@
 //!
 //! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
+//! * `containers.rs` runs a sidecar in a container of its own.
 //! * `exits.rs` decides which exit is a crash.
 //! * `subreaper.rs` runs a user's script, inside a node or on the host.
 //! * `patches.rs` decides when a file is patched after `init`.
 //! * `cpu_wait.rs` measures how long a node has waited for a processor.
 
+mod command_line;
+pub mod containers;
 pub mod control;
 pub mod cpu_wait;
 pub mod direct_output;

@@ -14,7 +14,7 @@ mod socket;
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
 use netsplit_node_shim::{
-    cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher, subreaper,
+    containers, cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher, subreaper,
 };
 use nix::{
     errno::Errno,
@@ -90,6 +90,10 @@ fn run() -> Result<u8, Failure> {
             let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run `setup`: {error}"));
             return netsplit_node_shim::setup::serve(socket.as_ref()).map(|()| 0).map_err(failed);
         }
+        [flag, name] if flag == containers::FLAG => {
+            let failed = |error| Failure::new(Failure::SYSTEM, format!("cannot run a sidecar: {error}"));
+            return containers::serve(&name.to_string_lossy()).map(|()| 0).map_err(failed);
+        }
         [flag, words @ ..] if flag == COMMAND || flag == SCRIPT => {
             let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
             if flag == SCRIPT {
@@ -114,6 +118,8 @@ fn run() -> Result<u8, Failure> {
     let mut meter = Some(Meter::default());
     let mut scripts = ScriptSocket::open(&folder)?;
     let mut socket = Socket::open(&socket)?;
+    // An earlier shim may have been killed while the sidecars were paused.
+    containers::signal(Signal::SIGKILL);
     let mut node = Node::new(program, Instant::now());
     loop {
         while let Some(info) = signals.read_signal().map_err(Failure::system("receive signals"))? {

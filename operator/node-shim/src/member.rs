@@ -1,7 +1,7 @@
 //! One process that the launcher starts: the node's own, or a sidecar.
 
 use std::{
-    io::{self, ErrorKind, PipeReader, Read as _, Write as _},
+    io::{self, ErrorKind, PipeReader, PipeWriter, Read as _, Write as _},
     os::{
         fd::{AsFd as _, AsRawFd as _, BorrowedFd},
         unix::process::CommandExt as _,
@@ -21,12 +21,16 @@ use nix::{
 };
 
 use crate::{
-    ProcessFault, kernel,
+    ProcessFault,
+    command_line::CommandLine,
+    containers::Container,
+    kernel,
     launch::{MAIN_PROCESS, not_started},
     launch_error::LaunchError,
     node_log,
     output::Tail,
     processes::{Process, Suspension},
+    reaper,
     redirection::{REPEATING_LOG, RedirectionCheck, TAIL_RESTARTS},
     relays::{Channel, Readers},
     shutdown_evidence::ShutdownEvidence,
@@ -41,10 +45,14 @@ const MAX_RELAYED_BYTES: usize = 1 << 20;
 
 pub(crate) struct Member {
     pub name: String,
-    command: Command,
+    command: CommandLine,
+    /// The container of a sidecar that has its own. Any other process is a child of the launcher.
+    pub container: Option<Container>,
     port: Option<u16>,
     /// The pipe that receives the standard output and standard error of the process and its children.
     output: PipeReader,
+    /// The other end of that pipe, which is reused for each start.
+    writer: PipeWriter,
     pub tail: Tail,
     /// The evidence about the shutdown, which is empty until the shutdown begins.
     pub evidence: ShutdownEvidence,
@@ -66,15 +74,16 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub fn new(name: &str, mut command: Command, port: Option<u16>) -> Result<Self, String> {
-        let output = capture_output(&mut command)
+    pub fn new(name: &str, command: CommandLine, port: Option<u16>) -> Result<Self, String> {
+        let (output, writer) = output_pipe()
             .map_err(|error| format!("cannot make a pipe for the output of `{name}`: {error}"))?;
-        tie_to_parent(&mut command);
         Ok(Self {
             name: name.to_owned(),
             command,
+            container: None,
             port,
             output,
+            writer,
             tail: Tail::default(),
             evidence: ShutdownEvidence::default(),
             redirection: None,
@@ -171,14 +180,11 @@ impl Member {
             return Ok(false);
         }
         if self.pid.is_none() {
+            let Some(pid) = self.spawn(&self.command.clone())? else { return Ok(false) };
             if is_node_tailed {
                 node_log::write(MAIN_PROCESS, format!("{REPEATING_LOG}{TAIL_RESTARTS}\n").as_bytes());
             }
-            let started = self.command.spawn();
-            let program = self.command.get_program().to_string_lossy();
-            // The launcher reaps it, together with its orphans.
-            let child = started.map_err(|error| not_started(&program, &error))?;
-            self.pid = Some(Pid::from_raw(child.id().cast_signed()));
+            self.pid = Some(pid);
             self.last_pid = self.pid;
             self.tail = Tail::default();
             self.redirection = Some(RedirectionCheck::new(Instant::now()));
@@ -200,6 +206,20 @@ impl Member {
         Ok(self.starting_since.is_none() && !self.is_killed)
     }
 
+    /// Returns the new process, or `None` if its container does not run yet.
+    fn spawn(&mut self, command: &CommandLine) -> Result<Option<Pid>, LaunchError> {
+        match &mut self.container {
+            Some(container) => container.start(command, self.writer.as_fd()),
+            None => spawn(command.build()?, self.writer.as_fd()).map(Some),
+        }
+    }
+
+    /// Asks for the exit status of one of the member's descendants, and returns whether it will be reported.
+    pub fn trace(&mut self, pid: Pid) -> bool {
+        // The launcher's own orphans count as descendants of the member that is being stopped.
+        self.container.as_mut().is_some_and(|container| container.trace(pid)) || reaper::trace(pid).is_ok()
+    }
+
     pub fn state(&self) -> Process {
         Process {
             name: self.name.clone(),
@@ -211,6 +231,16 @@ impl Member {
             pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),
         }
     }
+}
+
+/// Starts a child with both of its streams going to `output`. The caller reaps it, together with its orphans.
+pub(crate) fn spawn(mut command: Command, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
+    tie_to_parent(&mut command);
+    let started = output
+        .try_clone_to_owned()
+        .and_then(|output| command.stdout(output.try_clone()?).stderr(output).spawn());
+    let child = started.map_err(|error| not_started(&command.get_program().to_string_lossy(), &error))?;
+    Ok(Pid::from_raw(child.id().cast_signed()))
 }
 
 /// Makes the command start without blocked signals, and be killed when this process exits.
@@ -226,11 +256,15 @@ pub(crate) fn tie_to_parent(command: &mut Command) {
     }
 }
 
-/// Sends both output streams into one pipe, which preserves their order. The command keeps the writing end,
-/// and reuses it for each start.
-pub(crate) fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
+fn output_pipe() -> io::Result<(PipeReader, PipeWriter)> {
     let (reader, writer) = io::pipe()?;
     fcntl(&reader, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+    Ok((reader, writer))
+}
+
+/// Sends both output streams into one pipe, which preserves their order. The command keeps the writing end.
+pub(crate) fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
+    let (reader, writer) = output_pipe()?;
     command.stdout(writer.try_clone()?).stderr(writer);
     Ok(reader)
 }

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use netsplit_node_shim::{
-    BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, control, kernel::is_stopped,
+    BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, containers, control,
+    kernel::is_stopped,
 };
 use nix::{
     errno::Errno,
@@ -116,6 +117,7 @@ impl Node {
             Some(FaultAction::Kill) => {
                 (self.needs_start, self.is_ending, self.kill_at) =
                     (true, true, Some(now + control::KILL_TIME));
+                containers::freeze();
                 self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
             }
             _ if self.is_ending => {}
@@ -136,6 +138,11 @@ impl Node {
         self.needs_start = true;
         self.is_ending = true;
         self.kill_at = Some(now + self.shutdown_limit);
+        self.stop();
+    }
+
+    fn stop(&self) {
+        containers::signal(Signal::SIGCONT);
         self.send("stop", control::stop);
     }
 
@@ -168,10 +175,11 @@ impl Node {
         Ok(())
     }
 
-    /// Signals the launcher's process group. Its id cannot have been reused, because the launcher has not
-    /// been reaped.
+    /// Signals the launcher's process group and the sidecars' containers. The group's id cannot have been
+    /// reused, because the launcher has not been reaped.
     fn signal(&self, signal: Signal) {
         self.send("signal", |launcher| killpg(launcher, signal));
+        containers::signal(signal);
     }
 
     fn send(&self, verb: &str, action: impl FnOnce(Pid) -> nix::Result<()>) {
@@ -185,7 +193,7 @@ impl Node {
     pub(super) fn terminate(&mut self, signal: Signal) {
         (self.suspension, self.terminated_by) = (None, Some(signal));
         if !self.is_ending {
-            self.send("stop", control::stop);
+            self.stop();
         }
     }
 
@@ -239,6 +247,7 @@ impl Node {
             other_children.retain(|other| *other != pid);
             if self.child.take_if(|child| *child == pid).is_some() {
                 is_node = true;
+                containers::signal(Signal::SIGKILL);
                 if let Err(error) = netsplit_node_shim::exits::account_for_launcher(&self.program.folder) {
                     say(format_args!("cannot record the exit of the node: {error}"));
                 }
@@ -260,12 +269,14 @@ impl Node {
 
     fn status(&self, now: Instant) -> Status {
         let left = self.suspension.as_ref().map(|suspension| suspension.lease.remaining(now));
+        let has_survivors = self.child.is_none() && self.pid.is_some() && !containers::are_empty();
         Status {
-            state: self.state,
+            state: if has_survivors { State::Running } else { self.state },
             pid: self.pid.map(|pid| pid.as_raw().cast_unsigned()),
             paused: self
                 .child
-                .is_some_and(|launcher| is_stopped(control::node_pid(launcher, &self.program.folder))),
+                .is_some_and(|launcher| is_stopped(control::node_pid(launcher, &self.program.folder)))
+                && containers::are_paused(),
             suspension: self.fault(),
             left: left.unwrap_or_default(),
             restarts: self.restarts,

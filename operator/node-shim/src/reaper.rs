@@ -9,7 +9,7 @@ use std::{os::unix::process::ExitStatusExt as _, process::ExitStatus, ptr};
 use nix::{errno::Errno, libc, unistd::Pid};
 
 /// What [`reap`] has found.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reaped {
     pub exits: Vec<(Pid, ExitStatus)>,
     /// Whether no child is left. The launcher adopts orphans, so it then has no descendant either.

@@ -13,7 +13,7 @@ use std::{
 use nix::unistd::{Pid, getpid};
 
 use crate::{
-    kernel,
+    containers, kernel,
     relays::{self, Channel, output_descriptors},
     tails::{self, FileFollower},
 };
@@ -124,7 +124,7 @@ fn lost_output(family: Vec<Pid>, captured: &[Channel]) -> Option<String> {
     }
     let sockets = kernel::listening_sockets();
     // The relay may be a sidecar.
-    let processes = kernel::family_of(getpid());
+    let processes = [kernel::family_of(getpid()), containers::processes()].concat();
     let servers = redirected.into_iter().filter(|process| relays::has_socket(*process, &sockets));
     let flaws = servers.flat_map(|server| {
         output_descriptors(server).map(|output| Some((flaw_of(&output, captured, &processes)?, server)))

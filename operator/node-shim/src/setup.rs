@@ -23,7 +23,7 @@ pub const FLAG: &str = "--setup";
 const FOLDER: u8 = b'f';
 const COMMAND: u8 = b'c';
 /// The maximum size of a message, which is more than Linux allows for a command and its environment.
-const MAX_BYTES: usize = 8 << 20;
+pub(crate) const MAX_BYTES: usize = 8 << 20;
 
 /// Encodes the request to run a command in an absolute folder.
 pub fn request(folder: &Path, words: &[String], environment: &[(String, String)]) -> Vec<u8> {

@@ -70,7 +70,9 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     };
     let mut subreaper = Subreaper { client, signals, script, output, earlier_kills };
     let reported = subreaper.supervise().and_then(|end| subreaper.send(&end));
-    kill_descendants(script)?;
+    // Usually the group is empty.
+    killpg(script, Signal::SIGKILL).ok();
+    kill_descendants()?;
     reported?;
     subreaper.relay_output()?;
     subreaper.send(&Event::Finished)
@@ -159,10 +161,8 @@ impl Subreaper {
     }
 }
 
-/// Kills all remaining processes of the script. A process that starts meanwhile is killed in the next round.
-fn kill_descendants(group: Pid) -> nix::Result<()> {
-    // Usually the group is empty.
-    killpg(group, Signal::SIGKILL).ok();
+/// Kills all descendants of this process. A process that starts meanwhile is killed in the next round.
+pub(crate) fn kill_descendants() -> nix::Result<()> {
     loop {
         reaper::reap()?;
         let descendants = kernel::family_of(Pid::this()).split_off(1);

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+#[path = "shim/containers.rs"]
+mod containers;
+
 use std::{
     fs,
     io::{BufRead as _, BufReader, Write as _},
@@ -58,6 +61,7 @@ impl Fixture {
         mkfifo(&folder.path().join("still"), Mode::S_IRWXU).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_netsplit-keeper"));
         command.arg("--socket").arg(folder.path().join("socket")).arg("--").arg(program).args(arguments);
+        command.env(netsplit_node_shim::containers::FOLDER_VARIABLE, folder.path().join("sidecars"));
         let shim = command.current_dir(&folder).stderr(Stdio::piped()).spawn().unwrap();
         Self { folder, shim }
     }
@@ -298,7 +302,7 @@ fn a_launcher_exits_with_127_only_if_a_program_is_missing() {
     };
     let words = |program: &str| vec![program.to_owned()];
     let node = |program: &str| Launch { command: words(program), ..Launch::default() };
-    let sidecar = Sidecar { name: "app".to_owned(), command: words("no-such-program"), port: None };
+    let sidecar = Sidecar { name: "app".to_owned(), command: words("no-such-program"), ..Sidecar::default() };
     assert_eq!(code(node("no-such-program")), Some(127));
     assert_eq!(code(Launch { sidecars: vec![sidecar], ..node("true") }), Some(127));
     assert_eq!(code(Launch { init: vec![words("no-such-program")], ..node("true") }), Some(127));

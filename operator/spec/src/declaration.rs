@@ -44,7 +44,8 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source().with("maxLength", 512))]
     pub image: Option<String>,
-    /// The user ID that the node runs as in its pod. The default is the image's user.
+    /// The user ID that the node runs as in its pod. The default is the image's user, or 65532 if a sidecar
+    /// has its own image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, i32::MAX as u32))]
     pub user: Option<u32>,
@@ -207,7 +208,7 @@ impl Declaration {
             .init
             .iter()
             .chain([&self.command])
-            .chain(self.sidecars.iter().map(|sidecar| &sidecar.command))
+            .chain(self.sidecars.iter().flat_map(Sidecar::commands))
             .chain(setup)
             .filter_map(|it| it.split_whitespace().next());
         firsts.into_iter().any(|first| first.contains(['/', '{']))

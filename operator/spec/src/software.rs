@@ -59,6 +59,15 @@ pub struct Sidecar {
     /// The sidecar's command. It is split into words and run without a shell.
     #[field(need = "command: my-app --port 26658", form = source(), or = String::new())]
     pub command: String,
+    /// The image of the sidecar's own container in the node's pod. If it is omitted or empty, the sidecar runs
+    /// in the node's container. On a single machine, the programs are taken from the PATH instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = short())]
+    pub image: Option<String>,
+    /// Commands that run in the sidecar's image before its first start, and again after a `join` fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = list("commands", MAX_ITEMS, source), or = Vec::new())]
+    pub init: Vec<String>,
     /// If this is set, the next process starts only once the sidecar listens on this TCP port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
@@ -96,11 +105,21 @@ pub(crate) fn sidecars() -> Form<Vec<Sidecar>> {
     list("sidecars", MAX_SIDECARS, Sidecar::form)
 }
 
+impl Sidecar {
+    /// Returns the `init` commands, and then the sidecar's own.
+    pub fn commands(&self) -> impl Iterator<Item = &String> {
+        self.init.iter().chain([&self.command])
+    }
+}
+
 impl Software {
     /// Returns the programs that the group names, as they are written.
     pub fn programs(&self) -> impl Iterator<Item = &str> {
-        let of_sidecars =
-            self.sidecars.iter().filter_map(|sidecar| sidecar.command.split_whitespace().next());
+        let of_sidecars = self
+            .sidecars
+            .iter()
+            .flat_map(Sidecar::commands)
+            .filter_map(|command| command.split_whitespace().next());
         self.program.as_deref().into_iter().chain(of_sidecars)
     }
 }

@@ -24,3 +24,4 @@ mod ports;
 mod precision;
 mod restored;
 mod setup;
+mod sidecar_images;

@@ -16,6 +16,8 @@ use netsplit_links::Family;
 
 /// The name of the node's container.
 pub const NODE_CONTAINER: &str = "node";
+/// The beginning of the name of a sidecar's container.
+pub(super) const SIDECAR_PREFIX: &str = "sidecar-";
 /// The name of the link agent's container.
 pub const AGENT_CONTAINER: &str = "agent";
 /// The label that names the testnet to which an object belongs.
@@ -42,6 +44,11 @@ pub(super) const SHIM_FOLDER: &str = "/var/run/netsplit-keeper";
 const ADMIN_SOCKET: &str = "admin.sock";
 /// The longest name of a StatefulSet with which its pods' names and labels are still valid.
 pub const MAX_SET_NAME: usize = 52;
+
+/// Returns the name of the container of a sidecar that has its own image.
+pub fn sidecar_container(sidecar: &str) -> String {
+    format!("{SIDECAR_PREFIX}{sidecar}")
+}
 
 /// Everything that rendering needs besides the nodes' files.
 #[derive(Debug, Clone, PartialEq)]

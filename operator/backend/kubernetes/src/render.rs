@@ -91,6 +91,8 @@ pub struct Objects {
 struct GroupFiles<'a> {
     /// Whether the launcher applies patches after `init`.
     has_patches: bool,
+    /// The name and the image of each sidecar that has its own container.
+    sidecar_images: Vec<(String, String)>,
     /// The path and key of each file in the ConfigMap.
     shared: Vec<(&'a Path, String)>,
     /// The path and key of each file in the group's Secret. The key does not include the pod's name.
@@ -178,6 +180,7 @@ fn group_files<'a>(
             .collect::<Result<Vec<_>, _>>()
     };
     let all = paths(first)?;
+    let sidecar_images = first.sidecar_images();
     for other in others {
         let uneven = |what| RenderError::Uneven { node: first.node.clone(), other: other.node.clone(), what };
         if paths(other)? != all {
@@ -188,6 +191,9 @@ fn group_files<'a>(
         }
         if other.environment != first.environment {
             return Err(uneven("their environments"));
+        }
+        if other.sidecar_images() != sidecar_images {
+            return Err(uneven("the images of their sidecars"));
         }
         if other.admin_socket != first.admin_socket {
             return Err(uneven("their admin sockets"));
@@ -209,6 +215,7 @@ fn group_files<'a>(
     let has_patches = first.launch().is_some_and(|launch| !launch.patches.is_empty());
     Ok(Some(GroupFiles {
         has_patches,
+        sidecar_images,
         shared,
         own,
         program,
@@ -354,7 +361,10 @@ fn stateful_set(
                 match_labels: Some(selector(config, Some(group))),
                 ..LabelSelector::default()
             },
-            template: pod::template(config, group, files, parts),
+            template: pod::with_sidecar_containers(
+                pod::template(config, group, files, parts),
+                &files.sidecar_images,
+            ),
             volume_claim_templates: config.storage.as_ref().map(|quantity| vec![claim(quantity)]),
             // The data is deleted with the testnet, but kept when nodes are scaled down.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {

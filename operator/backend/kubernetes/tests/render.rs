@@ -353,3 +353,33 @@ fn the_pod_of_a_ceremony_has_one_user_no_token_and_a_container_for_each_image() 
         }
     }
 }
+
+#[test]
+fn a_sidecar_with_an_image_shares_the_processes_the_user_and_the_folders_of_its_node() {
+    let config =
+        KubernetesConfig { own_image: Some(OwnImage { user: None, metrics_path: None }), ..config() };
+    let pod = |image: fn(&str) -> Option<String>| {
+        let launched = |node: NodeArtifacts| {
+            let sidecar = netsplit_backend::Sidecar {
+                name: "app".into(),
+                image: image(&node.node),
+                ..Default::default()
+            };
+            node.launched(Vec::new(), Vec::new(), vec![sidecar], None)
+        };
+        let nodes: Vec<_> = nodes(&config).into_iter().map(launched).collect();
+        render(&config, &nodes).map(|mut objects| objects.stateful_sets.remove(0).spec.template.spec.unwrap())
+    };
+    let plain = pod(|_| None).unwrap();
+    assert_eq!((plain.containers.len(), plain.share_process_namespace), (1, None));
+    assert!(matches!(pod(|node| Some(node.into())), Err(RenderError::Uneven { .. })));
+
+    let shared = pod(|_| Some("app:1".into())).unwrap();
+    assert_eq!(shared.share_process_namespace, Some(true));
+    let [sidecar, node] = <[Container; 2]>::try_from(shared.containers).unwrap();
+    assert_eq!((sidecar.name.as_str(), sidecar.image.as_deref()), ("sidecar-app", Some("app:1")));
+    assert_eq!(sidecar.volume_mounts, node.volume_mounts);
+    for security in [sidecar, node].map(|container| container.security_context.unwrap()) {
+        assert_eq!([security.run_as_user, security.run_as_group], [Some(65_532); 2]);
+    }
+}

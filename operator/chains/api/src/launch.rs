@@ -119,6 +119,10 @@ pub struct Sidecar {
     pub command: Vec<String>,
     /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
+    /// The image of the sidecar's own container, which only a pod has.
+    pub image: Option<String>,
+    /// The commands that initialize a new folder, after the patches.
+    pub init: Vec<Vec<String>>,
 }
 
 /// The settings that a node group adds to the chain's artifacts for one of its nodes.
@@ -134,24 +138,31 @@ pub struct Additions {
 impl NodeArtifacts {
     /// Returns the `init` commands, then those of the sidecars, and finally the node's own command.
     pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
+        self.commands_with(|_| true)
+    }
+
+    fn commands_with(&mut self, is_included: fn(&Sidecar) -> bool) -> impl Iterator<Item = &mut Vec<String>> {
         let init = match &mut self.start {
             Start::Direct => &mut [],
             Start::Launched { init, .. } => init.as_mut_slice(),
         };
-        let sidecars = self.sidecars.iter_mut().map(|sidecar| &mut sidecar.command);
+        let sidecars = self.sidecars.iter_mut().filter(move |sidecar| is_included(sidecar));
+        let sidecars = sidecars.flat_map(|sidecar| sidecar.init.iter_mut().chain([&mut sidecar.command]));
         init.iter_mut().chain(sidecars).chain([&mut self.command])
     }
 
     /// Applies a group's additions.
     ///
     /// If the group names a different program, it also replaces the chain's program in `init` and in the
-    /// sidecars, so that the same version creates and reads the data.
+    /// sidecars without an image, so that the same version creates and reads the data.
     #[must_use]
     pub fn with(mut self, additions: Additions) -> Self {
         let Additions { program, args, environment, files, sidecars } = additions;
         self.sidecars.extend(sidecars);
         if let Some((usual, program)) = self.command.first().cloned().zip(program) {
-            let firsts = self.commands().filter_map(|command| command.first_mut());
+            let firsts = self
+                .commands_with(|sidecar| sidecar.image.is_none())
+                .filter_map(|command| command.first_mut());
             firsts.filter(|first| **first == usual).for_each(|first| first.clone_from(&program));
         }
         self.command.extend(args);

@@ -274,7 +274,13 @@ fn additions(plan: &TestnetPlan, node: &PlannedNode) -> Result<Additions, Artifa
         let wrong = || {
             error_at(format!("sidecars[{n}].command"), "names no program, or has a quote that is not closed")
         };
-        Ok(Sidecar { name: sidecar.name.clone(), command: command.ok_or_else(wrong)?, port: sidecar.port })
+        Ok(Sidecar {
+            name: sidecar.name.clone(),
+            command: command.ok_or_else(wrong)?,
+            port: sidecar.port,
+            image: sidecar.image.clone().filter(|image| !image.is_empty()),
+            init: Vec::new(),
+        })
     };
     Ok(Additions {
         program: own.program.clone(),

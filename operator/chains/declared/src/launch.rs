@@ -15,6 +15,7 @@ use netsplit_spec::{
 
 use crate::{
     Declared, ceremony,
+    images::optional_text,
     language::Templates,
     patches,
     tls::Certificate,
@@ -233,7 +234,13 @@ fn sidecars(
 ) -> Result<Vec<Sidecar>, ArtifactsError> {
     let sidecar = |(n, sidecar): (usize, &netsplit_spec::Sidecar)| {
         let command = templates.command(&format!("sidecars[{n}].command"), &sidecar.command, scope)?;
-        Ok(Sidecar { name: sidecar.name.clone(), command, port: sidecar.port })
+        let image =
+            optional_text(&format!("sidecars[{n}].image"), sidecar.image.as_deref(), templates, scope)?;
+        let step = |(step, command): (usize, &String)| {
+            templates.command(&format!("sidecars[{n}].init[{step}]"), command, scope)
+        };
+        let init = sidecar.init.iter().enumerate().map(step).collect::<Result<_, _>>()?;
+        Ok(Sidecar { name: sidecar.name.clone(), command, port: sidecar.port, image, init })
     };
     written.iter().enumerate().map(sidecar).collect()
 }

@@ -59,7 +59,7 @@ async fn details(outcome: &RunOutcome, node: &str, api: &Api<Pod>, pods: watch::
     let recorded = outcome.exits.iter().find(is_unexpected).map(|event| &event.exit);
     // A crash in a requested shutdown does not end the container.
     let is_in_shutdown = recorded.is_some_and(|exit| exit.cause != ExitCause::ByItself);
-    let ended = if is_in_shutdown { None } else { termination(pods, &pod, outcome.started_ms).await };
+    let ended = if is_in_shutdown { None } else { termination(pods.clone(), &pod, outcome.started_ms).await };
     let mut log = NodeLog { node: node.to_owned(), state: String::new(), file: None, lines: Vec::new() };
     if let Some(exit) = recorded {
         log.state.clone_from(&exit.status);
@@ -74,7 +74,14 @@ async fn details(outcome: &RunOutcome, node: &str, api: &Api<Pod>, pods: watch::
             Err(error) => tracing::warn!(pod, %error, "cannot read the log of a node that has exited"),
         }
     }
+    let of_sidecar =
+        recorded.and_then(|exit| pods.borrow().last_termination_of(&pod, &exit.process).cloned());
+    let ended = of_sidecar.filter(|ended| has_ended_since(ended, outcome.started_ms)).or(ended);
     Details { log, kubelet_reason: ended.and_then(|ended| ended.reason) }
+}
+
+fn has_ended_since(ended: &ContainerStateTerminated, since_ms: u64) -> bool {
+    ended.finished_at.as_ref().is_some_and(|at| at.0.as_second() >= (since_ms / 1_000) as i64)
 }
 
 /// Waits briefly for the kubelet to report that the node's container has ended since this Unix time.
@@ -83,10 +90,8 @@ async fn termination(
     pod: &str,
     since_ms: u64,
 ) -> Option<ContainerStateTerminated> {
-    let has_ended = |pods: &Pods| {
-        let at = pods.last_termination(pod).and_then(|ended| ended.finished_at.as_ref());
-        at.is_some_and(|at| at.0.as_second() >= (since_ms / 1_000) as i64)
-    };
+    let has_ended =
+        |pods: &Pods| pods.last_termination(pod).is_some_and(|ended| has_ended_since(ended, since_ms));
     let pods = timeout(REPORTED_WITHIN, pods.wait_for(has_ended)).await.ok()?.ok()?;
     pods.last_termination(pod).cloned()
 }

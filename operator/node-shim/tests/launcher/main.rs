@@ -43,7 +43,7 @@ fn launch(node: &str, sidecars: &[(&str, &str)]) -> Launch {
     let sidecar = |&(name, script): &(&str, &str)| Sidecar {
         name: name.to_owned(),
         command: shell(script),
-        port: None,
+        ..Sidecar::default()
     };
     Launch { command: shell(node), sidecars: sidecars.iter().map(sidecar).collect(), ..Launch::default() }
 }

@@ -36,6 +36,12 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
                 "only the files of a declared chain can be patched: remove it",
             );
         }
+        if let Some(n) = own.sidecars.iter().position(|sidecar| !sidecar.init.is_empty()) {
+            report.problem(
+                &format!("{path}.sidecars[{n}].init"),
+                "only the sidecars of a declared chain have `init`: remove it",
+            );
+        }
         let why = "the built-in chain has no templates";
         refuse_templates(report, &format!("{path}.args"), &own.args, why);
         refuse_templates(report, &format!("{path}.env"), own.env.values(), why);
@@ -48,7 +54,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         refuse_templates(
             report,
             &format!("{path}.sidecars"),
-            own.sidecars.iter().map(|sidecar| &sidecar.command),
+            own.sidecars.iter().flat_map(|sidecar| sidecar.commands().chain(&sidecar.image)),
             why,
         );
     }
@@ -136,9 +142,11 @@ pub(super) fn wrong_path<'a>(
     }
 }
 
-/// Checks the names of sidecars. `earlier` lists those that the node gets from its chain.
+/// Checks the names and images of sidecars. `earlier` lists those that the node gets from its chain.
 pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], earlier: &[Sidecar]) {
     for (n, sidecar) in sidecars.iter().enumerate() {
+        let literal = sidecar.image.as_deref().filter(|image| !image.is_empty() && !image.contains('{'));
+        program_and_image(report, &format!("{place}[{n}]"), None, literal);
         let path = format!("{place}[{n}].name");
         let name = &sidecar.name;
         if !report.was_read(&path) || !label(report, &path, name) {
@@ -173,6 +181,19 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
     for (n, group) in groups() {
         let own = &group.software;
         let path = format!("spec.nodes[{n}]");
+        let differs_only_in_image = |sidecar: &Sidecar| {
+            let mut others = groups().flat_map(|(_, other)| &other.software.sidecars);
+            sidecar.image.is_some()
+                && others.any(|other| other.command == sidecar.command && other.image != sidecar.image)
+        };
+        if place == Place::OneMachine
+            && let Some(n) = own.sidecars.iter().position(differs_only_in_image)
+        {
+            report.problem(
+                &format!("{path}.sidecars[{n}].image"),
+                "images only run on Kubernetes: name a program with the same version in `command`",
+            );
+        }
         match (place, &own.program, &own.image) {
             (Place::OneMachine, None, Some(_)) if are_mixed(group) => {
                 report.problem(&format!("{path}.image"), NEEDS_PROGRAM);

@@ -25,6 +25,8 @@ fn errors_are_named() {
     let fault = |fields: &str| format!("faults: [{{{fields}}}]");
     let fine = || "expect: [agreement]".to_owned();
     for (group, spec, words) in [
+        ("sidecars: [{name: a, command: a, image: A}]", fine(), "sidecars[0].image: `A` is not an image"),
+        ("sidecars: [{name: a, command: a, init: [a]}]", fine(), "sidecars[0].init: only the sidecars of a declared"),
         ("image: 'My Node'", fine(), "nodes[0].image: `My Node` is not an image"),
         ("args: ['{{ node.name }}']", fine(), "the built-in chain has no templates"),
         ("files: {../x: y}", fine(), "is not a path inside the node's folder"),

@@ -98,6 +98,12 @@ impl NodeArtifacts {
         launch::Launch::decode(&self.files.iter().find(|file| file.path == Path::new(LAUNCH_FILE))?.contents)
     }
 
+    /// Returns the name and the image of each sidecar that has its own container in a pod.
+    pub fn sidecar_images(&self) -> Vec<(String, String)> {
+        let sidecars = self.launch().unwrap_or_default().sidecars;
+        sidecars.into_iter().filter_map(|sidecar| Some((sidecar.name, sidecar.image?))).collect()
+    }
+
     /// Returns the first word of the node's own command.
     pub fn program(&self) -> Option<String> {
         self.command.first().cloned().or_else(|| self.launch()?.command.into_iter().next())

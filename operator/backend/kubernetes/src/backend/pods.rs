@@ -26,7 +26,7 @@ use tokio::sync::watch;
 
 use super::trouble::Trouble;
 use crate::{
-    config::{KubernetesConfig, NODE_CONTAINER},
+    config::{KubernetesConfig, NODE_CONTAINER, SIDECAR_PREFIX},
     tables::{Member, TestnetLinks},
 };
 
@@ -136,6 +136,11 @@ impl Pods {
     /// Returns the kubelet's report of how the node's container in this pod last ended.
     pub fn last_termination(&self, pod: &str) -> Option<&ContainerStateTerminated> {
         last_exit(container(self.get(pod)?)?)
+    }
+
+    /// Works like [`Self::last_termination`] for a sidecar that has its own container.
+    pub fn last_termination_of(&self, pod: &str, sidecar: &str) -> Option<&ContainerStateTerminated> {
+        last_exit(named_container(self.get(pod)?, &crate::config::sidecar_container(sidecar))?)
     }
 
     /// Returns the address of a pod's ports, which is also the source address of its node's packets.
@@ -250,8 +255,18 @@ pub fn last_exit(status: &ContainerStatus) -> Option<&ContainerStateTerminated> 
 
 /// Returns the status of the node's container.
 pub fn container(pod: &Pod) -> Option<&ContainerStatus> {
+    named_container(pod, NODE_CONTAINER)
+}
+
+pub(super) fn named_container<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
     let statuses = pod.status.as_ref()?.container_statuses.as_ref()?;
-    statuses.iter().find(|status| status.name == NODE_CONTAINER)
+    statuses.iter().find(|status| status.name == name)
+}
+
+/// Returns the statuses of the sidecars' own containers.
+fn sidecars(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
+    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    statuses.filter(|status| status.name.starts_with(SIDECAR_PREFIX))
 }
 
 /// Returns a pod's address in this IP family, or its first address if `family` is `None`.
@@ -274,7 +289,10 @@ pub fn state(pod: &Pod) -> NodeState {
     let agents = all(status.and_then(|status| status.init_container_statuses.as_ref()));
     let node = container(pod).and_then(|status| status.state.clone()).unwrap_or_default();
     if node.running.is_some() {
-        return NodeState::Running;
+        // The launcher waits for a sidecar's first container. It reports the end of any later one itself.
+        let mut first_starts = sidecars(pod).filter(|status| last_exit(status).is_none());
+        let failed = first_starts.find_map(|status| failure(status.state.as_ref()?));
+        return failed.map_or(NodeState::Running, |reason| NodeState::Failed { reason });
     }
     if let Some(ended) = &node.terminated {
         return NodeState::Exited {

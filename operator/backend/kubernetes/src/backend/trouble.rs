@@ -14,7 +14,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt as _;
 
-use crate::config::NODE_CONTAINER;
+use crate::config::{NODE_CONTAINER, SIDECAR_PREFIX};
 
 /// A problem that keeps a pod from running its node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,7 +146,8 @@ fn waiting(pod: &Pod, status: &ContainerStatus) -> Option<Trouble> {
             let what = format!("crashes repeatedly ({})", last_exit(status));
             let container = &status.name;
             let logs = kubectl(&pod.metadata, &format!("logs {name} -c {container} --previous"));
-            let reason = if container == NODE_CONTAINER { "NodeCrashes" } else { "AgentCrashes" };
+            let is_of_node = container == NODE_CONTAINER || container.starts_with(SIDECAR_PREFIX);
+            let reason = if is_of_node { "NodeCrashes" } else { "AgentCrashes" };
             Some(Trouble::new(reason, name, what, format_args!("see {logs}")))
         }
         "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {

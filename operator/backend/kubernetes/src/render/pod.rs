@@ -4,6 +4,7 @@
 mod joining;
 mod own_image;
 mod setup;
+mod sidecars;
 
 use std::collections::BTreeMap;
 
@@ -24,6 +25,7 @@ use k8s_openapi::{
 
 use self::joining::Joining;
 pub use self::setup::setup_pod;
+pub(super) use self::sidecars::with_sidecar_containers;
 use super::{
     GroupFiles,
     files::{CA_KEY, PartNames},

@@ -163,3 +163,20 @@ fn a_command_runs_in_its_own_image_or_in_that_of_a_validator() {
         assert_eq!(render(&chain, "", "image: newer").unwrap().1.unwrap().images(), images);
     }
 }
+
+#[test]
+fn images_are_templates_and_an_empty_one_counts_as_omitted() {
+    let chain = format!(
+        "{PARAMETERS}, image: '{{{{ parameters.word }}}}', setup: {{commands: [node]}}, \
+         sidecars: [{{name: app, command: app, image: '{{{{ parameters.word }}}}', init: ['app {{{{ testnet }}}}']}}]"
+    );
+    let (nodes, ceremony) = render(&chain, "word: mine", "").unwrap();
+    assert_eq!(ceremony.unwrap().images(), ["mine"]);
+    assert_eq!(nodes[0].sidecars[0].image.as_deref(), Some("mine"));
+    assert_eq!(nodes[0].sidecars[0].init, [["app", "t"]]);
+
+    assert_eq!(render(&chain, "word: ''", "").unwrap().0[0].sidecars[0].image, None);
+    let plan = plan_testnet(&testnet(&chain, "word: ''", "").unwrap());
+    let refusal = Declared::new(&plan, None).unwrap().pods().unwrap_err();
+    assert!(refusal.contains("`{{ parameters.word }}` in the Chain `t` is empty"), "{refusal}");
+}

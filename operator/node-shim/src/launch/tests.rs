@@ -1,0 +1,84 @@
+
+use super::*;
+use crate::patches::tests::append;
+
+fn launch(config: &str, init: &str) -> Launch {
+    let file = |path: &str, mode, text: &str| File { path: path.to_owned(), mode, contents: text.into() };
+    Launch {
+        files: vec![file("config/a b", 0o644, config), file("data/signed", 0o600, config)],
+        environment: vec![("WORD".to_owned(), "a=\nb".to_owned())],
+        init: vec![["sh", "-c", init].map(str::to_owned).to_vec()],
+        sidecars: vec![Sidecar {
+            name: "app".to_owned(),
+            command: vec!["node".to_owned()],
+            port: Some(9),
+            ..Sidecar::default()
+        }],
+        patches: Vec::new(),
+        is_laid_out: false,
+        grace: Some(Duration::from_secs(90)),
+        command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
+    }
+}
+
+#[test]
+fn a_launch_is_read_as_it_was_written_and_a_part_of_one_never_panics() {
+    let mut launch = launch("word 3\n\0", "true");
+    launch.sidecars[0].image = Some("app:1".to_owned());
+    launch.sidecars[0].init = vec![launch.command.clone(); 2];
+    let bytes = launch.encode();
+    assert_eq!(Launch::decode(&bytes), Some(launch.clone()));
+    assert!((0..bytes.len()).all(|end| Launch::decode(&bytes[..end]).as_ref() != Some(&launch)));
+}
+
+#[test]
+fn an_upgrade_replaces_the_nodes_program_wherever_it_runs() {
+    let mut launch = launch("", "true");
+    launch.upgrade(Upgrade {
+        program: Some("new".to_owned()),
+        args: vec!["-x".to_owned()],
+        ..Upgrade::default()
+    });
+    assert_eq!(launch.command, ["new", "", "two\nlines", "-x"]);
+    assert_eq!([&launch.sidecars[0].command[0], &launch.init[0][0]], ["new", "sh"]);
+}
+
+#[test]
+fn init_runs_once_for_each_new_folder_and_files_change_only_when_they_are_given_anew() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    let read =
+        || ["config/a b", "data/signed", "runs"].map(|path| fs::read_to_string(folder.join(path)).unwrap());
+    let init = "printf x >>runs; printf + >>'config/a b'";
+    let failed = launch("1", "printf half >>runs; false").prepare(folder, append).unwrap_err().message;
+    assert!(failed.contains("of `init` has failed"), "{failed}");
+    for _ in 0..2 {
+        launch("1", init).prepare(folder, append).unwrap();
+        assert_eq!(read(), ["1+", "1", "x"]);
+    }
+    launch("2", init).prepare(folder, append).unwrap();
+    assert_eq!(read(), ["2", "1", "x"]);
+    forget(folder).unwrap();
+    launch("3", init).prepare(folder, append).unwrap();
+    assert_eq!(read(), ["3+", "3", "x"]);
+}
+
+#[test]
+fn the_init_of_a_sidecar_runs_once_and_its_failure_empties_only_a_new_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let runs = |name: &str, end: &str| {
+        let mut launch = launch("1", "printf node, >>runs");
+        launch.sidecars[0].name = name.to_owned();
+        launch.sidecars[0].init =
+            vec![vec!["sh".into(), "-c".into(), format!("printf {name}, >>runs; {end}")]];
+        assert_eq!(launch.prepare(folder.path(), append).is_ok(), end == "true");
+        fs::read_to_string(folder.path().join("runs")).unwrap()
+    };
+    for end in ["false", "true", "true"] {
+        assert_eq!(runs("app", end), "node,app,");
+    }
+    runs("added", "false");
+    assert_eq!(runs("added", "true"), "node,app,added,added,");
+    forget(folder.path()).unwrap();
+    assert_eq!(runs("app", "true"), "node,app,");
+}
