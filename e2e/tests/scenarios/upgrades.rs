@@ -155,3 +155,13 @@ fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
         "unused",
     );
 }
+
+#[test]
+fn a_sidecar_is_upgraded_and_restarted_alone() {
+    crate::everywhere::single_processes::a_sidecar_is_upgraded_and_restarted_alone(
+        &crate::here::Here::new(),
+        "perl",
+        ["unused"; 2],
+        serde_json::json!({}),
+    );
+}

@@ -107,6 +107,7 @@ mod tests {
                 final_height: 80,
                 final_id: "c0ffee".repeat(10),
                 peak_memory_bytes: Some(1 << 30),
+                processes: Vec::new(),
             })
             .collect();
         let fault = FaultOutcome {

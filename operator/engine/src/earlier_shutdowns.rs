@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use netsplit_backend::{NodeStatus, ProcessFault, ProcessStatus};
 use netsplit_plan::experiment::{NodeObserved, Observed, Phase, State, limits::PENDING_MS};
 use tokio::time::Instant;
 
@@ -14,9 +15,13 @@ use crate::collectors::{Collector, Snapshot};
 /// run must then still have time to begin.
 const MAX_WAIT_MS: u128 = PENDING_MS as u128 * 3 / 4;
 
-/// The nodes that a fault has recently kept down.
 #[derive(Default)]
-pub(crate) struct Stopping(BTreeMap<String, KeptDown>);
+pub(crate) struct Stopping {
+    /// The nodes that a fault has recently kept down.
+    kept_down: BTreeMap<String, KeptDown>,
+    /// The nodes in which a single process is shutting down.
+    in_part: Vec<String>,
+}
 
 struct KeptDown {
     /// The node's restarts when the fault was first seen, or `None` once the node has been seen down.
@@ -25,22 +30,29 @@ struct KeptDown {
 }
 
 impl Stopping {
+    pub fn note_processes(&mut self, nodes: &[NodeStatus]) {
+        let is_stopping =
+            |process: &ProcessStatus| process.runs && process.suspension == Some(ProcessFault::Ended);
+        let stopping = nodes.iter().filter(|node| node.runs.processes.iter().any(is_stopping));
+        self.in_part = stopping.map(|node| node.name.clone()).collect();
+    }
+
     /// Records an observation, and returns whether a healed fault is still stopping the node.
     fn see(&mut self, node: &NodeObserved) -> bool {
         let running = node.up.then_some(node.restarts);
         if node.is_kept_down {
-            let first = self.0.get(&node.name).map_or(running, |known| known.restarts);
+            let first = self.kept_down.get(&node.name).map_or(running, |known| known.restarts);
             let restarts = first.filter(|_| node.up);
-            self.0.insert(node.name.clone(), KeptDown { restarts, last_seen: Instant::now() });
+            self.kept_down.insert(node.name.clone(), KeptDown { restarts, last_seen: Instant::now() });
             return false;
         }
-        let is_stopping = self.0.get(&node.name).is_some_and(|known| {
+        let is_stopping = self.kept_down.get(&node.name).is_some_and(|known| {
             node.up && known.restarts == running && known.last_seen.elapsed().as_millis() < MAX_WAIT_MS
         });
         if !is_stopping {
-            self.0.remove(&node.name);
+            self.kept_down.remove(&node.name);
         }
-        is_stopping
+        is_stopping || self.in_part.contains(&node.name)
     }
 }
 

@@ -10,7 +10,7 @@ pub fn of(node: &NodeStatus) -> Vec<ExitObserved> {
     node.runs.exits.iter().map(|exit| ExitObserved { id: exit.id, exit: convert(exit) }).collect()
 }
 
-fn convert(exit: &Exit) -> ProcessExit {
+pub fn convert(exit: &Exit) -> ProcessExit {
     ProcessExit {
         process: exit.process.clone(),
         child_of: exit.child_of.clone(),

@@ -265,6 +265,7 @@ fn outcome(
         final_id: view.final_id.filter(|_| !view.has_lost_blocks).unwrap_or_default(),
         name: view.name,
         peak_memory_bytes: None,
+        processes: Vec::new(),
     };
     let exit = |exit: &ExitEvent| ExitEvent { at_ms: exit.at_ms.saturating_sub(started_ms), ..exit.clone() };
     let load = load.map(serde_json::to_value).transpose().context("cannot write the load as JSON")?;

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream};
+use netsplit_backend::NodeStatus;
 use netsplit_plan::experiment::{Observed, State};
 use tokio::{
     sync::watch,
@@ -13,7 +14,7 @@ use crate::{
     Session,
     collectors::{Collector, Snapshot},
     http,
-    outcome::RunOutcome,
+    outcome::{ProcessOutcome, RunOutcome},
 };
 
 /// The pause between two measurements. A shorter peak may be missed, but each scrape costs the node time.
@@ -26,9 +27,16 @@ const SERIES: &str = "process_resident_memory_bytes";
 /// The memory usage in bytes, by node. A node that was never measured is absent.
 type Bytes = BTreeMap<String, u64>;
 
+#[derive(Default)]
+struct Peaks {
+    of_nodes: Bytes,
+    /// The peaks of single processes, by node and process.
+    of_processes: BTreeMap<String, Bytes>,
+}
+
 /// Measures memory in the background, from the run's first step until this is dropped.
 #[derive(Default)]
-pub(crate) struct PeakMemory(Option<watch::Receiver<Bytes>>);
+pub(crate) struct PeakMemory(Option<watch::Receiver<Peaks>>);
 
 impl Collector for PeakMemory {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, _: &mut Observed) {
@@ -46,18 +54,30 @@ impl Collector for PeakMemory {
             // A process that runs out of memory often grows too quickly for the samples.
             let exits = outcome.exits.iter().filter(|event| event.node == node.name);
             let at_exits = exits.filter_map(|event| event.exit.out_of_memory_bytes);
-            node.peak_memory_bytes = at_exits.chain(peaks.get(&node.name).copied()).max();
+            node.peak_memory_bytes = at_exits.chain(peaks.of_nodes.get(&node.name).copied()).max();
+            let processes = peaks.of_processes.get(&node.name).cloned().into_iter().flatten();
+            node.processes = processes
+                .map(|(name, peak_memory_bytes)| ProcessOutcome { name, peak_memory_bytes })
+                .collect();
         }
     }
 }
 
-fn start(session: Arc<Session>) -> watch::Receiver<Bytes> {
-    let (sender, receiver) = watch::channel(Bytes::new());
+fn start(session: Arc<Session>) -> watch::Receiver<Peaks> {
+    let (sender, receiver) = watch::channel(Peaks::default());
     tokio::spawn(async move {
         let measure_on = async {
             loop {
-                let now = measure(&session).await;
-                sender.send_modify(|peaks| raise(peaks, now));
+                let nodes = session.state().await.nodes;
+                let now = measure(&session, &nodes).await;
+                sender.send_modify(|peaks| {
+                    raise(&mut peaks.of_nodes, now);
+                    for NodeStatus { name, runs, .. } in nodes {
+                        let now =
+                            runs.processes.into_iter().map(|process| (process.name, process.resident_bytes));
+                        raise(peaks.of_processes.entry(name).or_default(), now.collect());
+                    }
+                });
                 sleep(PAUSE).await;
             }
         };
@@ -78,13 +98,14 @@ fn raise(peaks: &mut Bytes, now: Bytes) {
 
 /// Measures the nodes' memory through the backend if it can see their processes or their agents report it,
 /// and otherwise through their own metrics.
-async fn measure(session: &Session) -> Bytes {
-    let nodes = session.state().await.nodes;
-    if let Some(bytes) = session.backend.memory(&nodes).await {
+async fn measure(session: &Session, nodes: &[NodeStatus]) -> Bytes {
+    if let Some(bytes) = session.backend.memory(nodes).await {
         return bytes;
     }
-    let reported =
-        &nodes.into_iter().filter_map(|node| Some((node.name, node.runs.resident_bytes?))).collect::<Bytes>();
+    let reported = &nodes
+        .iter()
+        .filter_map(|node| Some((node.name.clone(), node.runs.resident_bytes?)))
+        .collect::<Bytes>();
     let ask = |index: usize| async move {
         let node = &session.plan.nodes[index].name;
         let bytes = match reported.get(node) {

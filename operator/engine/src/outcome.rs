@@ -3,11 +3,14 @@
 #[cfg(any(test, feature = "sample"))]
 pub mod sample;
 
+mod processes;
+
 use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+pub use self::processes::{ProcessOutcome, mebibytes};
 use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, software::Ran, table};
 
 /// The outcome of one run. The JSON keys are stable: you may add keys, but never rename one.
@@ -93,6 +96,9 @@ pub struct NodeOutcome {
     /// The highest resident memory that was measured during the run, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peak_memory_bytes: Option<u64>,
+    /// The node's processes, if it has sidecars.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub processes: Vec<ProcessOutcome>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -279,6 +285,7 @@ impl RunOutcome {
             out += &table::render(&["NODE", ">FINAL", "BLOCK"], &rows);
             out.push('\n');
         }
+        out += &self.process_table();
         if self.software.len() > 1 {
             out += &table::render(&Ran::COLUMNS, &self.software.iter().map(Ran::row).collect::<Vec<_>>());
             out.push('\n');

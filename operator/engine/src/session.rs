@@ -276,6 +276,7 @@ impl Session {
             self.processes.send_replace(self.plan.nodes.iter().map(process).collect());
         }
         let view = |name: &str| self.observer()?.node(self.plan.node(name)?.index);
+        self.stopping.lock().note_processes(&nodes);
         self.software.lock().see(&nodes, view, crate::unix_ms());
         self.state.write().await.nodes = nodes;
         Ok(())

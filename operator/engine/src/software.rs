@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use netsplit_backend::{NodeState, NodeStatus, Runs};
 use netsplit_observe::NodeView;
+use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of periods that are kept per node. An experiment does not have more faults than this.
@@ -17,6 +18,9 @@ const SHOWN: usize = "sha256:".len() + 12;
 #[serde(rename_all = "camelCase", default)]
 pub struct Ran {
     pub nodes: Vec<String>,
+    /// The sidecar that ran this software, or `None` for the nodes' own process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sidecar: Option<String>,
     /// The milliseconds from the start of the run until the first of these nodes started this software, or 0
     /// if it did so before the run.
     pub from_ms: u64,
@@ -33,8 +37,17 @@ pub struct Ran {
 impl Ran {
     pub const COLUMNS: [&str; 5] = ["NODES", ">FIRST AT", "VERSION", "RAN", "DIGEST"];
 
-    fn texts(&self) -> [&String; 5] {
-        [&self.version, &self.program, &self.image, &self.options, &self.digest]
+    /// Returns whether this process of this node ran the software.
+    pub fn is_of(&self, node: &str, process: &str) -> bool {
+        self.process() == process && self.nodes.iter().any(|name| name == node)
+    }
+
+    fn process(&self) -> &str {
+        self.sidecar.as_deref().unwrap_or(MAIN_PROCESS)
+    }
+
+    fn texts(&self) -> [&str; 6] {
+        [self.process(), &self.version, &self.program, &self.image, &self.options, &self.digest]
     }
 
     pub fn row(&self) -> Vec<String> {
@@ -43,8 +56,9 @@ impl Ran {
         } else {
             format!("{} in {}", self.program, self.image)
         };
+        let sidecar = self.sidecar.as_ref().map(|name| format!("{name} of ")).unwrap_or_default();
         vec![
-            netsplit_backend::first_few(&self.nodes, 8),
+            sidecar + &netsplit_backend::first_few(&self.nodes, 8),
             format!("{:.1} s", self.from_ms as f64 / 1_000.0),
             self.version.clone(),
             format!("{what} {}", self.options).trim_end().to_owned(),
@@ -67,9 +81,20 @@ pub(crate) fn describe(runs: &Runs) -> String {
     format!("{}{image} ({})", command.trim_end(), short_digest(&runs.digest))
 }
 
-/// The periods in which each node ran different software, oldest first.
+/// Returns the version that a process has reported in answer to a request sent after `since_ms`.
+pub(crate) fn version_since<'a>(view: &'a NodeView, process: &str, since_ms: Option<u64>) -> Option<&'a str> {
+    let read_at_ms = view.answered_at_ms.map(|at_ms| at_ms.saturating_sub(view.versions_age_ms));
+    version_of(view, process).filter(|_| read_at_ms > since_ms)
+}
+
+fn version_of<'a>(view: &'a NodeView, process: &str) -> Option<&'a str> {
+    let version = if process == MAIN_PROCESS { &view.version } else { view.sidecar_versions.get(process)? };
+    Some(version.as_str()).filter(|version| !version.is_empty())
+}
+
+/// The periods in which each process ran different software, by node and process, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct History(BTreeMap<String, VecDeque<Period>>);
+pub(crate) struct History(BTreeMap<String, BTreeMap<String, VecDeque<Period>>>);
 
 #[derive(Debug)]
 struct Period {
@@ -86,32 +111,23 @@ impl History {
         for status in
             nodes.iter().filter(|status| status.suspension.is_none() && !status.runs.digest.is_empty())
         {
-            let periods = self.0.entry(status.name.clone()).or_default();
-            // After a takeover, the operator sees a pod's image before it knows the program in it.
-            if let Some(last) = periods.back_mut()
-                && last.runs.program.is_empty()
-                && last.runs.digest == status.runs.digest
-            {
-                last.runs.clone_from(&status.runs);
-            }
-            let period = |version| Period { runs: status.runs.clone(), since_ms: now_ms, version };
-            match periods.back_mut().filter(|last| last.runs.is_same(&status.runs)) {
-                None => periods.push_back(period(None)),
-                Some(last) if status.state == NodeState::Running => {
-                    let answered =
-                        view(&status.name).filter(|view| view.answered_at_ms > Some(last.since_ms));
-                    let version = answered.map(|view| view.version).filter(|version| !version.is_empty());
-                    if last.version.is_none() {
-                        last.version = version;
-                    } else if version.is_some() && version != last.version {
-                        // The same start script now runs other code.
-                        periods.push_back(period(version));
-                    }
+            let processes = self.0.entry(status.name.clone()).or_default();
+            let view = view(&status.name).filter(|_| status.state == NodeState::Running);
+            let mut own = status.runs.clone();
+            for process in &status.runs.processes {
+                if process.name == MAIN_PROCESS && process.runs {
+                    // A sidecar's new file is no change of the node's own process.
+                    own.files.clone_from(&process.software.files);
+                } else if process.runs && !process.software.digest.is_empty() {
+                    let periods = processes.entry(process.name.clone()).or_default();
+                    extend(periods, &process.name, &process.software, view.as_ref(), now_ms);
                 }
-                Some(_) => {}
             }
-            if periods.len() > MAX_KEPT {
-                periods.pop_front();
+            let periods = processes.entry(MAIN_PROCESS.to_owned()).or_default();
+            // Only the launcher reports an upgrade of that process alone, and only once it has started it.
+            let was_upgraded_alone = periods.back().is_some_and(|last| last.runs.main_upgrade().is_some());
+            if !was_upgraded_alone || own.process(MAIN_PROCESS).is_some_and(|main| main.runs) {
+                extend(periods, MAIN_PROCESS, &own, view.as_ref(), now_ms);
             }
         }
     }
@@ -119,9 +135,12 @@ impl History {
     /// Fills in the missing version of each node that has only ever run one program, so that any of its answers
     /// is from that program. A resumed testnet can be up before [`Self::see`] gets a second answer.
     pub fn complete(&mut self, views: &[NodeView]) {
-        for view in views.iter().filter(|view| !view.version.is_empty()) {
-            if let Some(periods) = self.0.get_mut(&view.name).filter(|periods| periods.len() == 1) {
-                periods[0].version.get_or_insert_with(|| view.version.clone());
+        for view in views {
+            let processes = self.0.get_mut(&view.name).into_iter().flatten();
+            for (process, periods) in processes.filter(|(_, periods)| periods.len() == 1) {
+                if let Some(version) = version_of(view, process) {
+                    periods[0].version.get_or_insert_with(|| version.to_owned());
+                }
             }
         }
     }
@@ -130,11 +149,14 @@ impl History {
     /// at the same position in their history.
     pub fn since<'a>(&self, nodes: impl Iterator<Item = &'a str>, from_ms: u64) -> Vec<Ran> {
         let mut all: Vec<(usize, Ran)> = Vec::new();
-        for (node, periods) in nodes.filter_map(|node| Some((node, self.0.get(node)?))) {
+        let processes =
+            nodes.flat_map(|node| self.0.get(node).into_iter().flatten().map(move |one| (node, one)));
+        for (node, (process, periods)) in processes {
             let first = periods.iter().rposition(|period| period.since_ms <= from_ms).unwrap_or_default();
             for (turn, Period { runs, since_ms, version }) in periods.iter().skip(first).enumerate() {
                 let ran = Ran {
                     nodes: vec![node.to_owned()],
+                    sidecar: (process != MAIN_PROCESS).then(|| process.clone()),
                     from_ms: if turn == 0 { 0 } else { since_ms.saturating_sub(from_ms) },
                     version: version.clone().unwrap_or_default(),
                     program: runs.program.clone(),
@@ -155,8 +177,36 @@ impl History {
             }
         }
         let mut all: Vec<Ran> = all.into_iter().map(|(_, ran)| ran).collect();
-        all.sort_by_key(|ran| ran.from_ms);
+        all.sort_by_key(|ran| (ran.from_ms, ran.sidecar.is_some()));
         all
+    }
+}
+
+/// Adds what one process is running to its periods. `view` is `None` unless the node is running.
+fn extend(periods: &mut VecDeque<Period>, process: &str, runs: &Runs, view: Option<&NodeView>, now_ms: u64) {
+    // After a takeover, the operator sees a pod's image before it knows the program in it.
+    if let Some(last) = periods.back_mut()
+        && last.runs.program.is_empty()
+        && last.runs.digest == runs.digest
+    {
+        last.runs.clone_from(runs);
+    }
+    let period = |version| Period { runs: runs.clone(), since_ms: now_ms, version };
+    match periods.back_mut().filter(|last| last.runs.is_same(runs)) {
+        None => periods.push_back(period(None)),
+        Some(last) => {
+            let version =
+                view.and_then(|view| version_since(view, process, Some(last.since_ms))).map(str::to_owned);
+            if last.version.is_none() {
+                last.version = version;
+            } else if version.is_some() && version != last.version {
+                // The same start script now runs other code.
+                periods.push_back(period(version));
+            }
+        }
+    }
+    if periods.len() > MAX_KEPT {
+        periods.pop_front();
     }
 }
 

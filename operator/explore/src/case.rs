@@ -75,6 +75,7 @@ pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
         | FaultKind::Pause { pause: nodes }
         | FaultKind::PauseOne { pause: nodes, .. }
         | FaultKind::Restart { restart: nodes }
+        | FaultKind::RestartOne { restart: nodes, .. }
         | FaultKind::Leave { leave: nodes }
         | FaultKind::Join { join: nodes }
         | FaultKind::Upgrade { upgrade: nodes, .. }
@@ -107,6 +108,8 @@ fn describe(fault: &Fault) -> String {
         }
         FaultKind::KillOne { process, .. } => format!("kill {process} of {nodes}"),
         FaultKind::PauseOne { process, .. } => format!("pause {process} of {nodes}"),
+        FaultKind::RestartOne { process, .. } => format!("restart {process} of {nodes}"),
+        FaultKind::Upgrade { process: Some(process), .. } => format!("upgrade {process} of {nodes}"),
         FaultKind::Clock { offset, .. } => format!("clock of {nodes} shifted by {offset}"),
         FaultKind::SlowDisk { delay, .. } => format!("disk of {nodes} slower by {}", format_duration(*delay)),
         other => format!("{} {nodes}", other.of_nodes().map_or("fault", |(fault, _)| fault.as_str())),

@@ -118,6 +118,7 @@ impl Family {
             FaultKind::Kill { .. }
             | FaultKind::KillOne { .. }
             | FaultKind::Restart { .. }
+            | FaultKind::RestartOne { .. }
             | FaultKind::Leave { .. }
             | FaultKind::Join { .. }
             | FaultKind::Upgrade { .. }

@@ -35,7 +35,7 @@ const STOP_CODES: [i32; 2] = [130, 143];
 pub enum Cause {
     /// The process got no signal from netsplit. Such an exit ends the node.
     ByItself,
-    /// The node was shutting down.
+    /// The node, or this process alone, was shutting down.
     Shutdown,
     /// The process got SIGKILL, because it was still running at the end of its grace period.
     GraceExpired,
@@ -158,11 +158,13 @@ pub struct Journal {
     /// The folder for the file, or `None` if no backend reads the exits.
     folder: Option<PathBuf>,
     exits: Vec<Exit>,
+    /// The id of the last exit that the node is known to have survived.
+    survived: u64,
 }
 
 impl Journal {
     pub fn new(folder: Option<&Path>) -> Self {
-        Self { folder: folder.map(Path::to_owned), exits: Vec::new() }
+        Self { folder: folder.map(Path::to_owned), exits: Vec::new(), survived: 0 }
     }
 
     /// Records an exit and rewrites the file. If the write fails, the next call writes this exit too.
@@ -186,11 +188,16 @@ impl Journal {
         self.folder.as_deref().map_or(Ok(()), |folder| processes::replace(folder, UNFINISHED_FILE, text))
     }
 
+    /// Notes that the node keeps running after the exits so far, which therefore do not explain its end.
+    pub(crate) fn note_survival(&mut self) {
+        self.survived = self.exits.last().map_or(0, |last| last.id);
+    }
+
     /// Returns the exit that best explains why the node ended: the exit that caused it, or else the first
     /// crash.
     pub(crate) fn decisive_exit(&self) -> Option<&Exit> {
         let cause = self.exits.iter().find(|exit| exit.cause == Cause::ByItself);
-        cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash()))
+        cause.or_else(|| self.exits.iter().find(|exit| exit.is_crash() && exit.id > self.survived))
     }
 }
 

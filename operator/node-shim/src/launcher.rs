@@ -11,6 +11,8 @@
 //! process that relays the output of another one gets its SIGTERM only after that one has exited, and its
 //! SIGKILL a little later than the others.
 
+mod suspensions;
+
 use std::{
     os::{fd::AsFd as _, unix::process::ExitStatusExt as _},
     path::Path,
@@ -37,7 +39,7 @@ use crate::{
     kernel::{self, ProcessTable},
     launch_error::LaunchError,
     member::{Member, say, send},
-    processes::{self, Process},
+    processes::Process,
     reaper,
     relays::{self, Channel, Readers},
     tails,
@@ -86,6 +88,8 @@ struct Launcher<'a> {
     signals: SignalFd,
     journal: Journal,
     phase: Phase,
+    /// The member that a fault is shutting down alone.
+    stopped_alone: Option<usize>,
     /// [`kernel::out_of_memory_kills`] at the start, and then at the request to shut down.
     earlier_kills: Option<u64>,
     /// Whether the grace period of the member that is being stopped has expired.
@@ -121,6 +125,7 @@ pub(crate) fn run(
         signals,
         journal: Journal::new(folder),
         phase: Phase::Running,
+        stopped_alone: None,
         earlier_kills: kernel::out_of_memory_kills(),
         is_overdue: false,
         has_no_children: false,
@@ -132,7 +137,7 @@ pub(crate) fn run(
     };
     // The previous launcher may have been killed together with its parent.
     launcher.set_unfinished(false);
-    let supervised = launcher.supervise();
+    let supervised = launcher.supervise(grace);
     // A kill gives no process the time to panic, so no evidence can be lost.
     launcher.set_unfinished(launcher.phase != Phase::Killing);
     let stopped = launcher.shut_down(grace);
@@ -145,12 +150,12 @@ impl Launcher<'_> {
         self.members.len() > 1
     }
 
-    fn supervise(&mut self) -> Result<(), LaunchError> {
+    fn supervise(&mut self, grace: Duration) -> Result<(), LaunchError> {
         let captured: Vec<Channel> = self.members.iter().filter_map(Member::captured).collect();
         let mut next_tick = Some(Instant::now());
         while self.phase == Phase::Running {
             if next_tick.is_some_and(|at| at <= Instant::now()) {
-                self.suspend_and_start()?;
+                self.suspend_and_start(grace)?;
                 let is_reported = self.report_states();
                 // A fault never targets a single process of a node without sidecars, so that needs no tick.
                 next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
@@ -160,41 +165,6 @@ impl Launcher<'_> {
             self.wait(next_tick.into_iter().chain(next_check).min())?;
         }
         Ok(())
-    }
-
-    fn suspend_and_start(&mut self) -> Result<(), LaunchError> {
-        let suspensions = self.folder.map(processes::read_suspensions).transpose();
-        let suspensions =
-            suspensions.map_err(|error| format!("cannot read which processes are suspended: {error}"))?;
-        for member in &mut self.members {
-            member.apply_suspensions(suspensions.as_deref().unwrap_or_default());
-        }
-        self.is_tailed |= self.members.iter().any(Member::is_tailed);
-        // Start nothing while a process is kept down, since those that depend on it would exit again.
-        if self
-            .members
-            .iter()
-            .all(|member| member.suspension != Some(ProcessFault::Killed) || member.starts == 0)
-        {
-            for member in &mut self.members {
-                if !member.start(self.is_tailed)? {
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Writes the states of the processes, and returns `false` if that failed and has to be retried. A full
-    /// disk must not end the node. A fault that waits for these states is then reported as not proven.
-    fn report_states(&mut self) -> bool {
-        let states: Vec<Process> = self.members.iter().map(Member::state).collect();
-        let changed = self.folder.filter(|_| states != self.reported);
-        if changed.is_some_and(|folder| processes::write_states(folder, &states).is_err()) {
-            return false;
-        }
-        self.reported = states;
-        true
     }
 
     fn set_unfinished(&self, is_unfinished: bool) {
@@ -244,6 +214,11 @@ impl Launcher<'_> {
         while !left.is_empty() {
             if Instant::now() >= next_tick {
                 self.members.iter_mut().for_each(|member| member.evidence.refresh());
+                // Faults of the other processes do not wait for the shutdown of a single one.
+                if self.phase == Phase::Running {
+                    self.apply_suspensions()?;
+                    self.report_states();
+                }
                 next_tick = Instant::now() + TICK;
             }
             self.is_overdue = Instant::now() >= deadline;
@@ -251,7 +226,10 @@ impl Launcher<'_> {
             if is_killed_with_input || Instant::now() >= deadline + relays::OVERTIME {
                 self.give_up_relays(index);
             }
-            let must_kill = self.is_overdue || self.phase == Phase::Killing;
+            let is_killed_alone =
+                self.stopped_alone.is_some() && self.members[index].suspension == Some(ProcessFault::Killed);
+            self.members[index].is_killed |= is_killed_alone;
+            let must_kill = self.is_overdue || self.phase == Phase::Killing || is_killed_alone;
             if must_kill {
                 self.kill_member(index, &others);
             }
@@ -313,6 +291,9 @@ impl Launcher<'_> {
             return Vec::new();
         }
         let table = ProcessTable::read();
+        if self.stopped_alone.is_some() {
+            return self.own_processes(index, &table);
+        }
         let later_members = self.members[..index].iter().filter_map(|member| member.pid);
         let later_children = self.children.iter().filter(|child| child.member < index).map(|child| child.pid);
         let spared = table.families(later_members.chain(later_children));
@@ -419,13 +400,15 @@ impl Launcher<'_> {
 
     fn cause(&self, member: usize, status: ExitStatus) -> Cause {
         let is_sigkill = status.signal() == Some(SIGKILL);
-        let is_any_kept_down =
-            self.members.iter().any(|member| member.suspension == Some(ProcessFault::Killed));
+        let is_any_kept_down = self.members.iter().any(Member::is_kept_down);
+        let is_ended = self.members[member].is_ended;
         match self.phase {
             _ if is_sigkill && self.members[member].is_killed => Cause::Killed,
             Phase::Killing if is_sigkill => Cause::Killed,
             Phase::ShuttingDown if is_sigkill && self.is_overdue => Cause::GraceExpired,
             Phase::ShuttingDown | Phase::Killing => Cause::Shutdown,
+            Phase::Running if is_ended && is_sigkill && self.is_overdue => Cause::GraceExpired,
+            Phase::Running if is_ended => Cause::Shutdown,
             Phase::Running if is_any_kept_down && !is_crash(status.code(), status.signal()) => {
                 Cause::Dependency
             }

@@ -6,6 +6,7 @@ use std::{
         fd::{AsFd as _, AsRawFd as _, BorrowedFd},
         unix::process::CommandExt as _,
     },
+    path::Path,
     process::{Command, ExitStatus},
     time::{Duration, Instant, SystemTime},
 };
@@ -29,15 +30,18 @@ use crate::{
     launch_error::LaunchError,
     node_log,
     output::Tail,
-    processes::{Process, Suspension},
+    processes::{Process, Started, Suspension},
     reaper,
     redirection::{REPEATING_LOG, RedirectionCheck, TAIL_RESTARTS},
     relays::{Channel, Readers},
     shutdown_evidence::ShutdownEvidence,
+    upgrade::Upgrade,
 };
 
 /// The time that a sidecar has from its start until it must listen on its port.
 const READY_WITHIN: Duration = Duration::from_mins(2);
+/// The interval at which memory is measured. Each new value rewrites the file of the states.
+const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// The maximum number of bytes relayed at a time, so that a process that writes without pause cannot keep the
 /// launcher from its other work. A pipe holds no more than this by default, so the output of a process that
 /// has exited is relayed completely.
@@ -71,6 +75,11 @@ pub(crate) struct Member {
     has_lapsed: bool,
     /// Whether a fault that targets this member has killed its latest process.
     pub is_killed: bool,
+    /// Whether such a fault has asked that process to shut down.
+    pub is_ended: bool,
+    started: Started,
+    /// The resident memory of the process and its descendants, and when to measure it again.
+    memory: (u64, Instant),
 }
 
 impl Member {
@@ -96,6 +105,9 @@ impl Member {
             suspension: None,
             has_lapsed: false,
             is_killed: false,
+            is_ended: false,
+            started: Started::default(),
+            memory: (0, Instant::now()),
         })
     }
 
@@ -154,6 +166,17 @@ impl Member {
         node_log::finish_line(&self.name);
     }
 
+    pub fn is_kept_down(&self) -> bool {
+        self.suspension.is_some_and(ProcessFault::is_down)
+    }
+
+    pub fn measure_memory(&mut self, now: Instant) {
+        if let Some(pid) = self.pid.filter(|_| now >= self.memory.1) {
+            let bytes = kernel::family_of(pid).into_iter().filter_map(kernel::resident_bytes).sum();
+            self.memory = (bytes, now + MEASURE_EVERY);
+        }
+    }
+
     /// Applies the suspension that a fault requests for this process, or ends the current one.
     pub fn apply_suspensions(&mut self, suspensions: &[Suspension]) {
         let asked = suspensions.iter().find(|suspension| suspension.process == self.name);
@@ -175,12 +198,22 @@ impl Member {
 
     /// Starts the process if necessary, and returns whether the next member may start. `is_node_tailed` says
     /// whether `tail` has relayed the output of any member, because any other member may be that relay.
-    pub fn start(&mut self, is_node_tailed: bool) -> Result<bool, LaunchError> {
-        if self.suspension == Some(ProcessFault::Killed) {
+    /// `upgrades` is the folder with the upgrades of single processes, if the node can have any.
+    pub fn start(&mut self, is_node_tailed: bool, upgrades: Option<&Path>) -> Result<bool, LaunchError> {
+        if self.is_kept_down() {
             return Ok(false);
         }
         if self.pid.is_none() {
-            let Some(pid) = self.spawn(&self.command.clone())? else { return Ok(false) };
+            let upgrade = upgrades.map(|folder| Upgrade::of_process(folder, &self.name)).transpose()?;
+            let upgrade = upgrade.unwrap_or_default();
+            let mut command =
+                CommandLine { words: upgrade.command(&self.command.words), ..self.command.clone() };
+            command.environment.extend_from_slice(&upgrade.environment);
+            let Some(pid) = self.spawn(&command)? else { return Ok(false) };
+            let program = command.words.into_iter().next().unwrap_or_default();
+            self.started = Started { upgrade: upgrade.id, program, options: upgrade.options() };
+            self.evidence = ShutdownEvidence::default();
+            self.is_ended = false;
             if is_node_tailed {
                 node_log::write(MAIN_PROCESS, format!("{REPEATING_LOG}{TAIL_RESTARTS}\n").as_bytes());
             }
@@ -229,6 +262,9 @@ impl Member {
             has_lapsed: self.has_lapsed,
             restarts: self.starts.saturating_sub(1),
             pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),
+            is_starting: self.port.is_some() && self.starting_since.is_some(),
+            resident_bytes: self.pid.map_or(0, |_| self.memory.0),
+            started: self.started.clone(),
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::ProcessFault;
 pub const FOLDER_VARIABLE: &str = "NETSPLIT_PROCESSES";
 const SUSPENSIONS: &str = "holds";
 const STATES: &str = "processes";
+const ESCAPES: [(&str, &str); 4] = [("%", "%25"), (" ", "%20"), ("\n", "%0A"), ("\r", "%0D")];
 /// The maximum number of bytes read from a file. The largest file is that of the [exits](crate::exits).
 const MAX_BYTES: u64 = 64 << 10;
 
@@ -25,13 +26,14 @@ const MAX_BYTES: u64 = 64 << 10;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Suspension {
     pub process: String,
-    /// The fault, which is either `Paused` or `Killed`.
+    /// The fault, which is `Paused`, `Ended` or `Killed`.
     pub fault: ProcessFault,
     pub until: SystemTime,
 }
 
 /// One process as its launcher has last seen it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the process")]
 pub struct Process {
     pub name: String,
     pub runs: bool,
@@ -43,6 +45,21 @@ pub struct Process {
     pub restarts: u32,
     /// The id of the latest process, even after it has exited.
     pub pid: Option<u32>,
+    /// Whether the process has yet to listen on its port.
+    pub is_starting: bool,
+    /// The resident memory of the process and its descendants, or 0 if it is not known.
+    pub resident_bytes: u64,
+    pub started: Started,
+}
+
+/// What the latest process was started with.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Started {
+    /// The id of the process's own upgrade, or 0 if it has none.
+    pub upgrade: u64,
+    pub program: String,
+    /// The variables and arguments that its own upgrade has added.
+    pub options: String,
 }
 
 pub fn write_suspensions(folder: &Path, suspensions: &[Suspension]) -> io::Result<()> {
@@ -66,10 +83,18 @@ pub(crate) fn read_suspensions(folder: &Path) -> io::Result<Vec<Suspension>> {
 /// Writes the states of the processes. The first line is the launcher's process id, because the file outlives
 /// the launcher.
 pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<()> {
-    let line = |Process { name, runs, is_stopped, suspension, has_lapsed, restarts, pid }: &Process| {
-        let suspension = suspension.map_or("none", ProcessFault::word);
-        let pid = pid.unwrap_or_default();
-        format!("{name} {runs} {is_stopped} {suspension} {has_lapsed} {restarts} {pid}\n")
+    let line = |process: &Process| {
+        let Process { name, runs, is_stopped, has_lapsed, restarts, is_starting, resident_bytes, .. } =
+            process;
+        let suspension = process.suspension.map_or("none", ProcessFault::word);
+        let pid = process.pid.unwrap_or_default();
+        let Started { upgrade, program, options } = &process.started;
+        format!(
+            "{name} {runs} {is_stopped} {suspension} {has_lapsed} {restarts} {pid} {is_starting} {resident_bytes} \
+             {upgrade} {} {}\n",
+            escape(program),
+            escape(options)
+        )
     };
     let lines: String = processes.iter().map(line).collect();
     fs::create_dir_all(folder)?;
@@ -95,6 +120,8 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
     let process = |line: &str| {
         let fields: Vec<&str> = line.split(' ').collect();
         let [name, runs, is_stopped, suspension, has_lapsed, restarts, ..] = fields[..] else { return None };
+        // A launcher of an earlier release reports fewer fields.
+        let optional = |place: usize| fields.get(place).copied().unwrap_or_default();
         Some(Process {
             name: name.to_owned(),
             runs: runs.parse().ok()?,
@@ -102,11 +129,26 @@ pub fn decode_states(text: &str, launcher: Option<u32>) -> Vec<Process> {
             suspension: ProcessFault::from_word(suspension),
             has_lapsed: has_lapsed.parse().ok()?,
             restarts: restarts.parse().ok()?,
-            // A launcher of an earlier release does not report this field.
-            pid: fields.get(6).and_then(|pid| pid.parse::<u32>().ok()).filter(|pid| *pid > 0),
+            pid: optional(6).parse::<u32>().ok().filter(|pid| *pid > 0),
+            is_starting: optional(7) == "true",
+            resident_bytes: optional(8).parse().unwrap_or_default(),
+            started: Started {
+                upgrade: optional(9).parse().unwrap_or_default(),
+                program: unescape(optional(10)),
+                options: unescape(optional(11)),
+            },
         })
     };
     lines.filter_map(process).collect()
+}
+
+/// Turns a text into one field of a line.
+fn escape(text: &str) -> String {
+    ESCAPES.iter().fold(text.to_owned(), |text, (plain, escaped)| text.replace(plain, escaped))
+}
+
+fn unescape(field: &str) -> String {
+    ESCAPES.iter().rfold(field.to_owned(), |text, (plain, escaped)| text.replace(escaped, plain))
 }
 
 /// Replaces a file atomically, and lets every user read it. The node can write to the folder, so symbolic
@@ -133,5 +175,36 @@ pub(crate) fn read(folder: &Path, name: &str) -> io::Result<String> {
     match fs::File::options().read(true).custom_flags(flags.bits()).open(folder.join(name)) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(text),
         opened => opened?.take(MAX_BYTES).read_to_string(&mut text).map(|_| text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_are_read_as_they_were_written() {
+        let pieces = ["", " ", "%", "20", "25", "\n", "\r", "é"];
+        let process = |n: usize| {
+            let text = [n, n / 8, n / 64].map(|place| pieces[place % 8]).concat();
+            let started = Started { upgrade: u64::MAX, program: text.clone(), options: text };
+            Process {
+                name: "app".to_owned(),
+                is_starting: n < 9,
+                resident_bytes: n as u64,
+                started,
+                ..Process::default()
+            }
+        };
+        let all: Vec<Process> = (0..512).map(process).collect();
+        let folder = tempfile::tempdir().unwrap();
+        write_states(folder.path(), &all).unwrap();
+        assert_eq!(decode_states(&read_states(folder.path()).unwrap(), Some(std::process::id())), all);
+    }
+
+    #[test]
+    fn the_states_of_an_earlier_release_are_read() {
+        let app = Process { name: "app".to_owned(), runs: true, restarts: 2, ..Process::default() };
+        assert_eq!(decode_states("7\napp true false none false 2\n", Some(7)), [app]);
     }
 }

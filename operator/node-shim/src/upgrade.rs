@@ -1,8 +1,11 @@
 //! The changes that an upgrade makes to a node's command. An upgrade touches none of the node's files.
 
-use crate::records;
+use std::path::Path;
 
-/// The file in a shim's folder that contains the upgrade for the node's next start.
+use crate::{processes, records};
+
+/// The file in a shim's folder that contains the upgrade for the node's next start. The launcher reads the
+/// upgrades of single processes from it.
 pub const FILE: &str = "upgrade";
 /// The environment variable that passes the upgrade to a launcher.
 pub const VARIABLE: &str = "NETSPLIT_UPGRADE";
@@ -15,6 +18,8 @@ pub struct Upgrade {
     pub program: Option<String>,
     pub args: Vec<String>,
     pub environment: Vec<(String, String)>,
+    /// The upgrades of single processes, by name. Each applies on top of this one.
+    pub processes: Vec<(String, Upgrade)>,
 }
 
 impl Upgrade {
@@ -26,15 +31,23 @@ impl Upgrade {
         for (name, value) in &self.environment {
             records::push(&mut all, "variable", format!("{name}={value}").as_bytes());
         }
+        // The records after a `process` belong to that process.
+        for (name, upgrade) in &self.processes {
+            records::push(&mut all, "process", name.as_bytes());
+            all.extend(upgrade.encode().bytes());
+        }
         String::from_utf8_lossy(&all).into_owned()
     }
 
     /// Parses an upgrade, or returns `None` if the text is malformed. An empty text means no upgrade.
     pub fn decode(text: &str) -> Option<Self> {
-        let mut upgrade = Self::default();
+        let mut whole = Self::default();
+        let mut processes: Vec<(String, Self)> = Vec::new();
         for (word, bytes) in records::split(text.as_bytes())? {
             let text = str::from_utf8(bytes).ok()?;
+            let upgrade = processes.last_mut().map_or(&mut whole, |(_, own)| own);
             match word {
+                "process" => processes.push((text.to_owned(), Self::default())),
                 "id" => upgrade.id = text.parse().ok()?,
                 "program" => upgrade.program = Some(text.to_owned()),
                 "word" => upgrade.args.push(text.to_owned()),
@@ -42,7 +55,21 @@ impl Upgrade {
                 _ => return None,
             }
         }
-        Some(upgrade)
+        Some(Self { processes, ..whole })
+    }
+
+    /// Reads the upgrade for the next start of a single process from [`FILE`].
+    pub(crate) fn of_process(folder: &Path, name: &str) -> Result<Self, String> {
+        let text = processes::read(folder, FILE)
+            .map_err(|error| format!("cannot read the upgrade of `{name}`: {error}"))?;
+        let all = Self::decode(&text).ok_or_else(|| format!("the upgrade of `{name}` is malformed"))?;
+        Ok(all.processes.into_iter().find(|(process, _)| process == name).unwrap_or_default().1)
+    }
+
+    /// Returns the variables and arguments as one text for users.
+    pub fn options(&self) -> String {
+        let variables = self.environment.iter().map(|(name, value)| format!("{name}={value}"));
+        variables.chain(self.args.iter().cloned()).collect::<Vec<_>>().join(" ")
     }
 
     /// Reads the upgrade that the parent process has passed in [`VARIABLE`].
@@ -50,7 +77,7 @@ impl Upgrade {
         Self::decode(&std::env::var(VARIABLE).unwrap_or_default()).ok_or("the node's upgrade is malformed")
     }
 
-    /// Returns the node's own command after the upgrade.
+    /// Returns a command after the upgrade.
     pub fn command(&self, usual: &[String]) -> Vec<String> {
         let program = self.program.as_ref().or(usual.first());
         program.into_iter().chain(usual.iter().skip(1)).chain(&self.args).cloned().collect()
@@ -68,6 +95,10 @@ mod tests {
             program: Some("/new one".to_owned()),
             args: vec![String::new(), "word 3\né".to_owned()],
             environment: vec![("A".to_owned(), "b=c".to_owned())],
+            processes: vec![
+                ("app".to_owned(), Upgrade { id: 2, args: vec!["x".to_owned()], ..Upgrade::default() }),
+                ("node".to_owned(), Upgrade { id: 3, ..Upgrade::default() }),
+            ],
         };
         assert_eq!(Upgrade::decode(&upgrade.encode()).as_ref(), Some(&upgrade));
         assert_eq!(Upgrade::decode(""), Some(Upgrade::default()));

@@ -36,6 +36,11 @@ pub struct NodeView {
     pub identity: String,
     /// The version of the node's software. It is empty until the node has answered.
     pub version: String,
+    #[serde(skip)]
+    pub sidecar_versions: std::collections::BTreeMap<String, String>,
+    /// How long before the node's last answer the versions were read.
+    #[serde(skip)]
+    pub versions_age_ms: u64,
     /// The height that the node's consensus is working on, according to its last status.
     pub height: u64,
     /// The final height in the node's last status. The stream reaches this height later, because it delivers
@@ -392,6 +397,8 @@ impl Node {
         view.answered_at_ms = Some(requested_at_ms);
         view.clock = state.time_ms.map(|reported_ms| ReportedTime::new(requested_at_ms, reported_ms, now_ms));
         view.version = state.version;
+        view.sidecar_versions = state.sidecar_versions;
+        view.versions_age_ms = state.versions_age_ms;
         view.height = state.height;
         view.told_final_height = state.final_height;
         // Some APIs list all members of a cluster, and a node may have dialled its own address.

@@ -56,6 +56,13 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
         }
         (timeline(outcome))
         (nodes(outcome))
+        @let processes = outcome.process_rows();
+        @if !processes.is_empty() {
+            section {
+                h2 { "Processes" }
+                (table(&netsplit_engine::outcome::ProcessOutcome::COLUMNS, &processes))
+            }
+        }
         @if !outcome.software.is_empty() {
             section {
                 h2 { "What the nodes ran" }

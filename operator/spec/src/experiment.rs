@@ -258,9 +258,17 @@ pub enum FaultKind<N = String> {
         pause: Vec<N>,
         process: String,
     },
+    /// Like `Restart`, but for one process of each node.
+    RestartOne {
+        restart: Vec<N>,
+        process: String,
+    },
     Upgrade {
         /// These nodes are shut down, and restarted with their data and another program or image.
         upgrade: Vec<N>,
+        /// The only process of each node that is upgraded, while the others keep running.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        process: Option<String>,
         to: Box<Upgrade>,
         /// The pause between the nodes of a rolling upgrade. It is always `None` after validation, which
         /// makes each node's turn a separate fault.
@@ -324,8 +332,10 @@ impl<N> FaultKind<N> {
             Self::Leave { leave } => Some((NodeFault::Leave, leave)),
             Self::Join { join } => Some((NodeFault::Join, join)),
             Self::FullDisk { disk, .. } => Some((NodeFault::FullDisk, disk)),
-            Self::Upgrade { upgrade, .. } => Some((NodeFault::Upgrade, upgrade)),
-            Self::KillOne { .. }
+            Self::Upgrade { upgrade, process: None, .. } => Some((NodeFault::Upgrade, upgrade)),
+            Self::Upgrade { .. }
+            | Self::RestartOne { .. }
+            | Self::KillOne { .. }
             | Self::PauseOne { .. }
             | Self::Partition { .. }
             | Self::Cut { .. }

@@ -71,6 +71,10 @@ pub struct Sidecar {
     /// If this is set, the next process starts only once the sidecar listens on this TCP port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
+    /// An expression for the version of the sidecar's software. Only the sidecars of a Chain can have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub version: Option<String>,
 }
 
 /// The software that nodes run after an upgrade. An omitted field has the value of the node's group.

@@ -53,6 +53,7 @@ impl<N> FaultKind<N> {
         match self {
             Self::KillOne { kill: nodes, .. }
             | Self::PauseOne { pause: nodes, .. }
+            | Self::RestartOne { restart: nodes, .. }
             | Self::Upgrade { upgrade: nodes, .. } => Some(nodes),
             _ => self.of_nodes().map(|(_, nodes)| nodes),
         }
@@ -66,7 +67,7 @@ impl<N> FaultKind<N> {
             Self::Link { .. } => "link",
             Self::Kill { .. } | Self::KillOne { .. } => "kill",
             Self::Pause { .. } | Self::PauseOne { .. } => "pause",
-            Self::Restart { .. } => "restart",
+            Self::Restart { .. } | Self::RestartOne { .. } => "restart",
             Self::Leave { .. } => "leave",
             Self::Join { .. } => "join",
             Self::Upgrade { .. } => "upgrade",

@@ -15,6 +15,7 @@ mod members;
 mod memory;
 mod metrics_stack;
 pub mod options;
+mod processes;
 pub mod programs;
 pub mod progress;
 pub mod quality;

@@ -314,9 +314,12 @@ impl Testnet {
         let node = |(index, planned): (usize, &netsplit_plan::PlannedNode)| {
             let status = statuses.get(&planned.name).copied();
             let view = views.get(index);
-            let ran = software.iter().find(|ran| ran.nodes.contains(&planned.name)).unwrap_or(&unknown);
             let Forwards { api, http, named } =
                 forwards.and_then(|all| all.get(index)).cloned().unwrap_or_default();
+            let ran = software
+                .iter()
+                .find(|ran| ran.is_of(&planned.name, netsplit_spec::MAIN_PROCESS))
+                .unwrap_or(&unknown);
             control::Node {
                 name: planned.name.clone(),
                 role: planned.role.as_str().to_owned(),
@@ -336,6 +339,7 @@ impl Testnet {
                 program: ran.program.clone(),
                 image: ran.image.clone(),
                 digest: ran.digest.clone(),
+                processes: status.map(|status| crate::processes::of(status, &software)).unwrap_or_default(),
                 exit: status.and_then(cause_of_exit).unwrap_or_default(),
                 files: status.into_iter().flat_map(|status| status.runs.files.clone()).collect(),
             }

@@ -25,3 +25,4 @@ mod precision;
 mod restored;
 mod setup;
 mod sidecar_images;
+mod single_processes;

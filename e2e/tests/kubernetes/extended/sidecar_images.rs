@@ -46,6 +46,7 @@ fn faults_exits_and_logs_reach_a_sidecar_in_its_own_container() {
     lab.passes(&experiment(json!([
         { "at": "0s", "for": "2s", "pause": ["v-0"], "process": "signer" },
         { "at": "4s", "for": "2s", "kill": ["v-0"], "process": "signer" },
+        { "at": "8s", "for": "2s", "restart": ["v-0"], "process": "signer" },
         { "at": "12s", "for": "2s", "restart": ["v-0"] },
     ])));
     assert_eq!(here.get("pod/mock-v-0", ".status.containerStatuses[*].restartCount"), "0 0");

@@ -74,7 +74,7 @@ mod tests {
         for suspension in [None, Some(ProcessFault::Paused), Some(ProcessFault::Killed)] {
             let name = "app".to_owned();
             let status =
-                ProcessStatus { name, runs: true, paused: false, suspension, has_lapsed: false, restarts: 2 };
+                ProcessStatus { name, runs: true, suspension, restarts: 2, ..ProcessStatus::default() };
             assert_eq!(decode::<ProcessStatus>(&encode(&status).unwrap()).unwrap(), status);
         }
     }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 use netsplit_node_shim::{
     ProcessFault,
     exits::{self, Exit},
+    launch::MAIN_PROCESS,
     processes, upgrade,
 };
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,10 @@ use serde::{Deserialize, Serialize};
 pub struct Upgrade {
     /// The id that is reported back in [`Runs::upgrade`]. It is never 0 for a real upgrade.
     pub id: u64,
+    /// The only process that is upgraded. A later upgrade of the whole node keeps the upgrade of a sidecar, but
+    /// replaces that of the node's own process.
+    #[serde(default)]
+    pub process: Option<String>,
     pub program: Option<String>,
     pub image: Option<String>,
     pub args: Vec<String>,
@@ -26,13 +31,12 @@ impl Upgrade {
     /// process.
     pub fn of_command(&self) -> upgrade::Upgrade {
         let Self { id, program, args, environment, .. } = self.clone();
-        upgrade::Upgrade { id, program, args, environment }
+        upgrade::Upgrade { id, program, args, environment, processes: Vec::new() }
     }
 
     /// Returns the variables and arguments as the text of [`Runs::options`].
     pub fn options(&self) -> String {
-        let variables = self.environment.iter().map(|(name, value)| format!("{name}={value}"));
-        variables.chain(self.args.iter().cloned()).collect::<Vec<_>>().join(" ")
+        self.of_command().options()
     }
 }
 
@@ -69,6 +73,29 @@ pub struct Runs {
 }
 
 impl Runs {
+    pub fn process(&self, name: &str) -> Option<&ProcessStatus> {
+        self.processes.iter().find(|process| process.name == name)
+    }
+
+    /// Returns the latest recorded exit of a sidecar, or of the node's own process.
+    pub fn last_exit(&self, process: &str) -> Option<&Exit> {
+        self.exits.iter().rfind(|exit| exit.process == process && exit.child_of.is_none())
+    }
+
+    /// Returns the software of the node's own process, if that process was upgraded alone.
+    pub fn main_upgrade(&self) -> Option<&Self> {
+        Some(&self.process(MAIN_PROCESS)?.software).filter(|main| main.upgrade != 0)
+    }
+
+    /// Describes the node by [`Self::main_upgrade`], if there is one. Call this once, with complete processes.
+    pub fn show_main_upgrade(&mut self) {
+        if let Some(main) = self.main_upgrade().cloned() {
+            self.program = main.program;
+            self.digest = main.digest;
+            format!("{} {}", self.options, main.options).trim().clone_into(&mut self.options);
+        }
+    }
+
     /// Checks whether both run the same software. A copy of a program counts as the same program. Within an
     /// image, the path identifies the program.
     pub fn is_same(&self, other: &Self) -> bool {
@@ -108,8 +135,9 @@ pub fn decode_exits(text: &str) -> Vec<Exit> {
 }
 
 /// One process of a node with sidecars, as their launcher reports it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the process")]
 pub struct ProcessStatus {
     pub name: String,
     pub runs: bool,
@@ -120,9 +148,33 @@ pub struct ProcessStatus {
     /// Whether the process's suspension ended because its lease expired.
     pub has_lapsed: bool,
     pub restarts: u32,
+    /// The id of the latest process, even after it has exited.
+    pub pid: Option<u32>,
+    /// Whether the process has yet to listen on its port.
+    pub is_starting: bool,
+    /// The resident memory of the process and its descendants, or 0 if it is not known.
+    pub resident_bytes: u64,
+    /// What the latest process was started with. Its `upgrade` and `options` are those of its own upgrade.
+    pub software: Runs,
 }
 
 impl ProcessStatus {
+    /// Checks whether a fault keeps the process down, and it has exited.
+    pub fn is_kept_down(&self) -> bool {
+        !self.runs && self.suspension.is_some_and(ProcessFault::is_down)
+    }
+
+    /// Returns the state as one word, for users and scripts.
+    pub fn state(&self) -> &'static str {
+        match self {
+            Self { runs: false, pid: None, .. } => "waiting",
+            Self { runs: false, .. } => "exited",
+            Self { paused: true, .. } => "paused",
+            Self { is_starting: true, .. } => "starting",
+            Self { .. } => "running",
+        }
+    }
+
     /// Returns the processes that `text` lists, provided that the process with the id `launcher` wrote it.
     /// The result is empty for a node without sidecars.
     pub fn all(text: &str, launcher: Option<u32>) -> Vec<Self> {
@@ -133,14 +185,22 @@ impl ProcessStatus {
             suspension: process.suspension,
             has_lapsed: process.has_lapsed,
             restarts: process.restarts,
+            pid: process.pid,
+            is_starting: process.is_starting,
+            resident_bytes: process.resident_bytes,
+            software: Runs {
+                upgrade: process.started.upgrade,
+                program: process.started.program,
+                options: process.started.options,
+                ..Runs::default()
+            },
         };
         let all = processes::decode_states(text, launcher);
         if all.len() > 1 { all.into_iter().map(status).collect() } else { Vec::new() }
     }
 }
 
-/// A request to suspend one process of a node with sidecars, with [`ProcessFault::Paused`] or
-/// [`ProcessFault::Killed`].
+/// A request to suspend one process of a node with sidecars, with any fault but [`ProcessFault::Failed`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProcessSuspension {
     pub node: String,

@@ -207,6 +207,8 @@ pub struct GroupSpec {
     pub ports: Option<NodePorts>,
     /// The user of a declared chain's nodes, or `None` for the image's default.
     pub user: Option<u32>,
+    /// The program of each sidecar, and its image if it has its own, by name.
+    pub sidecars: BTreeMap<String, (String, Option<String>)>,
     /// The program that the group specifies, which overrides the image's entry point.
     pub program: Option<String>,
 }
@@ -224,6 +226,21 @@ impl KubernetesConfig {
 
     pub(super) fn ports_of<'a>(&'a self, group: &'a GroupSpec) -> &'a NodePorts {
         group.ports.as_ref().unwrap_or(&self.ports)
+    }
+
+    /// Fills in [`GroupSpec::sidecars`] from the first node of each group, once its templates are rendered.
+    pub fn note_sidecars(&mut self, nodes: &[netsplit_backend::NodeArtifacts]) {
+        for group in &mut self.groups {
+            let first = format!("{}-0", group.name);
+            let launches = nodes
+                .iter()
+                .filter(|node| node.node == first)
+                .filter_map(netsplit_backend::NodeArtifacts::launch);
+            for sidecar in launches.flat_map(|launch| launch.sidecars) {
+                let program = sidecar.command.into_iter().next().unwrap_or_default();
+                group.sidecars.insert(sidecar.name, (program, sidecar.image));
+            }
+        }
     }
 
     /// Returns the group of a node, even if the node has been scaled away.

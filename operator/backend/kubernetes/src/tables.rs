@@ -150,7 +150,7 @@ impl TestnetLinks {
     }
 
     /// Sets what each node runs from its next start on, if that differs from what its pod specifies.
-    pub fn set_upgrades(&self, upgrades: BTreeMap<String, NodeUpgrade>) -> Result<(), BackendError> {
+    pub fn set_upgrades(&self, upgrades: Vec<(String, NodeUpgrade)>) -> Result<(), BackendError> {
         self.with(|testnet| testnet.set_upgrades(upgrades, Instant::now()))
     }
 

@@ -213,7 +213,8 @@ impl LocalBackend {
         let program = own.first().cloned().unwrap_or_default();
         let sidecars = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| &sidecar.command);
         let commands = [own].into_iter().chain(sidecars).cloned().collect();
-        let upgrade = self.software.place(name, &directory, &program, commands)?;
+        let names = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| sidecar.name.clone());
+        let upgrade = self.software.place(name, &directory, &program, commands, names.collect())?;
         let has_launcher = launch.is_some();
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
@@ -466,6 +467,10 @@ impl Backend for LocalBackend {
 
     async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
         nodes.iter().try_for_each(|node| self.software.record(node, to))?;
+        // The launcher reads the upgrade of a single process from that record.
+        if to.process.is_some() {
+            return Ok(());
+        }
         self.done(Request::Upgrade { nodes: nodes.to_vec(), to: to.clone() }).await
     }
 

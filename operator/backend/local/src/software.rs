@@ -2,6 +2,8 @@
 //! individual processes. Upgrades and process states are exchanged through files in each node's records
 //! folder.
 
+mod process_upgrades;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
@@ -16,7 +18,11 @@ use std::{
 use netsplit_backend::{
     BackendError, NodeState, NodeStatus, ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits,
 };
-use netsplit_node_shim::{exits, launch::RECORDS, processes};
+use netsplit_node_shim::{
+    exits,
+    launch::{MAIN_PROCESS, RECORDS},
+    processes,
+};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -48,9 +54,23 @@ struct Placed {
     program: String,
     /// The node's own command without an upgrade, and then those of its sidecars.
     commands: Arc<[Vec<String>]>,
+    /// The names of the sidecars, in the same order.
+    sidecars: Arc<[String]>,
 }
 
 impl Placed {
+    /// Describes one process as if it were a node without sidecars.
+    fn only(&self, process: &str) -> Option<Self> {
+        let names = [MAIN_PROCESS].into_iter().chain(self.sidecars.iter().map(String::as_str));
+        let (_, command) = names.zip(self.commands.iter()).find(|(name, _)| *name == process)?;
+        Some(Self {
+            directory: self.directory.clone(),
+            program: command.first()?.clone(),
+            commands: [command.clone()].into(),
+            sidecars: Arc::default(),
+        })
+    }
+
     fn has_sidecars(&self) -> bool {
         self.commands.len() > 1
     }
@@ -77,6 +97,7 @@ struct Suspensions {
 #[derive(Debug, Default)]
 struct Digests {
     of_files: BTreeMap<Stamp, String>,
+    /// The digests by `NODE`, and by `NODE/PROCESS` for single processes.
     of_nodes: BTreeMap<String, Started>,
 }
 
@@ -105,8 +126,12 @@ impl Software {
         directory: &Path,
         program: &str,
         commands: Arc<[Vec<String>]>,
+        sidecars: Arc<[String]>,
     ) -> Result<Upgrade, BackendError> {
-        let placed = Placed { directory: directory.to_owned(), program: program.to_owned(), commands };
+        let placed =
+            Placed { directory: directory.to_owned(), program: program.to_owned(), commands, sidecars };
+        process_upgrades::update(&placed, None)
+            .map_err(io_error(format!("read the upgrades of the processes of {node}")))?;
         // An earlier supervisor may have left suspensions behind.
         write_suspensions(node, &placed, &self.suspensions.lock())?;
         self.nodes.lock().insert(node.to_owned(), placed);
@@ -130,6 +155,10 @@ impl Software {
         let placed = placed.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
         let folder = placed.directory.join(RECORDS);
         let write = || -> io::Result<()> {
+            process_upgrades::update(&placed, Some(to))?;
+            if to.process.is_some() {
+                return Ok(());
+            }
             let text = serde_json::to_string(&Record { over: placed.program, to: to.clone() })?;
             fs::create_dir_all(&folder)?;
             processes::replace(&folder, UPGRADE_FILE, &text)
@@ -137,7 +166,7 @@ impl Software {
         write().map_err(io_error(format!("record the upgrade of {node}")))
     }
 
-    /// Replaces the set of killed and paused processes, with a lease that starts now.
+    /// Replaces the set of suspended processes, with a lease that starts now.
     pub(super) fn set_suspensions(
         &self,
         all: Vec<ProcessSuspension>,
@@ -194,6 +223,7 @@ impl Software {
                         tracing::debug!(node = status.name, %error, "cannot read the node's processes");
                     }
                 }
+                digests.describe_processes(status, &placed).await;
             }
         }
     }
@@ -211,6 +241,37 @@ fn write_suspensions(node: &str, placed: &Placed, suspensions: &Suspensions) -> 
 }
 
 impl Digests {
+    /// Adds the digests of each process. They also update those of the node, since a process that was restarted
+    /// alone may run newer files than the node started with.
+    async fn describe_processes(&mut self, status: &mut NodeStatus, placed: &Placed) {
+        let runs = &mut status.runs;
+        let mut in_use: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for ProcessStatus { name, pid, software, .. } in &mut runs.processes {
+            let Some((alone, pid)) = placed.only(name).zip(*pid) else { continue };
+            let process = format!("{}/{name}", status.name);
+            match self.of_node(&process, pid, &alone, software).await {
+                Ok(Started { program, files, .. }) => {
+                    let is_other = software.program.starts_with('/') && software.program != runs.program;
+                    for (path, digest) in
+                        files.iter().chain(is_other.then_some((&software.program, &program)))
+                    {
+                        in_use.entry(path.clone()).or_default().push(digest.clone());
+                    }
+                    software.digest = program;
+                    software.files = files;
+                }
+                Err(error) => tracing::debug!(process, %error, "cannot read the program of a process"),
+            }
+        }
+        for (path, digests) in in_use {
+            // A file counts as outdated for as long as any process runs its old version.
+            if runs.files.get(&path).is_none_or(|old| !digests.contains(old)) {
+                runs.files.insert(path, digests[0].clone());
+            }
+        }
+        runs.show_main_upgrade();
+    }
+
     async fn of_node(&mut self, node: &str, pid: u32, placed: &Placed, runs: &Runs) -> io::Result<Started> {
         if let Some(started) = self.of_nodes.get(node).filter(|started| started.pid == pid) {
             return Ok(started.clone());
@@ -277,7 +338,12 @@ mod tests {
         }
         let commands = [vec![program.clone(), script.clone()], vec![sidecar.clone()]].into();
         let runs = Runs { program: program.clone(), ..Runs::default() };
-        let placed = Placed { directory: folder.path().join("own"), program, commands };
+        let placed = Placed {
+            directory: folder.path().join("own"),
+            program,
+            commands,
+            sidecars: ["app".to_owned()].into(),
+        };
         let mut digests = Digests::default();
         let first = digests.of_node("a", 7, &placed, &runs).await.unwrap().files;
         assert_eq!(first.keys().collect::<Vec<_>>(), [&script, &sidecar]);

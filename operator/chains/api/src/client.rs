@@ -1,5 +1,6 @@
 //! A client of one running node, with the calls that the observer and the load generator need from any chain.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -131,6 +132,10 @@ pub struct NodeState {
     pub identity: String,
     /// The version of the node's software.
     pub version: String,
+    /// The versions of the sidecars that report one, by name.
+    pub sidecar_versions: BTreeMap<String, String>,
+    /// How long ago the versions were read, if a process may have been replaced since without notice.
+    pub versions_age_ms: u64,
     /// The height that consensus is working on.
     pub height: u64,
     /// The height of the newest final block, or 0 if there is none yet.

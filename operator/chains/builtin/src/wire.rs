@@ -49,6 +49,8 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         name: status.name,
         identity: status.node_key,
         version: status.version,
+        sidecar_versions: [].into(),
+        versions_age_ms: 0,
         height: status.height,
         final_height: status.final_height,
         final_id,

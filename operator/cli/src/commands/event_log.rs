@@ -68,6 +68,7 @@ impl EventLog {
             final_height: node.final_height,
             final_id: String::new(),
             peak_memory_bytes: None,
+            processes: Vec::new(),
         };
         let faults = testnet.iter().flat_map(|state| &state.faults);
         RunOutcome {

@@ -76,12 +76,15 @@ impl Upgraded {
         // chain's own program.
         let mut default_programs = BTreeSet::new();
         for fault in upgrades::validate(experiment, testnet)?.faults {
-            let FaultKind::Upgrade { upgrade, to, .. } = fault.kind else { continue };
+            let FaultKind::Upgrade { upgrade, process, to, .. } = fault.kind else { continue };
             let nodes = upgrade.iter().map(|index| &plan.nodes[*index]);
-            upgraded.nodes.extend(nodes.clone().map(|node| node.name.clone()));
+            // If one process gets another program, the rest of the node keeps running its files.
+            if process.is_none() || to.program.is_none() {
+                upgraded.nodes.extend(nodes.clone().map(|node| node.name.clone()));
+            }
             if let Some(program) = to.program {
                 upgraded.programs.insert(program.into());
-            } else {
+            } else if process.is_none_or(|name| name == netsplit_spec::MAIN_PROCESS) {
                 default_programs.extend(nodes.map(|node| node.software.program.as_ref()));
             }
         }

@@ -1,5 +1,7 @@
 //! `netsplit status`: shows a testnet's nodes and active faults.
 
+mod processes;
+
 use anyhow::Result;
 use netsplit_engine::{software::short_digest, table, unix_ms};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
@@ -102,6 +104,7 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
         out.push_str(WHY_UNKNOWN);
     }
     out += &named_ports(&testnet.nodes);
+    out += &processes::table(&testnet.nodes);
     out += &software(&testnet.nodes);
     if !testnet.faults.is_empty() {
         let rows: Vec<Vec<String>> = testnet.faults.iter().map(fault_row).collect();
@@ -120,17 +123,27 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
 /// Returns a table with one row for each set of nodes that run the same software. Returns an empty string if
 /// no node's software is known yet.
 pub(super) fn software(nodes: &[Node]) -> String {
-    let mut groups: Vec<([&str; 3], Vec<String>)> = Vec::new();
+    let mut groups: Vec<([&str; 4], Vec<String>)> = Vec::new();
     for node in nodes.iter().filter(|node| !node.digest.is_empty()) {
-        let what = if node.image.is_empty() { &node.program } else { &node.image };
-        let runs = [node.version.as_str(), what, short_digest(&node.digest)];
-        match groups.iter_mut().find(|(other, _)| *other == runs) {
-            Some((_, names)) => names.push(node.name.clone()),
-            None => groups.push((runs, vec![node.name.clone()])),
+        let own = ("", [&node.version, &node.program, &node.image, &node.digest]);
+        let sidecars = node
+            .processes
+            .iter()
+            .filter(|it| it.name != netsplit_spec::MAIN_PROCESS && !it.digest.is_empty());
+        let sidecars =
+            sidecars.map(|it| (it.name.as_str(), [&it.version, &it.program, &it.image, &it.digest]));
+        for (sidecar, [version, program, image, digest]) in [own].into_iter().chain(sidecars) {
+            let what = if image.is_empty() { program } else { image };
+            let runs = [sidecar, version, what, short_digest(digest)];
+            match groups.iter_mut().find(|(other, _)| *other == runs) {
+                Some((_, names)) => names.push(node.name.clone()),
+                None => groups.push((runs, vec![node.name.clone()])),
+            }
         }
     }
-    let row = |(runs, names): &([&str; 3], Vec<String>)| {
+    let row = |([sidecar, runs @ ..], names): &([&str; 4], Vec<String>)| {
         let names = if names.len() == nodes.len() { "all".to_owned() } else { names.join(", ") };
+        let names = if sidecar.is_empty() { names } else { format!("{sidecar} of {names}") };
         runs.map(str::to_owned).into_iter().chain([names]).collect()
     };
     let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
@@ -194,6 +207,7 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
             "restarts": node.restarts, "api": node.api, "http": node.http,
             "ports": node.ports, "httpsPorts": node.https_ports,
             "version": node.version, "program": node.program, "image": node.image, "digest": node.digest,
+            "processes": node.processes.iter().map(processes::json).collect::<Vec<_>>(),
         })
     };
     let fault = |fault: &Fault| {

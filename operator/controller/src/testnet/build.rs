@@ -64,6 +64,7 @@ fn group_of(testnet: &Testnet, images: &Pods, ports: Option<NodePorts>, group: &
         storage_class: pods.storage_class_name,
         image: own.map(|own| &own.image).or(group.software.image.as_ref()).cloned(),
         user: own.and_then(|own| own.user),
+        sidecars: [].into(),
         program: group.software.program.clone().filter(|_| group.software.image.is_none()),
     }
 }
@@ -117,7 +118,7 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
         Some(ports_in_pod(&chain.ports(first.index)))
     };
     let (namespace, name) = valid.key.clone();
-    let config = KubernetesConfig {
+    let mut config = KubernetesConfig {
         namespace,
         testnet: name,
         owner: valid.owner.clone(),
@@ -157,6 +158,7 @@ fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
     let ceremony = chain.ceremony(&plan, &hosts).map_err(|error| error.to_string())?;
     let ceremony = ceremony.map(|ceremony| (CeremonyJob::new(ceremony, &artifacts), artifacts.clone()));
     let nodes: Vec<NodeArtifacts> = artifacts.into_iter().map(for_backend).collect();
+    config.note_sidecars(&nodes);
     let objects = without_secret_data(&config, &nodes)?;
     Ok(Built { plan, chain, config, nodes, objects, ceremony, budget })
 }

@@ -196,8 +196,8 @@ fn link_status(link: SeenLink) -> LinkStatus {
     }
 }
 
-fn software_status(Ran { nodes, version, program, image, digest, .. }: Ran) -> SoftwareStatus {
-    SoftwareStatus { nodes, version, program, image, digest }
+fn software_status(Ran { nodes, sidecar, version, program, image, digest, .. }: Ran) -> SoftwareStatus {
+    SoftwareStatus { nodes, sidecar, version, program, image, digest }
 }
 
 /// Returns whether two statuses have the same counts of links.

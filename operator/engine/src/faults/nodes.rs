@@ -57,7 +57,7 @@ pub(super) fn suspensions(active: &[Fault]) -> Vec<NodeSuspension> {
         .collect()
 }
 
-fn process_fault(what: NodeFault) -> ProcessFault {
+pub(super) fn process_fault(what: NodeFault) -> ProcessFault {
     match what {
         NodeFault::Pause => ProcessFault::Paused,
         NodeFault::FullDisk | NodeFault::Join => ProcessFault::Failed,
@@ -116,7 +116,8 @@ fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
         return;
     };
     // The node may have crashed at its halt. Only its recorded exit tells that from a crash in the shutdown.
-    if effect.is_at_halt {
+    // The same goes for a crash while only one of its processes is shut down.
+    if effect.is_at_halt || effect.process.is_some() {
         return;
     }
     for status in nodes.iter().filter(|status| status.state.is_crash() && effect.nodes.contains(&status.name))

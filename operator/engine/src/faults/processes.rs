@@ -1,19 +1,17 @@
-//! Faults that kill or pause one process of a node with sidecars: the requests to the backend, and their
-//! proof. The node may keep answering, so only the state of the process counts, as its parent and the kernel
-//! report it.
+//! Faults that kill, pause or shut down one process of a node with sidecars: the requests to the backend, and
+//! their proof. The node may keep answering, so only the state of the process counts, as its parent and the
+//! kernel report it.
 
-use netsplit_backend::{CutState, NodeStatus, ProcessFault, ProcessStatus, ProcessSuspension, Proof};
-use netsplit_plan::NodeFault;
+use netsplit_backend::{
+    CutState, ExitCause, NodeStatus, ProcessFault, ProcessStatus, ProcessSuspension, Proof,
+};
 
-use super::{Fault, evidence::evidence};
+use super::{Fault, evidence::evidence, nodes};
 
 /// Returns the process that a fault targets, and how it is suspended.
 fn target(fault: &Fault) -> Option<(&String, ProcessFault)> {
     let suspension = fault.effect.process()?;
-    Some((
-        suspension.process.as_ref()?,
-        if suspension.what == NodeFault::Pause { ProcessFault::Paused } else { ProcessFault::Killed },
-    ))
+    Some((suspension.process.as_ref()?, nodes::process_fault(suspension.what)))
 }
 
 /// Returns the suspensions of single processes that the active faults require.
@@ -31,9 +29,11 @@ pub(super) fn suspensions(active: &[Fault]) -> Vec<ProcessSuspension> {
 }
 
 /// Judges a fault of a single process that is not over yet. `wanted` lists the suspensions of all active
-/// faults.
+/// faults. An upgrade has its own proof.
 pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSuspension]) {
-    let Some((process, process_fault)) = target(fault) else { return };
+    let Some((process, process_fault)) = target(fault).filter(|_| fault.effect.upgrade().is_none()) else {
+        return;
+    };
     let is_healed = fault.healed_at_ms.is_some();
     let judge = |node: &String| match nodes.iter().find(|status| status.name == *node) {
         None => Proof::Unproven(format!("{node} is not observed")),
@@ -62,18 +62,22 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSus
 
 fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault) -> Proof {
     let node = &status.name;
-    let Some(process) = status.runs.processes.iter().find(|process| process.name == name) else {
+    let Some(process) = status.runs.process(name) else {
         return Proof::Unproven(format!("{node} reports no process `{name}`"));
     };
+    let was_down = status.runs.last_exit(name).is_some_and(|exit| exit.cause == ExitCause::Dependency);
     match process.suspension {
         _ if process.has_lapsed => {
             Proof::Violated(format!("its lease ended before it was renewed: `{name}` of {node} was released"))
         }
-        Some(ProcessFault::Killed) if !process.runs => Proof::Proven,
+        _ if process_fault == ProcessFault::Ended && process.is_kept_down() && was_down => Proof::Unproven(
+            format!("`{name}` of {node} was not running, and so did not shut down gracefully"),
+        ),
+        Some(applied) if applied >= process_fault && process.is_kept_down() => Proof::Proven,
         Some(ProcessFault::Paused) if process_fault == ProcessFault::Paused && process.paused => {
             Proof::Proven
         }
-        _ => Proof::Unproven(format!("`{name}` of {node} has not been killed or paused yet")),
+        _ => Proof::Unproven(format!("`{name}` of {node} has not exited or been paused yet")),
     }
 }
 
@@ -82,8 +86,8 @@ fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault)
 fn judge_resumed(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
     let processes = &status.runs.processes;
     let others = || wanted.iter().filter(|suspension| suspension.node == status.name);
-    // No process starts while another fault keeps one killed.
-    let must_wait = others().any(|suspension| suspension.fault == ProcessFault::Killed);
+    // No process starts while another fault keeps one down.
+    let must_wait = others().any(|suspension| suspension.fault.is_down());
     let is_back = |process: &ProcessStatus| {
         let is_free = process.suspension.is_none() && !process.paused && (process.runs || must_wait);
         is_free || others().any(|suspension| suspension.process == process.name)
@@ -92,4 +96,33 @@ fn judge_resumed(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
         return Proof::Proven;
     }
     Proof::Unproven(format!("not all processes of {} are running again yet", status.name))
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_backend::{NodeState, Runs, decode_exits};
+
+    use super::*;
+
+    #[test]
+    fn a_restart_is_proven_once_the_process_has_shut_down() {
+        let is_proven = |runs, exits: &str| {
+            let suspension = Some(ProcessFault::Ended);
+            let app = ProcessStatus { name: "app".to_owned(), runs, suspension, ..ProcessStatus::default() };
+            let status = NodeStatus {
+                name: "a-0".to_owned(),
+                state: NodeState::Running,
+                pid: None,
+                address: std::net::Ipv4Addr::LOCALHOST.into(),
+                restarts: 0,
+                paused: false,
+                suspension: None,
+                runs: Runs { processes: vec![app], exits: decode_exits(exits), ..Runs::default() },
+            };
+            judge_suspended(&status, "app", ProcessFault::Ended).is_proven()
+        };
+        assert!(is_proven(false, "exit 16\n7 0 shutdown app"));
+        assert!(!is_proven(true, ""));
+        assert!(!is_proven(false, "exit 18\n7 0 dependency app"));
+    }
 }

@@ -1,7 +1,7 @@
 //! Starts the duration of a fault that shuts nodes down only once they are down, so that a slow shutdown does
 //! not use up the fault's time.
 
-use netsplit_backend::{NodeState, NodeStatus};
+use netsplit_backend::{NodeState, NodeStatus, ProcessStatus};
 use netsplit_observe::NodeView;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ impl FaultTable {
         let mut has_begun = false;
         for fault in entries.active.iter_mut().filter(|fault| can_begin(fault, nodes)) {
             if let Some(to) = upgrades::request(fault) {
-                fault.versions = upgrades::versions_before(fault.nodes(), &entries.healed, views);
+                fault.versions = upgrades::versions_before(fault, &entries.healed, views);
                 if let Err(error) = self.backend.upgrade(fault.nodes(), &to).await {
                     fault.violate(format!("{:#}", anyhow::Error::from(error)));
                 }
@@ -35,7 +35,11 @@ impl FaultTable {
 }
 
 fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
-    let is_down = |name: &String| nodes.iter().any(|node| node.name == *name && is_known_to_be_down(node));
+    let has_stopped = |node: &NodeStatus| {
+        let process = fault.effect.single_process().and_then(|name| node.runs.process(name));
+        is_known_to_be_down(node) || process.is_some_and(ProcessStatus::is_kept_down)
+    };
+    let is_down = |name: &String| nodes.iter().any(|node| node.name == *name && has_stopped(node));
     fault.applied_at_ms.is_none() && fault.effect.is_shutdown() && fault.nodes().iter().all(is_down)
 }
 

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use netsplit_backend::{CutState, ExitCause, NodeState, NodeStatus, Proof, Runs, Upgrade};
 use netsplit_observe::NodeView;
+use netsplit_spec::MAIN_PROCESS;
 
 use super::{Fault, evidence::evidence};
-use crate::{software::describe, unix_ms};
+use crate::{
+    software::{self, describe},
+    unix_ms,
+};
 
 /// Returns the backend's request for an upgrade, or `None` for any other fault. Every process derives the
 /// same id for a fault, and the faults of a run have different ids.
@@ -15,6 +19,7 @@ pub(super) fn request(fault: &Fault) -> Option<Upgrade> {
     let id = netsplit_spec::seed_of(&format!("{} {to:?}", fault.id)).max(1);
     Some(Upgrade {
         id,
+        process: fault.effect.single_process().map(str::to_owned),
         program: to.program,
         image: to.image,
         args: to.args,
@@ -37,20 +42,32 @@ pub(super) fn prepare(fault: &mut Fault, mut statuses: Vec<NodeStatus>) {
             fault.healed_at_ms = Some(unix_ms());
             fault.take(evidence(fault, CutState::Open, Proof::Violated(why)));
         }
-        fault.ran.insert(name, runs);
+        if let Some(upgraded) = upgraded_part(fault, &runs) {
+            fault.ran.insert(name, upgraded.clone());
+        }
     }
 }
 
-/// Returns the version that a node has reported in answer to a request sent after `since_ms`.
-fn version_since<'a>(views: &'a [NodeView], node: &str, since_ms: Option<u64>) -> Option<&'a str> {
-    let view = views.iter().find(|view| view.name == node && view.answered_at_ms > since_ms)?;
-    Some(view.version.as_str()).filter(|version| !version.is_empty())
+/// Returns the software that an upgrade replaces: that of one process, or of the whole node.
+fn upgraded_part<'a>(fault: &Fault, runs: &'a Runs) -> Option<&'a Runs> {
+    fault.effect.single_process().map_or(Some(runs), |name| Some(&runs.process(name)?.software))
+}
+
+/// Returns the version that the upgraded process has reported in answer to a request sent after `since_ms`.
+fn version_since<'a>(
+    fault: &Fault,
+    views: &'a [NodeView],
+    node: &str,
+    since_ms: Option<u64>,
+) -> Option<&'a str> {
+    let process = fault.effect.single_process().unwrap_or(MAIN_PROCESS);
+    software::version_since(views.iter().find(|view| view.name == node)?, process, since_ms)
 }
 
 /// Returns the version that each node reports before an upgrade. An answer from before the node's previous
 /// upgrade is ignored, because that upgrade's change of version would otherwise prove this one.
 pub(super) fn versions_before(
-    nodes: &[String],
+    upgrade: &Fault,
     healed: &[Fault],
     views: &[NodeView],
 ) -> BTreeMap<String, String> {
@@ -58,16 +75,17 @@ pub(super) fn versions_before(
         let earlier =
             healed.iter().filter(|fault| fault.effect.upgrade().is_some() && fault.nodes().contains(node));
         let since_ms = earlier.filter_map(|fault| fault.applied_at_ms).max();
-        Some((node.clone(), version_since(views, node, since_ms)?.to_owned()))
+        Some((node.clone(), version_since(upgrade, views, node, since_ms)?.to_owned()))
     };
-    nodes.iter().filter_map(version).collect()
+    upgrade.nodes().iter().filter_map(version).collect()
 }
 
 /// What an upgrade has done to one node.
 enum Progress {
     NotStarted(String),
-    /// The new process has the same files as the old one, and has not reported its version yet.
-    AwaitsVersion(String),
+    /// The new process does not listen yet, or it has the same files as the old one and has not reported its
+    /// version yet.
+    AwaitsAnswer(String),
     Violated(String),
     Changed(String),
 }
@@ -79,13 +97,13 @@ impl Progress {
         match self {
             Self::Violated(_) => 0,
             Self::NotStarted(_) => 1,
-            Self::AwaitsVersion(_) => 2,
+            Self::AwaitsAnswer(_) => 2,
             Self::Changed(_) => 3,
         }
     }
 
     fn text(&self) -> String {
-        let (Self::NotStarted(text) | Self::AwaitsVersion(text) | Self::Violated(text) | Self::Changed(text)) =
+        let (Self::NotStarted(text) | Self::AwaitsAnswer(text) | Self::Violated(text) | Self::Changed(text)) =
             self;
         text.clone()
     }
@@ -107,7 +125,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], views: &[NodeView]) 
     let least = judged.iter().min_by_key(|progress| progress.rank());
     let proof = match least {
         Some(Progress::Violated(text)) => Proof::Violated(text.clone()),
-        Some(Progress::NotStarted(text) | Progress::AwaitsVersion(text)) => Proof::Unproven(text.clone()),
+        Some(Progress::NotStarted(text) | Progress::AwaitsAnswer(text)) => Proof::Unproven(text.clone()),
         Some(Progress::Changed(_)) | None => Proof::Proven,
     };
     let is_over = fault.healed_at_ms.is_some()
@@ -120,7 +138,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], views: &[NodeView]) 
         Some(_) if is_over => CutState::Open,
         Some(_) => CutState::Healing,
     };
-    let have_started = matches!(least, Some(Progress::AwaitsVersion(_)));
+    let have_started = matches!(least, Some(Progress::AwaitsAnswer(_)));
     // Time limits count from the start of the new processes, however late those answer.
     if (is_over || have_started) && !fault.awaits_versions {
         fault.healed_at_ms = Some(unix_ms());
@@ -137,11 +155,22 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
         NodeState::Failed { reason } => Some(reason),
         _ => None,
     };
+    // A sidecar that hangs at its start may go unnoticed, because the node answers without it.
+    let is_starting =
+        fault.effect.single_process().and_then(|name| runs.process(name)).is_some_and(|it| it.is_starting);
+    let Some(runs) = upgraded_part(fault, runs) else {
+        return Progress::NotStarted(format!("{node} does not report its processes ({state})"));
+    };
     if let Some(why) = runs.refusal.as_ref().or(failure) {
         return Progress::Violated(format!("{node} cannot start with the upgrade: {why}"));
     }
     if fault.healed_at_ms.is_none() || runs.upgrade != id || runs.digest.is_empty() {
         return Progress::NotStarted(format!("{node} has not started with the upgrade yet ({state})"));
+    }
+    if is_starting {
+        return Progress::AwaitsAnswer(format!(
+            "the upgraded process of {node} does not listen on its port yet"
+        ));
     }
     let Some(before) = fault.ran.get(node).filter(|before| !before.digest.is_empty()) else {
         return Progress::Violated(format!("it is not known what {node} ran before"));
@@ -154,9 +183,9 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
     // The same start script may run other code, which only the node's own version shows.
     let Some(old) = fault.versions.get(node) else { return Progress::Violated(sameness) };
     // The old process had ended when the fault was applied, so a later answer comes from the new one.
-    match version_since(views, node, fault.applied_at_ms) {
+    match version_since(fault, views, node, fault.applied_at_ms) {
         None => {
-            Progress::AwaitsVersion(format!("{node} runs the same files, and has not reported its version"))
+            Progress::AwaitsAnswer(format!("{node} runs the same files, and has not reported its version"))
         }
         Some(new) if new == old => {
             Progress::Violated(format!("{sameness}, and it still reports version {old}"))
@@ -191,6 +220,7 @@ fn changes(nodes: &[String], each: impl Iterator<Item = String>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_backend::ProcessStatus;
     use netsplit_plan::{Effect, experiment::FaultObserved};
     use netsplit_spec::FaultKind;
 
@@ -208,7 +238,16 @@ mod tests {
 
     /// Returns an upgrade that stopped `a-0` at 100 ms and has since released it, and the id of its request.
     fn released() -> (Fault, u64) {
-        let kind = FaultKind::Upgrade { upgrade: vec!["a-0".to_owned()], to: Box::default(), in_turn: None };
+        released_with(None)
+    }
+
+    fn released_with(process: Option<String>) -> (Fault, u64) {
+        let kind = FaultKind::Upgrade {
+            upgrade: vec!["a-0".to_owned()],
+            process,
+            to: Box::default(),
+            in_turn: None,
+        };
         let mut fault = Fault::new("e", "up", Effect::of(&kind, None), None);
         fault.applied_at_ms = Some(100);
         fault.healed_at_ms = Some(101);
@@ -269,6 +308,28 @@ mod tests {
     }
 
     #[test]
+    fn the_upgrade_of_a_sidecar_is_proven_only_by_that_sidecar() {
+        let (mut released, id) = released_with(Some("app".to_owned()));
+        released.versions.insert("a-0".to_owned(), "1".to_owned());
+        let seen = |software, is_starting, version: &str, versions_age_ms| {
+            let app =
+                ProcessStatus { name: "app".to_owned(), is_starting, software, ..ProcessStatus::default() };
+            let sidecar_versions = [("app".to_owned(), version.to_owned())].into();
+            let [view] = answer("9", 200);
+            let views = [NodeView { sidecar_versions, versions_age_ms, ..view }];
+            let seen =
+                see_with(&mut released.clone(), Runs { processes: vec![app], ..runs("new", id) }, &views);
+            (seen.proven, seen.violations.len())
+        };
+        assert_eq!(seen(runs("new", id), false, "1", 0), (true, 0));
+        assert_eq!(seen(runs("new", id), true, "1", 0), (false, 0), "it does not listen");
+        assert_eq!(seen(runs("new", 0), false, "1", 0), (false, 0));
+        assert_eq!(seen(runs("old", id), false, "2", 0), (true, 0));
+        assert_eq!(seen(runs("old", id), false, "1", 0), (false, 1));
+        assert_eq!(seen(runs("old", id), false, "1", 150), (false, 0), "the old process has reported that");
+    }
+
+    #[test]
     fn a_new_script_or_sidecar_proves_an_upgrade() {
         let (released, id) = released();
         let is_proven = |program: &str, options: &str, path: &str, digest: &str| {
@@ -287,7 +348,7 @@ mod tests {
     #[test]
     fn with_the_same_files_the_version_of_the_new_process_decides() {
         let (mut fault, id) = released();
-        fault.versions = versions_before(fault.nodes(), &[], &answer("1", 90));
+        fault.versions = versions_before(&fault, &[], &answer("1", 90));
         let copy = || Runs { program: "/v2/node".to_owned(), ..runs("old", id) };
         let started = see_with(&mut fault, copy(), &answer("1", 90));
         assert!(started.is_proof_pending && started.confirmed_open && !started.proven, "{started:?}");
@@ -304,7 +365,7 @@ mod tests {
     #[test]
     fn a_version_from_before_the_previous_upgrade_is_not_known() {
         let earlier = [released().0];
-        let known = |at_ms| versions_before(earlier[0].nodes(), &earlier, &answer("1", at_ms)).len();
+        let known = |at_ms| versions_before(&earlier[0], &earlier, &answer("1", at_ms)).len();
         assert_eq!([90, 110].map(known), [0, 1]);
     }
 

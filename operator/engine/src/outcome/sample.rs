@@ -71,6 +71,7 @@ pub fn passed() -> RunOutcome {
                 final_height: 80,
                 final_id: "c0ffee".to_owned(),
                 peak_memory_bytes: Some(40 << 20),
+                processes: Vec::new(),
             })
             .to_vec(),
         load: None,

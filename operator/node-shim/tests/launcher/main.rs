@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
 mod hidden_crashes;
+mod single_processes;
 
 use std::{
     fs,

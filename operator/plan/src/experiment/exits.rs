@@ -125,7 +125,7 @@ impl fmt::Display for ProcessExit {
             ExitCause::Shutdown => "in the shutdown",
             ExitCause::GraceExpired => "at the end of its grace period",
             ExitCause::Killed => "on request",
-            ExitCause::Dependency => "while another process was killed",
+            ExitCause::Dependency => "while another process was kept down",
         };
         write!(f, "{} {} {when}{}", self.name(), self.status, self.message())
     }

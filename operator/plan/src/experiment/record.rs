@@ -124,7 +124,10 @@ impl Record<'_> {
     pub fn replaced_at_ms(&self, upgrade: usize, node: NodeIndex) -> Option<u64> {
         let own = Some(&self.faults[upgrade]).filter(|own| own.upgraded().contains(&node))?;
         let own_ms = own.requested_at_ms?;
-        let upgrades = self.faults.iter().filter(|fault| fault.upgraded().contains(&node));
+        let upgrades = self.faults.iter().filter(|fault| {
+            let processes = own.plan.effect.single_process().zip(fault.plan.effect.single_process());
+            fault.upgraded().contains(&node) && processes.is_none_or(|(own, other)| own == other)
+        });
         upgrades.filter_map(|fault| fault.requested_at_ms).filter(|at_ms| *at_ms > own_ms).min()
     }
 

@@ -103,7 +103,9 @@ impl<N: Clone + Ord> Effect<N> {
             }),
             FaultKind::KillOne { kill, process } => one(NodeFault::Kill, kill, process),
             FaultKind::PauseOne { pause, process } => one(NodeFault::Pause, pause, process),
-            FaultKind::Upgrade { upgrade, to, .. } => Self::Process(SuspensionFault {
+            FaultKind::RestartOne { restart, process } => one(NodeFault::Restart, restart, process),
+            FaultKind::Upgrade { upgrade, process, to, .. } => Self::Process(SuspensionFault {
+                process: process.clone(),
                 to: Some(to.clone()),
                 ..SuspensionFault::new(NodeFault::Upgrade, upgrade.clone())
             }),
@@ -203,6 +205,11 @@ impl<N> Effect<N> {
     /// Returns what the nodes run afterwards, if this is an upgrade.
     pub fn upgrade(&self) -> Option<&Upgrade> {
         self.process()?.to.as_deref()
+    }
+
+    /// Returns the name of the only process that the fault acts on, if it spares the node's other processes.
+    pub fn single_process(&self) -> Option<&str> {
+        self.process()?.process.as_deref()
     }
 
     pub fn clock(&self) -> Option<&ClockFault<N>> {

@@ -40,8 +40,12 @@ impl<N> SuspensionFault<N> {
     /// Returns a description such as `kill app` or `upgrade to ./new`, if the kind of fault alone is not
     /// enough.
     fn detail(&self) -> Option<String> {
-        let one = self.process.as_ref().map(|process| format!("{} `{process}`", self.what.as_str()));
-        one.or_else(|| Some(format!("upgrade to {}", self.to.as_ref()?)))
+        match (&self.process, &self.to) {
+            (Some(process), Some(to)) => Some(format!("upgrade `{process}` to {to}")),
+            (Some(process), None) => Some(format!("{} `{process}`", self.what.as_str())),
+            (None, Some(to)) => Some(format!("upgrade to {to}")),
+            (None, None) => None,
+        }
     }
 }
 
@@ -82,7 +86,8 @@ impl<N: Display> Display for SuspensionFault<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = joined(&self.nodes, ", ");
         match (&self.process, &self.to) {
-            (Some(process), _) => write!(f, "{} `{process}` of {nodes}", self.what.as_str()),
+            (Some(process), Some(to)) => write!(f, "upgrade `{process}` of {nodes} to {to}"),
+            (Some(process), None) => write!(f, "{} `{process}` of {nodes}", self.what.as_str()),
             (None, Some(to)) => write!(f, "upgrade {nodes} to {to}"),
             (None, None) => write!(f, "{} {nodes}", self.what.as_str()),
         }

@@ -80,14 +80,24 @@ fn resolve(
             with_process(report, path, nodes, process, selection.table)
                 .map(|pause| FaultKind::PauseOne { pause, process: process.clone() })
         }
-        FaultKind::Upgrade { upgrade, to, .. } => {
+        FaultKind::RestartOne { restart, process } => {
+            let nodes = selected(report, &format!("{path}.restart"), restart, selection)?;
+            with_process(report, path, nodes, process, selection.table)
+                .map(|restart| FaultKind::RestartOne { restart, process: process.clone() })
+        }
+        FaultKind::Upgrade { upgrade, process, to, .. } => {
             software::upgrade(report, &format!("{path}.to"), to);
-            let upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
+            let mut upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
+            if let Some(process) = process {
+                upgrade = with_process(report, path, upgrade, process, selection.table)?;
+            }
             let mut to = to.clone();
             let table = selection.table;
             if !to.args.is_empty()
                 && to.program.is_none()
-                && upgrade.iter().any(|node| table.drops_args(*node))
+                && upgrade
+                    .iter()
+                    .any(|node| table.drops_args(*node, process.as_deref().unwrap_or(MAIN_PROCESS)))
             {
                 report.problem(&format!("{path}.to.args"), super::shell::ARGS_DROPPED);
             }
@@ -95,7 +105,7 @@ fn resolve(
             // change, and so prove the upgrade.
             to.env
                 .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
-            Some(FaultKind::Upgrade { upgrade, to, in_turn: None })
+            Some(FaultKind::Upgrade { upgrade, process: process.clone(), to, in_turn: None })
         }
         FaultKind::Kill { kill } => {
             selected(report, &format!("{path}.kill"), kill, selection).map(|kill| FaultKind::Kill { kill })

@@ -42,7 +42,8 @@ struct GroupSoftware {
     /// The names of the sidecars, including those of the chain.
     sidecars: Vec<String>,
     env: BTreeMap<String, String>,
-    drops_args: bool,
+    /// The processes that additional arguments would not reach.
+    drops_args: Vec<String>,
     chain: Option<Arc<Declaration>>,
 }
 
@@ -106,10 +107,14 @@ impl NodeTable {
             }
             groups.insert(group.name.clone(), first..roles.len());
             let all = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
-            let sidecars = all.map(|sidecar| sidecar.name.clone()).collect();
+            let sidecars = all.clone().map(|sidecar| sidecar.name.clone()).collect();
             let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
             let env = of_chain.chain(group.software.env.clone()).collect();
-            let drops_args = super::software::drops_args(testnet, group);
+            let drops_args = all
+                .filter(|sidecar| super::shell::drops_arguments(&sidecar.command))
+                .map(|sidecar| sidecar.name.clone())
+                .chain(super::software::drops_args(testnet, group).then(|| crate::MAIN_PROCESS.to_owned()))
+                .collect();
             software.push(GroupSoftware { end: roles.len(), sidecars, env, drops_args, chain });
         }
         Self {
@@ -155,8 +160,8 @@ impl NodeTable {
     }
 
     /// Returns whether additional `args` would fail to reach the node.
-    pub fn drops_args(&self, index: NodeIndex) -> bool {
-        self.software_of(index).drops_args
+    pub fn drops_args(&self, index: NodeIndex, process: &str) -> bool {
+        self.software_of(index).drops_args.iter().any(|name| name == process)
     }
 
     fn software_of(&self, index: NodeIndex) -> &GroupSoftware {

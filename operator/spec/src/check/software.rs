@@ -24,6 +24,10 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
         sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
+        for (place, _) in own.sidecars.iter().enumerate().filter(|(_, sidecar)| sidecar.version.is_some()) {
+            let message = "only a Chain has expressions: remove it, or declare the sidecar in the Chain";
+            report.problem(&format!("{path}.sidecars[{place}].version"), message);
+        }
         if !own.args.is_empty() && drops_args(testnet, group) {
             report.problem(&format!("{path}.args"), shell::ARGS_DROPPED);
         }
@@ -214,6 +218,11 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
                 (Place::Pods, Some(program), None) if is_local_file(program, testnet, &testnet.nodes) => {
                     report.problem(&format!("{path}.program"), NEEDS_IMAGE);
                 }
+                (Place::Pods, _, Some(_)) if shares_container(&experiment.faults[n].kind, testnet) => report.problem(
+                    &format!("{path}.image"),
+                    "a new image would restart the node's other processes, too: remove `process`, or name a sidecar \
+                     that has its own `image`",
+                ),
                 (Place::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
                     &format!("{path}.image"),
                     "an upgrade to another image needs volumes for the nodes' data: add `storage: 1Gi` to the testnet",
@@ -234,6 +243,15 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
         problems.append(&mut report.take_problems());
     }
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
+}
+
+/// Returns whether an upgrade names a process that has no container of its own on any node.
+fn shares_container(upgrade: &crate::FaultKind, testnet: &Testnet) -> bool {
+    let crate::FaultKind::Upgrade { process: Some(process), .. } = upgrade else { return false };
+    let chains = testnet.declarations();
+    let of_groups = testnet.nodes.iter().flat_map(|group| &group.software.sidecars);
+    let mut sidecars = chains.iter().flat_map(|chain| &chain.sidecars).chain(of_groups);
+    !sidecars.any(|sidecar| sidecar.name == *process && sidecar.image.is_some())
 }
 
 const NEEDS_PROGRAM: &str = "images only run on Kubernetes: add `program` with the same version";

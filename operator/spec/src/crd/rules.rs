@@ -177,10 +177,6 @@ pub(crate) fn fault() -> Value {
             "message": "an `upgrade` needs `to`, and no other fault has `to` or `inTurn`",
         },
         {
-            "rule": "!has(self.process) || has(self.kill) || has(self.pause)",
-            "message": "only a `kill` or a `pause` has a `process`: remove it",
-        },
-        {
             "rule": "has(self.clock) == has(self.offset)",
             "message": "`clock` and `offset` go together: write both, or neither",
         },

@@ -52,6 +52,9 @@ pub struct TestnetStatus {
 pub struct SoftwareStatus {
     /// The names of the nodes.
     pub nodes: Vec<String>,
+    /// The sidecar that runs this software. It is absent for the nodes' own process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sidecar: Option<String>,
     /// The version that the nodes report.
     pub version: String,
     /// The first word of the nodes' command.

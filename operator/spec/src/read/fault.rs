@@ -38,8 +38,8 @@ pub(crate) struct Action {
     /// Pauses these nodes or groups with SIGSTOP, and resumes them after the fault.
     #[field(form = selectors())]
     pause: Option<Vec<String>>,
-    /// Restricts a `kill` or `pause` to one process of each node: the sidecar with this name, or `node` for
-    /// the node itself.
+    /// Restricts a `kill`, `pause`, `restart` or `upgrade` to one process of each node: the sidecar with this
+    /// name, or `node` for the node itself.
     #[field(form = label())]
     process: Option<String>,
     /// Shuts down these nodes or groups with SIGTERM, and restarts them after the fault.
@@ -111,10 +111,19 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
         ["pause"] if fault.get("process").is_some() => {
             Some(FaultKind::PauseOne { pause: read.pause?, process: read.process? })
         }
+        ["restart"] if fault.get("process").is_some() => {
+            Some(FaultKind::RestartOne { restart: read.restart?, process: read.process? })
+        }
+        ["upgrade"] if read.process.is_none() && fault.get("process").is_some() => None,
         ["upgrade"] if read.in_turn.is_none() && fault.get("inTurn").is_some() => None,
         ["upgrade"] => {
             fault.need(report, "to", "to: {program: ./my-node-v2}");
-            Some(FaultKind::Upgrade { upgrade: read.upgrade?, to: Box::new(read.to?), in_turn: read.in_turn })
+            Some(FaultKind::Upgrade {
+                upgrade: read.upgrade?,
+                process: read.process,
+                to: Box::new(read.to?),
+                in_turn: read.in_turn,
+            })
         }
         ["kill"] => Some(FaultKind::Kill { kill: read.kill? }),
         ["pause"] => Some(FaultKind::Pause { pause: read.pause? }),
@@ -164,8 +173,14 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
     {
         report.problem(&fault.path(given), format!("only an `upgrade` has `{given}`: remove it"));
     }
-    if has_kind && is_set_without("process", "kill") && is_set_without("process", "pause") {
-        report.problem(&fault.path("process"), "only a `kill` or a `pause` has a `process`: remove it");
+    if has_kind && ["kill", "pause", "restart", "upgrade"].iter().all(|kind| is_set_without("process", kind))
+    {
+        let message = "only a `kill`, `pause`, `restart` or `upgrade` has a `process`: remove it";
+        report.problem(&fault.path("process"), message);
+    }
+    if ["upgrade", "halt", "process"].iter().all(|field| fault.get(field).is_some()) {
+        let message = "a process that exits at a `halt` ends its whole node: remove `process`";
+        report.problem(&fault.path("process"), message);
     }
     if fault.get("upgrade").is_some() && fault.get("repeat").is_some() {
         report.problem(

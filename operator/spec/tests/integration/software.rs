@@ -33,7 +33,12 @@ fn errors_are_named() {
         ("sidecars: [{name: node, command: x}]", fine(), "has a process `node` already"),
         ("", fault("at: 1s, for: 1s, kill: [a], process: app"), "`a-0` has no `sidecars`"),
         (SIDECAR, fault("at: 1s, for: 1s, pause: [a], process: ap"), "did you mean `app`"),
-        (SIDECAR, fault("at: 1s, for: 1s, restart: [a], process: app"), "only a `kill` or a `pause` has a `process`"),
+        (SIDECAR, fault("at: 1s, for: 1s, leave: [a], process: app"), "`restart` or `upgrade` has a `process`"),
+        (SIDECAR, fault("at: 1s, for: 1s, restart: [b], process: app"), "`b-0` has no `sidecars`"),
+        (SIDECAR, fault("at: 1s, upgrade: [a], process: ap, to: {}"), "did you mean `app`"),
+        (SIDECAR, fault("halt: {height: 9, log: x}, upgrade: [a], process: app, to: {}"), "ends its whole node"),
+        ("sidecars: [{name: app, command: sh -c app}]", fault("at: 0, upgrade: [a], process: app, to: {args: [x]}"), "to.args"),
+        ("sidecars: [{name: app, command: x, version: x}]", fine(), "sidecars[0].version: only a Chain"),
         ("", fault("at: 1s, upgrade: [a]"), "to: is missing"),
         ("", fault("at: 1s, kill: [a]"), "for: is missing"),
         ("", fault("for: 1s, kill: [a]"), "at: is missing"),
@@ -136,4 +141,19 @@ fn each_sidecar_adds_a_grace_period_to_the_time_of_a_shutdown() {
     };
     assert_eq!((extra(""), extra("gracePeriod: 1m")), (Ok(5), Ok(115)));
     assert!(extra("gracePeriod: 11m").unwrap_err().contains("spec.gracePeriod"));
+}
+
+#[test]
+fn only_a_sidecar_with_its_own_container_can_get_a_new_image_alone() {
+    let sidecars = "sidecars: [{name: app, command: app}, {name: own, command: own, image: 'own:1'}]";
+    for (process, is_refused) in [("node", true), ("app", true), ("own", false)] {
+        let spec = format!("faults: [{{at: 0, upgrade: [a], process: {process}, to: {{image: 'new:2'}}}}]");
+        let (testnet, experiment) = read([sidecars, ""], "storage: 1Gi", &spec).unwrap();
+        let refusal = fits(Place::Pods, &testnet, Some(&experiment)).err();
+        assert_eq!(
+            refusal.is_some_and(|it| it.to_string().contains("other processes")),
+            is_refused,
+            "{process}"
+        );
+    }
 }

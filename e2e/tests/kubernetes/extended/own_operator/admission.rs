@@ -158,7 +158,6 @@ fn refused() -> Vec<Refused> {
         (fault("kill: [a], rest: bridge"), "only a `partition` has a `rest`"),
         ("{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(), "a fault needs `at`, `height`, `log`, `after` or `halt`"),
         (fault("upgrade: [a]"), "an `upgrade` needs `to`"),
-        (fault("restart: [a], process: app"), "only a `kill` or a `pause` has a `process`"),
         (fault("kill: [a], every: 9s, repeat: 0"), "should be greater than or equal to 1"),
         (fault("kill: []"), "spec.faults[0].kill in body should have at least 1 items"),
         (fault("partition: []"), "spec.faults[0].partition in body should have at least 1 items"),

@@ -241,9 +241,13 @@ impl Pods {
 
 /// Returns the image of the node's container, and its digest as the kubelet reports it.
 fn runs(pod: &Pod) -> Runs {
+    runs_in(pod, NODE_CONTAINER)
+}
+
+pub(super) fn runs_in(pod: &Pod, container: &str) -> Runs {
     let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let image = containers.filter(|one| one.name == NODE_CONTAINER).find_map(|one| one.image.clone());
-    let id = container(pod).map_or("", |status| &status.image_id);
+    let image = containers.filter(|one| one.name == container).find_map(|one| one.image.clone());
+    let id = named_container(pod, container).map_or("", |status| &status.image_id);
     let digest = id.rsplit(['@', '/']).next().unwrap_or_default().to_owned();
     Runs { image: image.unwrap_or_default(), digest, ..Runs::default() }
 }

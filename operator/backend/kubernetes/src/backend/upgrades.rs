@@ -1,8 +1,11 @@
 //! Upgrades nodes in pods. A new image is written into the running pod, whose kubelet then replaces only the
-//! node's container. The address, the volume and the agent with its cuts stay, and no StatefulSet changes.
+//! container of the node or the sidecar. The address, the volume and the agent with its cuts stay, and no
+//! StatefulSet changes.
 //!
 //! A pod that is replaced later starts with its group's image again. Its node is kept down until the pod has
 //! the right image.
+
+mod container;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -12,6 +15,7 @@ use kube::{
     api::{ListParams, Patch, PatchParams},
 };
 use netsplit_backend::{BackendError, NodeState, NodeStatus, Upgrade};
+use netsplit_node_shim::launch::MAIN_PROCESS;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,31 +24,30 @@ use tokio::{
     time::timeout,
 };
 
+use self::container::Container;
 use super::{
-    pods::{Pods, container, restarts, state},
+    pods::{Pods, named_container, runs_in},
     pulls::{self, FailedPulls},
 };
 use crate::{
     apply::api_error,
-    config::{KubernetesConfig, NODE_CONTAINER},
+    config::{KubernetesConfig, NODE_CONTAINER, sidecar_container},
     tables::{NodeUpgrade, TestnetLinks},
 };
 
 /// The annotation on the testnet's ConfigMap that stores the [`Record`]s as JSON, for the next operator.
 const RECORDS: &str = "netsplit.dev/upgrades";
-/// The pod annotation that records the image that was written into the pod. A webhook may have rewritten the
-/// image itself since.
-const IMAGE: &str = "netsplit.dev/image";
-/// The pod annotation that records the restart count of the node's container when the image was written.
-const RESTARTS: &str = "netsplit.dev/restarts-before-image";
 /// The interval at which a failed request is retried.
 const AGAIN: Duration = Duration::from_secs(1);
+
+/// A node, and its process if only that is upgraded.
+type Target = (String, Option<String>);
 
 /// One upgrade, and the nodes for which it is the latest.
 #[derive(Debug, Serialize, Deserialize)]
 struct Record {
-    /// The image and the program of the nodes' group at the time of the upgrade. If they change, the upgrade
-    /// is dropped.
+    /// The image and the program of the nodes' group, or of the sidecar, at the time of the upgrade. If they
+    /// change, the upgrade is dropped.
     over: (String, Option<String>),
     nodes: Vec<String>,
     to: Upgrade,
@@ -65,7 +68,7 @@ pub(super) struct Upgrades {
     config: KubernetesConfig,
     links: Arc<TestnetLinks>,
     pods: watch::Receiver<Pods>,
-    nodes: Mutex<BTreeMap<String, UpgradeState>>,
+    nodes: Mutex<BTreeMap<Target, UpgradeState>>,
     /// A cell that is set once the records have been read.
     loaded: OnceCell<()>,
     /// The lock that serializes changes.
@@ -94,9 +97,14 @@ impl Upgrades {
         Api::namespaced(self.client.clone(), &self.config.namespace)
     }
 
-    fn over(&self, node: &str) -> Option<(String, Option<String>)> {
+    fn over(&self, node: &str, to: &Upgrade) -> Option<(String, Option<String>)> {
         let group = self.config.group_of(node)?;
-        Some((self.config.image_of(group).to_owned(), group.program.clone()))
+        let of_group = self.config.image_of(group).to_owned();
+        let Some(sidecar) = to.process.as_deref().filter(|name| *name != MAIN_PROCESS) else {
+            return Some((of_group, group.program.clone()));
+        };
+        let (program, image) = group.sidecars.get(sidecar)?.clone();
+        Some((image.unwrap_or(of_group), Some(program)))
     }
 
     /// Reads what an earlier operator has recorded. This must be called after the pods are listed, and before
@@ -121,10 +129,11 @@ impl Upgrades {
         let mut has_dropped = false;
         for Record { over, nodes, to } in records {
             for node in nodes {
-                if self.over(&node).as_ref() == Some(&over) {
-                    self.nodes
-                        .lock()
-                        .insert(node, UpgradeState { to: to.clone(), ..UpgradeState::default() });
+                if self.over(&node, &to).as_ref() == Some(&over) {
+                    self.nodes.lock().insert(
+                        (node, to.process.clone()),
+                        UpgradeState { to: to.clone(), ..UpgradeState::default() },
+                    );
                 } else {
                     has_dropped = true;
                 }
@@ -137,10 +146,10 @@ impl Upgrades {
         self.publish()
     }
 
-    async fn store(&self, nodes: &BTreeMap<String, UpgradeState>) -> Result<(), BackendError> {
+    async fn store(&self, nodes: &BTreeMap<Target, UpgradeState>) -> Result<(), BackendError> {
         let mut records: Vec<Record> = Vec::new();
-        for (node, UpgradeState { to, .. }) in nodes {
-            let Some(over) = self.over(node) else { continue };
+        for ((node, _), UpgradeState { to, .. }) in nodes {
+            let Some(over) = self.over(node, to) else { continue };
             match records.iter_mut().find(|record| record.over == over && record.to == *to) {
                 Some(record) => record.nodes.push(node.clone()),
                 None => records.push(Record { over, nodes: vec![node.clone()], to: to.clone() }),
@@ -161,9 +170,20 @@ impl Upgrades {
         let mut nodes = self.nodes.lock().clone();
         for name in names {
             self.config.known(name)?;
-            let before = nodes.remove(name).map(|node| node.to).unwrap_or_default();
+            match &to.process {
+                Some(process) if to.image.is_some() && self.container(name, &to).is_none() => {
+                    return Err(BackendError::Refused(format!(
+                        "`{process}` of {name} runs in the node's container: remove `process`, or give it an `image`"
+                    )));
+                }
+                Some(_) => {}
+                None => drop(nodes.remove(&(name.clone(), Some(MAIN_PROCESS.to_owned())))),
+            }
+            let target = (name.clone(), to.process.clone());
+            let none = Upgrade { process: to.process.clone(), ..Upgrade::default() };
+            let before = nodes.remove(&target).map_or(none, |node| node.to);
             nodes.insert(
-                name.clone(),
+                target,
                 UpgradeState { to: to.clone(), before: Some(before), ..UpgradeState::default() },
             );
         }
@@ -173,23 +193,27 @@ impl Upgrades {
         self.write_images().await
     }
 
-    /// Returns the image that a node must have, and the one that was last written into its pod.
-    fn images<'a>(&'a self, node: &str, to: &'a Upgrade, pod: Option<&'a Pod>) -> Option<Images<'a>> {
-        let of_group = self.config.image_of(self.config.group_of(node)?);
-        let given = pod.and_then(|pod| pod.annotations().get(IMAGE)).map_or(of_group, String::as_str);
-        Some(Images { wanted: to.image.as_deref().unwrap_or(of_group), given })
+    /// Returns the container whose image an upgrade sets, or `None` for a process in the node's container.
+    fn container<'a>(&'a self, node: &str, to: &'a Upgrade) -> Option<Container<'a>> {
+        let group = self.config.group_of(node)?;
+        let (name, usual) = match &to.process {
+            None => (NODE_CONTAINER.to_owned(), self.config.image_of(group)),
+            Some(process) => (sidecar_container(process), group.sidecars.get(process)?.1.as_deref()?),
+        };
+        Some(Container { name, usual, wanted: to.image.as_deref().unwrap_or(usual) })
     }
 
     /// Sends the upgrades to the agents.
     fn publish(&self) -> Result<(), BackendError> {
         let pods = self.pods.borrow().clone();
-        let node_upgrade = |(name, node): (&String, &UpgradeState)| {
+        let node_upgrade = |((name, _), node): (&Target, &UpgradeState)| {
             let pod = pods.get(&self.config.pod_name(name));
-            let images = self.images(name, &node.to, pod)?;
-            let awaits_image = images.wanted != images.given || !pod.is_none_or(runs_assigned_image);
-            Some((name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image }))
+            let awaits_image = self.container(name, &node.to).is_some_and(|container| {
+                !container.is_assigned(pod) || pod.is_some_and(|pod| !container.runs_assigned_image(pod))
+            });
+            (name.clone(), NodeUpgrade { to: node.to.clone(), awaits_image })
         };
-        let upgrades = self.nodes.lock().iter().filter_map(node_upgrade).collect();
+        let upgrades = self.nodes.lock().iter().map(node_upgrade).collect();
         self.links.set_upgrades(upgrades)
     }
 
@@ -197,20 +221,13 @@ impl Upgrades {
         let pods = self.pods.borrow().clone();
         let nodes = self.nodes.lock().clone();
         let api = Api::<Pod>::namespaced(self.client.clone(), &self.config.namespace);
-        for (name, node) in &nodes {
-            let Some(pod) = pods.get(&self.config.pod_name(name)).filter(|pod| can_take_image(pod)) else {
+        for ((name, _), node) in &nodes {
+            let Some(pod) = pods.get(&self.config.pod_name(name)) else { continue };
+            let Some(container) = self.container(name, &node.to) else { continue };
+            if container.is_assigned(Some(pod)) || !container.can_take_image(pod) {
                 continue;
-            };
-            let Some(Images { wanted, .. }) =
-                self.images(name, &node.to, Some(pod)).filter(|it| it.wanted != it.given)
-            else {
-                continue;
-            };
-            let annotations = json!({ IMAGE: wanted, RESTARTS: restarts(pod).to_string() });
-            let patch = json!({
-                "metadata": { "resourceVersion": pod.resource_version(), "annotations": annotations },
-                "spec": { "containers": [{ "name": NODE_CONTAINER, "image": wanted }] },
-            });
+            }
+            let patch = container.patch(pod);
             match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Strategic(patch)).await {
                 // The pod has changed or is gone, which the watch is about to report.
                 Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => {}
@@ -229,14 +246,18 @@ impl Upgrades {
         let pods = self.pods.borrow().clone();
         let observed = self.links.nodes()?;
         let mut is_changed = false;
-        for (name, node) in self.nodes.lock().iter_mut() {
-            if observed.get(name).is_some_and(|seen| seen.upgrade() == node.to.id) {
+        for ((name, process), node) in self.nodes.lock().iter_mut() {
+            let started = observed.get(name).and_then(|seen| match process {
+                Some(process) => seen.upgrade_of(process),
+                None => Some(seen.upgrade()),
+            });
+            if started == Some(node.to.id) {
                 node.before = None;
             }
             let Some(pod) = pods.get(&self.config.pod_name(name)) else { continue };
-            let is_given = self.images(name, &node.to, Some(pod)).is_some_and(|it| it.wanted == it.given);
-            let failure = match state(pod) {
-                NodeState::Failed { reason } if is_given => Some(reason),
+            let Some(container) = self.container(name, &node.to) else { continue };
+            let failure = match container.state(pod) {
+                NodeState::Failed { reason } if container.is_assigned(Some(pod)) => Some(reason),
                 _ => None,
             };
             if node.pulls.see(failure.as_deref())
@@ -282,10 +303,26 @@ impl Upgrades {
         }
     }
 
-    /// Adds the effects of the node's upgrade to its status.
+    /// Adds the effects of upgrades, and the image of each process, to a node's status.
     pub(super) fn describe(&self, status: &mut NodeStatus) {
+        self.describe_node(status);
+        let pods = self.pods.borrow();
+        let Some(pod) = pods.get(&self.config.pod_name(&status.name)) else { return };
         let nodes = self.nodes.lock();
-        let Some(node) = nodes.get(&status.name) else { return };
+        for process in &mut status.runs.processes {
+            let own = named_container(pod, &sidecar_container(&process.name));
+            let runs = runs_in(pod, own.map_or(NODE_CONTAINER, |own| &own.name));
+            let upgrade = nodes.get(&(status.name.clone(), Some(process.name.clone())));
+            process.software.image = runs.image;
+            process.software.digest = runs.digest;
+            process.software.refusal = upgrade.and_then(|upgrade| upgrade.refusal.clone());
+        }
+        status.runs.show_main_upgrade();
+    }
+
+    fn describe_node(&self, status: &mut NodeStatus) {
+        let nodes = self.nodes.lock();
+        let Some(node) = nodes.get(&(status.name.clone(), None)) else { return };
         // A failed pull counts only once `roll_back` has given up on it.
         if node.before.is_some()
             && matches!(&status.state, NodeState::Failed { reason } if pulls::is_retried(reason))
@@ -297,56 +334,6 @@ impl Upgrades {
         if let Some(started) = node.before.iter().chain([&node.to]).find(|one| one.id == runs.upgrade) {
             runs.options = started.options();
             runs.program = started.program.clone().unwrap_or_else(|| runs.program.clone());
-        }
-    }
-}
-
-struct Images<'a> {
-    wanted: &'a str,
-    given: &'a str,
-}
-
-/// Checks whether the container's next start would use an image that is written now, so that the restart count
-/// shows when that image runs. The kubelet may already be restarting an exited container with its old image.
-/// The shim then keeps the node down, and the image is written once that container is running.
-fn can_take_image(pod: &Pod) -> bool {
-    let has_run = container(pod)
-        .and_then(|status| status.last_state.as_ref())
-        .is_some_and(|last| last.terminated.is_some());
-    match state(pod) {
-        NodeState::Running => true,
-        NodeState::Failed { .. } => has_run,
-        NodeState::Starting | NodeState::Exited { .. } => false,
-    }
-}
-
-/// Checks whether the node's container runs the image that was last written into its pod. The kubelet may
-/// report that image under another of its names.
-fn runs_assigned_image(pod: &Pod) -> bool {
-    let Some(image) = pod.annotations().get(IMAGE) else { return true };
-    let before = pod.annotations().get(RESTARTS).and_then(|count| count.parse::<u32>().ok());
-    let is_named =
-        container(pod).is_some_and(|status| status.image == *image) && state(pod) == NodeState::Running;
-    is_named || before.is_some_and(|before| restarts(pod) > before)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_image_is_written_while_the_kubelet_may_be_restarting_the_old_one() {
-        let exited = json!({ "terminated": { "exitCode": 1 } });
-        let waiting = |reason: &str| json!({ "waiting": { "reason": reason } });
-        for (state, expected) in [
-            (json!({ "running": {} }), true),
-            (waiting("ErrImagePull"), true),
-            (waiting("CrashLoopBackOff"), false),
-            (exited.clone(), false),
-        ] {
-            let node = json!({ "name": NODE_CONTAINER, "state": state, "lastState": exited });
-            let pod = serde_json::from_value(json!({ "status": { "containerStatuses": [node] } })).unwrap();
-            assert_eq!(can_take_image(&pod), expected, "{state}");
         }
     }
 }

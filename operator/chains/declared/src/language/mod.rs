@@ -124,6 +124,8 @@ pub(crate) struct Expressions {
     pub expected_identity: Option<Expression>,
     pub peers: Option<Expression>,
     pub version: Option<Expression>,
+    /// The `version` of each of the Chain's sidecars, in their order.
+    pub sidecar_versions: Vec<Option<Expression>>,
     pub mempool: Option<Expression>,
     pub voting_power: Option<Expression>,
     pub send: Option<Expression>,
@@ -162,6 +164,11 @@ impl Expressions {
             expected_identity: optional("expectedIdentity", &chain.expected_identity, &[])?,
             peers: optional("peers", &chain.peers, &[])?,
             version: optional("version", &chain.version, &[])?,
+            sidecar_versions: chain
+                .sidecars
+                .iter()
+                .map(|sidecar| optional("sidecars.version", &sidecar.version, &[]))
+                .collect::<Result<_, _>>()?,
             mempool: optional("mempool", &chain.mempool, &[])?,
             voting_power: optional("votingPower", &chain.voting_power, &[])?,
             send: optional("send", &chain.send, &["unique", "account"])?,
@@ -204,6 +211,7 @@ impl Expressions {
             senders,
             read_account,
             broadcast,
+            sidecar_versions,
         } = self;
         let optional = [
             final_height,
@@ -228,7 +236,9 @@ impl Expressions {
             read_account,
             broadcast,
         ];
-        for expression in [height, id].into_iter().chain(optional.into_iter().flatten()) {
+        for expression in
+            [height, id].into_iter().chain(optional.into_iter().chain(sidecar_versions).flatten())
+        {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
         let templates = Templates::validating(chain);

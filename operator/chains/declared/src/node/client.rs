@@ -24,7 +24,9 @@ use super::{
     Node, With,
     blocks::{BARE, Branches, Heights},
     follower::{self, Follower, Memory},
-    history, values,
+    history,
+    info::InfoCache,
+    values,
 };
 
 /// The time for which errors and unusable answers are retried. A node may report a height before it can
@@ -55,19 +57,11 @@ pub(super) struct Inner {
     /// The node's branches. This is `None` if finality is instant, or if blocks that are not final do not
     /// matter.
     pub branches: Option<tokio::sync::Mutex<Branches>>,
-    /// The node's cached identity and version. They are cleared when the node is unreachable, because a
-    /// different process may answer afterwards.
-    cached_info: Mutex<Option<NodeInfo>>,
+    info: InfoCache,
     pub memory: Mutex<Memory>,
     /// Whether the node has shown a final block. From then on, its heights are reported unchanged, even if
     /// they fall below the height of `prepare`.
     has_begun: AtomicBool,
-}
-
-#[derive(Clone, Default)]
-struct NodeInfo {
-    identity: String,
-    version: String,
 }
 
 impl Client {
@@ -84,7 +78,7 @@ impl Client {
         Self(Arc::new(Inner {
             node,
             branches,
-            cached_info: Mutex::default(),
+            info: InfoCache::default(),
             memory: Mutex::default(),
             has_begun: AtomicBool::new(false),
         }))
@@ -100,7 +94,7 @@ pub(super) struct Retry<'a> {
 impl Retry<'_> {
     pub async fn wait_or_fail(&mut self, error: ClientError) -> Result<(), ClientError> {
         if matches!(error, ClientError::Unreachable { .. }) {
-            *self.client.cached_info.lock() = None;
+            self.client.info.clear();
             return Err(error);
         }
         let waited = self.first_failure.get_or_insert_with(Instant::now).elapsed();
@@ -136,25 +130,6 @@ impl Inner {
         Ok(heights)
     }
 
-    async fn node_info(&self) -> Result<NodeInfo, ClientError> {
-        if let Some(known) = self.cached_info.lock().clone() {
-            return Ok(known);
-        }
-        let node = &self.node;
-        let mut info = NodeInfo::default();
-        if let Some(identity) = &node.chain.expressions.identity {
-            info.identity = node.read(identity, With::default(), values::label).await?.0;
-            let mut names = node.chain.names.lock();
-            names.retain(|_, name| name != node.name());
-            names.insert(info.identity.clone(), node.name().to_owned());
-        }
-        if let Some(version) = &node.chain.expressions.version {
-            info.version = node.read(version, With::default(), values::label).await?.0;
-        }
-        *self.cached_info.lock() = Some(info.clone());
-        Ok(info)
-    }
-
     async fn status(&self) -> Result<NodeState, ClientError> {
         let node = &self.node;
         let mut state = NodeState { name: node.name().to_owned(), ..NodeState::default() };
@@ -179,7 +154,9 @@ impl Inner {
         }
         state.height = heights.newest + 1;
         state.final_height = heights.last_final;
-        let info = self.node_info().await?;
+        let info = self.info.get(node).await?;
+        state.versions_age_ms = info.age().as_millis() as u64;
+        state.sidecar_versions = info.sidecar_versions;
         state.identity = info.identity;
         state.version = info.version;
         if let Some(peers) = &node.chain.expressions.peers {

@@ -7,6 +7,7 @@ mod endpoints;
 mod follower;
 mod history;
 mod http;
+mod info;
 mod inspect;
 #[cfg(test)]
 mod load_tests;

@@ -10,7 +10,7 @@ use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
 use netsplit_controller::plain::{MADE_BY, UNTIL_HEALED};
 use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
-use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet as State};
+use netsplit_proto::control::{Fault, LinkCounts, Node, Process, Testnet as State};
 use netsplit_spec::{FaultKind, crd};
 use netsplit_supervisor::quality;
 
@@ -100,7 +100,9 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         let is_unknown = metrics.is_none();
         let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, peers: 0 });
         let host = format!("{}.{name}.{}.svc", pod_name(&name, &node.name), cluster.namespace);
-        let runs = status.software.iter().find(|runs| runs.nodes.contains(&node.name)).unwrap_or(&unknown);
+        let software: Vec<_> =
+            status.software.iter().filter(|runs| runs.nodes.contains(&node.name)).collect();
+        let runs = software.iter().copied().find(|runs| runs.sidecar.is_none()).unwrap_or(&unknown);
         Node {
             name: node.name.clone(),
             role: node.role.as_str().to_owned(),
@@ -128,6 +130,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             program: runs.program.clone(),
             image: runs.image.clone(),
             digest: runs.digest.clone(),
+            processes: processes(&software),
             exit: String::new(),
             // The image's digest already covers the node's files.
             files: HashMap::new(),
@@ -214,6 +217,20 @@ pub fn of_rfc3339(text: &str) -> u64 {
 
 fn unix_ms(time: Timestamp) -> u64 {
     u64::try_from(time.as_millisecond()).unwrap_or_default()
+}
+
+/// Returns the software of a node's processes, if it has sidecars. Their state and memory change too often to be
+/// stored in a Testnet's status.
+fn processes(software: &[&crd::SoftwareStatus]) -> Vec<Process> {
+    let process = |runs: &&crd::SoftwareStatus| Process {
+        name: runs.sidecar.as_deref().unwrap_or(netsplit_spec::MAIN_PROCESS).to_owned(),
+        version: runs.version.clone(),
+        program: runs.program.clone(),
+        image: runs.image.clone(),
+        digest: runs.digest.clone(),
+        ..Process::default()
+    };
+    if software.len() > 1 { software.iter().map(process).collect() } else { Vec::new() }
 }
 
 #[cfg(test)]

@@ -6,16 +6,17 @@ use std::{
 };
 
 use netsplit_backend::{ProcessFault, ProcessSuspension, Upgrade};
+use netsplit_node_shim::MAX_LEASE;
 use netsplit_proto::agent as wire;
 
 use super::{TestnetState, ends::lease_left};
 use crate::tables::wire::node as convert;
 
-/// The upgrade of one node.
+/// The upgrade of one node, or of one of its processes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeUpgrade {
     pub to: Upgrade,
-    /// Whether the node's container does not have the right image yet. The node is kept down until it does,
+    /// Whether the container does not have the right image yet. The node or process is kept down until it does,
     /// since another version must not open its data.
     pub awaits_image: bool,
 }
@@ -23,6 +24,8 @@ pub struct NodeUpgrade {
 #[derive(Debug, Default)]
 pub(super) struct Software {
     pub(super) upgrades: BTreeMap<String, NodeUpgrade>,
+    /// The upgrades of single processes, by node and process.
+    process_upgrades: BTreeMap<String, BTreeMap<String, NodeUpgrade>>,
     suspensions: Vec<ProcessSuspension>,
     lease: Duration,
     renewed: Option<Instant>,
@@ -34,11 +37,21 @@ impl Software {
     }
 
     pub(super) fn upgrade_message(&self, node: &str) -> String {
-        self.upgrades.get(node).map(|upgrade| upgrade.to.of_command().encode()).unwrap_or_default()
+        let mut whole = self.upgrades.get(node).map(|upgrade| upgrade.to.of_command());
+        for (name, own) in self.process_upgrades.get(node).into_iter().flatten() {
+            whole.get_or_insert_default().processes.push((name.clone(), own.to.of_command()));
+        }
+        whole.map(|upgrade| upgrade.encode()).unwrap_or_default()
+    }
+
+    fn sidecars_without_image(&self, node: &str) -> impl Iterator<Item = &String> {
+        let upgrades = self.process_upgrades.get(node).into_iter().flatten();
+        upgrades.filter(|(_, upgrade)| upgrade.awaits_image).map(|(name, _)| name)
     }
 
     pub(super) fn suspensions_of(&self, node: &str) -> BTreeMap<String, ProcessFault> {
-        ProcessSuspension::of_node(&self.suspensions, node)
+        let waiting = self.sidecars_without_image(node).map(|name| (name.clone(), ProcessFault::Ended));
+        ProcessFault::strongest(waiting.chain(ProcessSuspension::of_node(&self.suspensions, node)))
     }
 
     /// Returns the suspensions of a node's processes as messages. An expired suspension is sent too, so that
@@ -52,7 +65,10 @@ impl Software {
         let left = lease_left(self.renewed.unwrap_or(now) + self.lease, end, now);
         self.suspensions_of(node)
             .into_iter()
-            .map(|(process, fault)| (process, convert::suspension(fault, left)))
+            .map(|(process, fault)| {
+                let awaits_image = self.sidecars_without_image(node).any(|name| *name == process);
+                (process, convert::suspension(fault, if awaits_image { MAX_LEASE } else { left }))
+            })
             .collect()
     }
 
@@ -62,14 +78,23 @@ impl Software {
 }
 
 impl TestnetState {
-    pub(in super::super) fn set_upgrades(&mut self, upgrades: BTreeMap<String, NodeUpgrade>, now: Instant) {
-        if self.software.upgrades != upgrades {
-            self.software.upgrades = upgrades;
+    pub(in super::super) fn set_upgrades(&mut self, all: Vec<(String, NodeUpgrade)>, now: Instant) {
+        let mut of_nodes = BTreeMap::new();
+        let mut of_processes: BTreeMap<String, BTreeMap<String, NodeUpgrade>> = BTreeMap::new();
+        for (node, upgrade) in all {
+            match upgrade.to.process.clone() {
+                Some(process) => of_processes.entry(node).or_default().insert(process, upgrade),
+                None => of_nodes.insert(node, upgrade),
+            };
+        }
+        if self.software.upgrades != of_nodes || self.software.process_upgrades != of_processes {
+            self.software.upgrades = of_nodes;
+            self.software.process_upgrades = of_processes;
             self.publish(now, false);
         }
     }
 
-    /// Replaces the set of killed and paused processes. No agent confirms the change, since the launchers'
+    /// Replaces the set of suspended processes. No agent confirms the change, since the launchers'
     /// reports are the evidence.
     pub(in super::super) fn set_processes(
         &mut self,

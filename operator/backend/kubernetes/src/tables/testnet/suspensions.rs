@@ -111,6 +111,11 @@ impl ObservedNode {
         self.status.map_or(0, |status| status.upgrade)
     }
 
+    /// Returns the id of the upgrade with which a single process was started, if the launcher reports it.
+    pub fn upgrade_of(&self, process: &str) -> Option<u64> {
+        Some(self.processes.iter().find(|known| known.name == process)?.software.upgrade)
+    }
+
     /// Merges this into the status of the node's pod.
     pub fn merge(&self, pod: NodeStatus) -> NodeStatus {
         let status = self.status.filter(|_| pod.state == NodeState::Running);
