@@ -133,8 +133,8 @@ namespace leaves its ClusterRoles behind, so another release counts only if its 
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [list, watch, create, patch, delete]
-# create: the pods of scripts and of `setup`, and a dry run, which shows whether the namespace admits the agent.
-# delete: the pods of scripts and of `setup`, and pods that never ran and whose spec is outdated.
+# create: the pods of scripts, image pulls and `setup`, and a dry run, which shows whether the namespace admits the agent.
+# delete: the pods of scripts, image pulls and `setup`, and pods that never ran and whose spec is outdated.
 # patch: the image of a node's container, in an upgrade.
 - apiGroups: [""]
   resources: [pods]

@@ -20,6 +20,7 @@ mod fork;
 mod here;
 mod inside_nodes;
 mod leases;
+mod lifecycle;
 mod links;
 mod machine;
 mod node_faults;

@@ -68,6 +68,8 @@ pub(crate) trait Collector: Send {
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
         Box::new(EarlierShutdowns),
+        Box::new(crate::genesis::LateNodes),
+        Box::new(crate::reconnect::Reconnections(session.reconnections.subscribe())),
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),

@@ -21,6 +21,8 @@
 //! * `faults/ends.rs` and `faults/adopt.rs` decide when a fault ends without an operator.
 //! * `links/judge.rs` decides whether the measured links are as configured.
 //! * `graph.rs` compares the topology with the graph that the nodes have formed.
+//! * `genesis.rs` decides whether the nodes were up by the genesis time.
+//! * `reconnect.rs` decides which nodes are connected again after a heal.
 //! * `memory.rs` tracks the memory of the nodes.
 //! * `attacks.rs` counts the actions of attackers.
 
@@ -38,6 +40,7 @@ pub mod exits;
 pub mod experiment;
 pub mod faults;
 pub mod forks;
+mod genesis;
 pub mod graph;
 pub mod histogram;
 mod honest_peer;
@@ -50,6 +53,7 @@ mod load_script;
 pub mod log_text;
 mod memory;
 pub mod outcome;
+mod reconnect;
 mod record;
 mod run_view;
 mod session;

@@ -22,17 +22,19 @@ use netsplit_plan::{
 use netsplit_spec::{IpFamily, Role, Testnet as Spec};
 use parking_lot::Mutex as SyncMutex;
 use tokio::{
-    sync::{Mutex, MutexGuard, RwLock, watch},
+    sync::{Mutex, MutexGuard, RwLock, broadcast, watch},
     task::JoinSet,
 };
 
 use crate::{
     RunView,
     faults::FaultTable,
+    genesis::Startup,
     identities::Identities,
     links::LinkBook,
     load::LoadSlot,
     load_script::LoadScript,
+    reconnect,
     software::{History, Ran},
 };
 
@@ -89,7 +91,10 @@ pub struct Session {
     turn: Mutex<()>,
     /// Whether an experiment with expectations has begun in this session.
     has_run: AtomicBool,
-    state: RwLock<State>,
+    pub(crate) state: RwLock<State>,
+    pub(crate) startup: SyncMutex<Startup>,
+    /// The texts for the timeline that say when `connect` is repeated after a heal.
+    pub(crate) reconnections: broadcast::Sender<String>,
     last_run: SyncMutex<Option<RunView>>,
     /// The number of restarts that a user has requested for each node.
     restarts_by_hand: SyncMutex<BTreeMap<String, u32>>,
@@ -128,6 +133,8 @@ impl Session {
             faults: FaultTable::new(Arc::clone(&backend), book, lease),
             load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
             extras,
+            startup: SyncMutex::new(Startup::new(&plan)),
+            reconnections: broadcast::Sender::new(reconnect::MAX_EVENTS),
             identities: Identities::of(chain.as_ref(), &plan),
             spec,
             plan,
@@ -185,6 +192,13 @@ impl Session {
     pub fn start_hooks(&self, is_new: bool) {
         if let Some(hooks) = self.extras.hooks.clone() {
             let mut tasks = self.tasks.lock();
+            let events = self.reconnections.clone();
+            tasks.spawn(reconnect::after_heals(
+                self.plan.clone(),
+                hooks.clone(),
+                self.faults.watch(),
+                events,
+            ));
             tasks.spawn(hooks.run(self.processes.subscribe(), is_new));
         }
     }
@@ -206,6 +220,9 @@ impl Session {
     /// Returns why a node of a declared chain has no final block yet, if a failed call reveals the reason.
     pub fn obstacle(&self) -> Option<String> {
         self.extras.hooks.as_ref()?;
+        if self.awaits_genesis() {
+            return self.startup.lock().obstacle();
+        }
         let views = self.views();
         let waiting: Vec<&NodeView> = views.iter().filter(|view| view.final_height == 0).collect();
         waiting.first()?;
@@ -221,8 +238,9 @@ impl Session {
         Ok(())
     }
 
-    /// Starts the spec's load, if there is one and it is not running yet.
+    /// Starts the spec's load, if there is one and it is not running yet. This waits for the genesis time.
     pub async fn start_load(&self) -> Result<()> {
+        netsplit_chain_api::extras::until_genesis(&self.plan).await;
         {
             let mut script = self.load_script();
             *script = script.take().or_else(|| LoadScript::start(self));
@@ -267,10 +285,9 @@ impl Session {
                 let status = nodes
                     .iter()
                     .find(|status| status.name == node.name && status.state == NodeState::Running)?;
-                let own =
-                    status.runs.processes.iter().find(|process| process.name == netsplit_spec::MAIN_PROCESS);
-                // The main process may also be restarted alone, while its sidecars keep running.
-                let restarts = (status.restarts << 16).wrapping_add(own.map_or(0, |own| own.restarts));
+                // Each process may also be restarted alone, while the others keep running.
+                let alone = status.runs.processes.iter().map(|process| process.restarts);
+                let restarts = alone.fold(status.restarts << 16, u32::wrapping_add);
                 Some(Process { address: status.address, restarts })
             };
             self.processes.send_replace(self.plan.nodes.iter().map(process).collect());

@@ -167,6 +167,7 @@ impl Trial {
             self,
             Self::Invalid(
                 Reason::TestnetNotStarted
+                    | Reason::LateForGenesis
                     | Reason::NodeExited
                     | Reason::NodeNotReady
                     | Reason::NoProgressInBaseline

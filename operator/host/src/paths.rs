@@ -61,6 +61,7 @@ impl TestnetDir {
             self.logs(),
             self.ephemeral_file(),
             self.addresses_file(),
+            self.genesis_file(),
             self.observe_file(),
             self.targets_file(),
             self.prometheus(),
@@ -101,6 +102,11 @@ impl TestnetDir {
 
     pub fn spec_file(&self) -> PathBuf {
         self.root.join("testnet.yaml")
+    }
+
+    /// Returns the path of the file with the genesis time, for a Chain that has `start`.
+    pub fn genesis_file(&self) -> PathBuf {
+        self.root.join("genesis-time.json")
     }
 
     /// Returns the path of the supervisor's log.

@@ -83,6 +83,7 @@ fn run() -> Result<u8, Failure> {
         Failure::new(code, error.message)
     };
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
+        [flag] if flag == netsplit_node_shim::setup::EXIT_FLAG => return Ok(0),
         [flag, file] if flag == LAUNCH || flag == RUN => {
             return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
         }

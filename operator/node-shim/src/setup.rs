@@ -19,6 +19,8 @@ use crate::{
 
 /// The flag that makes the shim's program call [`serve`]. The path of the socket follows it.
 pub const FLAG: &str = "--setup";
+/// The flag with which the shim exits at once, in a container that exists only to have its image pulled.
+pub const EXIT_FLAG: &str = "--exit";
 /// The kinds of the two messages of a request.
 const FOLDER: u8 = b'f';
 const COMMAND: u8 = b'c';

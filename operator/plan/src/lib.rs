@@ -26,12 +26,14 @@ mod expectations;
 pub mod expected;
 pub mod experiment;
 mod faults;
+mod genesis;
 mod links;
 mod preview;
 mod spans;
 mod testnet;
 
 pub use faults::*;
+pub use genesis::{Genesis, StartOutcome};
 pub use links::{Base, LinkRow, base_links, faulted_links};
 pub use netsplit_spec::{NodeFault, NodeIndex, Offset, Ramp, seed_of};
 pub use preview::{Ends, LinkDoes, LinkGroup, LinkRule, LinksInForce, OnNodes, Stretch, preview};

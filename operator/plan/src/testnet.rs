@@ -20,6 +20,10 @@ pub struct TestnetPlan {
     /// The folder against which the relative paths of the groups' programs are resolved.
     #[serde(skip)]
     pub folder: Option<PathBuf>,
+    /// The genesis that the testnet's owner has chosen, if the Chain has `start`. Without it, templates get a
+    /// sample time.
+    #[serde(skip)]
+    pub genesis: Option<crate::Genesis>,
     /// The seed of all randomness, keys included.
     pub seed: u64,
     #[serde(with = "units::serde_duration")]
@@ -132,6 +136,12 @@ impl TestnetPlan {
         .min(self.nodes.len() - 1)
     }
 
+    /// Sets the genesis time that a running testnet reports, which is 0 if it has none.
+    #[must_use]
+    pub fn with_genesis_time(self, time: u64) -> Self {
+        Self { genesis: (time > 0).then(|| crate::Genesis::at(time)), ..self }
+    }
+
     /// Adapts the plan for pods. If a group has both an image and a program, it runs the chain's own program
     /// from that image.
     #[must_use]
@@ -205,6 +215,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         chain: testnet.chain.clone(),
         declaration: testnet.declared().map(|chain| testnet.completed(&chain)),
         folder: testnet.folder.clone(),
+        genesis: None,
         seed: testnet.seed(),
         block_time: testnet.consensus.block_time(),
         timeouts: testnet.consensus.timeouts(),

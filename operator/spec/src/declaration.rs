@@ -96,6 +96,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(ChainFile::in_any_form), or = BTreeMap::new())]
     pub files: BTreeMap<String, ChainFile>,
+    /// How long the start of a testnet may take. With this field, templates can use `genesisTime`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<crate::lifecycle::Start>,
     /// A ceremony that prepares the folders of all nodes, once for each testnet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Setup>,
@@ -130,6 +133,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub connect: Option<String>,
+    /// Options for repeating `connect`, for nodes that do not dial their peers again by themselves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reconnect: Option<crate::lifecycle::Reconnect>,
     /// An expression that makes a block. It runs once per block time, on a validator that is chosen by the
     /// seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -60,6 +60,7 @@ impl Testnet {
         Arc::new(Declaration {
             quorum: first.quorum,
             staked: first.staked,
+            start: first.start.clone(),
             setup: first.setup.clone(),
             transfers: first.transfers.clone(),
             prepare: first.prepare.clone().filter(|_| chain.name == first.name),

@@ -34,6 +34,7 @@ mod experiment;
 mod files;
 mod form;
 mod implementations;
+pub mod lifecycle;
 mod links;
 pub mod misbehaviour;
 mod overrides;

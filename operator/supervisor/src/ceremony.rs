@@ -9,7 +9,7 @@ use netsplit_chain_api::{Ceremony, CeremonyCommand, CeremonyJob, CommandRunner, 
 
 /// The name of the ceremony's output directory inside the testnet's directory. The output gets this name only
 /// after the ceremony has succeeded. It is kept for later starts, because its keys may be random.
-const RESULT: &str = "setup";
+pub const RESULT: &str = "setup";
 const UNFINISHED: &str = "setup.new";
 
 /// Replaces the files of each node by the patched result of the ceremony, which runs unless it already has.

@@ -9,6 +9,7 @@ mod control;
 mod exec;
 mod experiment;
 mod forward;
+mod genesis;
 pub mod launch;
 pub mod lease;
 mod members;

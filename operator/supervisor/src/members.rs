@@ -10,7 +10,7 @@ use netsplit_chain_api::Catalog;
 use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;
 use netsplit_live_view::Monitor;
-use netsplit_plan::plan_testnet;
+use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
 use netsplit_spec::{Testnet as Spec, node_names};
 
 use crate::{launch, lease};
@@ -35,8 +35,13 @@ pub struct Forwards {
 }
 
 impl Members {
-    pub fn place(spec: Spec, backend: Arc<dyn Backend>, catalog: Catalog) -> Result<Arc<Self>> {
-        let plan = plan_testnet(&spec);
+    pub fn place(
+        spec: Spec,
+        genesis: Option<Genesis>,
+        backend: Arc<dyn Backend>,
+        catalog: Catalog,
+    ) -> Result<Arc<Self>> {
+        let plan = TestnetPlan { genesis, ..plan_testnet(&spec) };
         let chain = catalog(&plan)?;
         let places = backend.places(&node_names(&spec))?;
         let session = Session::new(spec, plan, chain, backend, lease::here()?)?;
@@ -59,10 +64,11 @@ impl Members {
     }
 
     /// Starts observing the nodes, and starts the hooks and the load. `newest` is the height that the chain
-    /// had already reached, or 0 for a new chain.
-    pub async fn follow(&self, newest: u64) -> Result<()> {
+    /// had already reached, or 0 for a new chain. The testnet counts as starting until its genesis time.
+    pub async fn follow(&self, dir: &TestnetDir, newest: u64) -> Result<()> {
         self.session.follow(newest.saturating_sub(HEIGHTS_BACK).max(1))?;
         self.session.start_hooks(newest == 0);
+        crate::genesis::wait(dir, &self.session).await?;
         self.session.run().await?;
         self.session.start_load().await
     }

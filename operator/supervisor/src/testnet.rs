@@ -92,7 +92,9 @@ impl Testnet {
         let has_data = dir.has_nodes();
         let backend = Arc::new(LocalBackend::launch(config).await?);
         addresses.block = backend.block().or(addresses.block);
-        let members = watch::Sender::new(Members::place(spec.clone(), Arc::clone(&backend) as _, catalog)?);
+        let genesis = crate::genesis::resolve(&dir, &*chain, has_data)?;
+        let members =
+            watch::Sender::new(Members::place(spec.clone(), genesis, Arc::clone(&backend) as _, catalog)?);
         Ok(Arc::new(Self {
             observe,
             page: OnceLock::new(),
@@ -115,7 +117,7 @@ impl Testnet {
         members.start_nodes(&self.dir).await?;
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
-        members.follow(newest).await
+        members.follow(&self.dir, newest).await
     }
 
     /// Stops the load and the nodes. The nodes get their full grace periods only if their data will be kept,
@@ -158,7 +160,7 @@ impl Testnet {
         }
         let old = self.session();
         let _turn = old.try_turn().context("an experiment runs: scale the testnet afterwards")?;
-        let members = Members::place(wanted.clone(), Arc::clone(&old.backend), self.catalog)?;
+        let members = Members::place(wanted.clone(), old.genesis(), Arc::clone(&old.backend), self.catalog)?;
         old.load.change_background(None).await?;
         old.end_load_script();
         let newest = old.views().iter().map(|view| view.final_height).max().unwrap_or(0);
@@ -166,7 +168,7 @@ impl Testnet {
             self.store(&wanted)?;
             self.listen_for_nodes(&members).await?;
             members.start_nodes(&self.dir).await?;
-            members.follow(newest).await
+            members.follow(&self.dir, newest).await
         };
         if let Err(error) = replace.await {
             let name = &self.dir.name;
@@ -369,6 +371,8 @@ impl Testnet {
             load,
             started_ms: self.started_ms,
             links,
+            genesis_time: plan.genesis.as_ref().map_or(0, |genesis| genesis.time),
+            is_late_for_genesis: members.session.late_for_genesis().is_some(),
             resumed_height: self.resumed.get().copied().unwrap_or_default(),
         }
     }

@@ -13,6 +13,7 @@ mod evicted;
 mod experiments;
 mod images;
 mod inside_nodes;
+mod lifecycle;
 mod limits;
 pub mod mock_chain;
 mod neighbours;

@@ -5,6 +5,7 @@ mod browser;
 mod cometbft;
 mod dashboards;
 mod examples;
+mod genesis;
 mod ipv6;
 mod ping;
 mod precision;

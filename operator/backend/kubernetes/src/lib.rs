@@ -8,6 +8,7 @@
 //! * [`agent`] is the link agent in the pods.
 //! * [`echo`] is what the pods of `netsplit doctor` run.
 //! * [`setup`] runs a chain's setup ceremony in a pod, and stores its result.
+//! * [`genesis`] pulls the images before a genesis time is chosen, and stores that time.
 //! * [`parts`] carries files that are too large for one object.
 //!
 //! # Where to change what
@@ -26,6 +27,7 @@ mod backend;
 mod config;
 mod dry_run;
 pub mod echo;
+pub mod genesis;
 pub mod parts;
 pub mod patcher;
 mod render;

@@ -29,6 +29,7 @@ use kube::ResourceExt as _;
 use netsplit_backend::{NodeArtifacts, NodeFile};
 
 pub(crate) use self::files::MAX_OBJECT;
+pub(crate) use self::pod::pull_pod;
 pub use self::pod::setup_pod;
 use self::{
     files::PartNames,

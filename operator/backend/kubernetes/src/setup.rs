@@ -60,12 +60,11 @@ impl Setup {
     /// `inputs` are the texts from which the pod is built. If they change before a result is stored, a new pod
     /// replaces the old one.
     pub fn new(client: &Client, namespace: &str, owner: &OwnerReference, inputs: &[&str]) -> Self {
-        let hash = blake3::hash(format!("{}{}", owner.uid, inputs.concat()).as_bytes()).to_string();
         Self {
             pods: Api::namespaced(client.clone(), namespace),
             secrets: Api::namespaced(client.clone(), namespace),
             owner: owner.clone(),
-            pod: format!("{}-setup-{}", owner.name, &hash[..10]),
+            pod: format!("{}-setup-{}", owner.name, suffix(owner, inputs)),
         }
     }
 
@@ -86,21 +85,24 @@ impl Setup {
     ) -> Result<Option<Trouble>, BackendError> {
         let secrets = self.write_job(job.bytes).await?;
         self.delete_all_except(&secrets.iter().chain([&self.pod]).cloned().collect()).await?;
-        match self.pods.create(&PostParams::default(), &setup_pod(config, &self.pod, job, &secrets)).await {
-            Ok(_) => Ok(None),
-            Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
-                Ok(Some(Trouble::refused(&self.pod, &status.message)))
-            }
-            Err(error) => Err(api_error(format!("create the pod {}", self.pod), error)),
-        }
+        create(&self.pods, &setup_pod(config, &self.pod, job, &secrets)).await
+    }
+
+    /// Returns whether the ceremony has a result, or a pod that does not have to be replaced.
+    pub async fn has_begun(&self) -> Result<bool, BackendError> {
+        let has_pod = self.find_pod().await?.is_some_and(|pod| Stage::of(&pod) != Stage::Interrupted);
+        Ok(has_pod || self.stored().await?.is_some())
+    }
+
+    async fn find_pod(&self) -> Result<Option<Pod>, BackendError> {
+        let found = self.pods.list(&by_name(&self.pod)).await;
+        Ok(found.map_err(|error| api_error(format!("look up the pod {}", self.pod), error))?.items.pop())
     }
 
     /// Looks at the pod, and stores its result if it has one. This must not be called once a result is
     /// [stored](Self::stored). `memory` is locked while the result is in memory.
     pub async fn advance(&self, max_bytes: usize, memory: &Mutex<()>) -> Result<Stage, BackendError> {
-        let found = self.pods.list(&by_name(&self.pod)).await;
-        let found = found.map_err(|error| api_error(format!("look up the pod {}", self.pod), error))?;
-        let Some(pod) = found.items.first() else { return Ok(Stage::Absent) };
+        let Some(pod) = &self.find_pod().await? else { return Ok(Stage::Absent) };
         let address = match Stage::of(pod) {
             Stage::Finished(address) => SocketAddr::new(address, AGENT_PORT),
             Stage::Interrupted => return self.delete_pod().await,
@@ -137,6 +139,22 @@ impl Setup {
     async fn delete_all_except(&self, kept: &BTreeSet<String>) -> Result<(), BackendError> {
         delete_ours(&self.pods, &self.owner, &self.selector(), kept).await?;
         delete_ours(&self.secrets, &self.owner, &self.selector(), kept).await.map(drop)
+    }
+}
+
+/// Returns the end of an object's name, which differs between owners and between inputs.
+pub(crate) fn suffix(owner: &OwnerReference, inputs: &[&str]) -> String {
+    blake3::hash(format!("{}{}", owner.uid, inputs.concat()).as_bytes()).to_hex()[..10].to_owned()
+}
+
+/// Creates a pod. Returns the reason if the API server refuses it.
+pub(crate) async fn create(pods: &Api<Pod>, pod: &Pod) -> Result<Option<Trouble>, BackendError> {
+    match pods.create(&PostParams::default(), pod).await {
+        Ok(_) => Ok(None),
+        Err(kube::Error::Api(status)) if matches!(status.code, 400 | 403 | 422) => {
+            Ok(Some(Trouble::refused(&pod.name_any(), &status.message)))
+        }
+        Err(error) => Err(api_error(format!("create the pod {}", pod.name_any()), error)),
     }
 }
 

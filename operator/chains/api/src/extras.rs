@@ -4,7 +4,10 @@ use std::{fmt, net::IpAddr, sync::Arc, time::SystemTime};
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use netsplit_plan::experiment::{Downloaded, Guesses};
+use netsplit_plan::{
+    TestnetPlan,
+    experiment::{Downloaded, Guesses},
+};
 use netsplit_spec::Download;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -34,12 +37,30 @@ pub trait LifecycleHooks: Send + Sync {
     /// `is_new` is true if the chain has no block yet.
     async fn run(self: Arc<Self>, processes: watch::Receiver<Vec<Option<Process>>>, is_new: bool);
 
+    /// Checks that a node reports its height, which is all that it has to do before the genesis time.
+    async fn probe(&self, node: usize) -> Result<(), ClientError>;
+
+    /// Announces that a fault between these pairs of nodes is over. Each pair has the lower index first.
+    /// Returns the number of pairs that will be connected again.
+    fn healed(&self, pairs: &[(usize, usize)]) -> usize;
+
     /// Returns the errors of the calls that have failed recently.
     fn complaints(&self) -> Vec<Complaint>;
 
     /// Returns the latest unusable answer to an expression of the load. The load counts such answers itself, so
     /// they do not invalidate a run.
     fn load_complaint(&self) -> Option<Complaint>;
+}
+
+/// Waits until the genesis time, if the testnet has one.
+pub async fn until_genesis(plan: &TestnetPlan) {
+    while let Some(left) = plan.genesis.as_ref().and_then(|genesis| genesis.remaining(unix_ms())) {
+        tokio::time::sleep(left).await;
+    }
+}
+
+fn unix_ms() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
 /// Identifies a node's running process. A later process of the same node has a different value.
@@ -62,7 +83,7 @@ pub struct Complaint {
 impl Complaint {
     pub fn of(error: &ClientError) -> Self {
         Self {
-            at_ms: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
+            at_ms: unix_ms(),
             text: error.with_causes(),
             is_unusable: matches!(error, ClientError::Unusable { .. }),
         }

@@ -49,6 +49,11 @@ pub trait Chain: Launch {
         Ok(())
     }
 
+    /// Returns how long the start of a new testnet may take, or `None` if the chain needs no genesis time.
+    fn start_within(&self) -> Result<Option<std::time::Duration>, ArtifactsError> {
+        Ok(None)
+    }
+
     /// Returns a client of one node. The client connects on first use, and reconnects whenever the connection
     /// is lost.
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient>;

@@ -1,24 +1,35 @@
 //! Runs the hooks of a Chain, which are the calls that it needs after a node starts, to connect nodes, and to
 //! produce blocks on demand.
 
-use std::{cell::LazyCell, collections::BTreeMap, net::IpAddr, path::PathBuf, sync::Arc, time::Duration};
+mod connections;
+
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use minijinja::Value;
-use netsplit_chain_api::{ArtifactsError, ClientError, Complaint, LifecycleHooks, NodeHost, Process};
-use netsplit_plan::PlannedNode;
+use netsplit_chain_api::{
+    ArtifactsError, ClientError, Complaint, LifecycleHooks, NodeHost, Process, extras::until_genesis,
+};
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval, sleep},
 };
 
+use self::connections::Connection;
 use crate::{
     Declared, Shared,
     language::Expression,
     launch::sample_hosts,
-    node::{Node, With, unique},
+    node::{Node, With, unique, values},
     variables::Variables,
 };
 
@@ -45,6 +56,8 @@ struct State {
     located: Option<(Vec<IpAddr>, Variables)>,
     /// The error of each hook whose last call has failed, by the name of its field in the Chain.
     last_error_by_hook: BTreeMap<&'static str, Complaint>,
+    /// The pairs of nodes that have to be connected again after a heal, with the lower index first.
+    healed: BTreeSet<(usize, usize)>,
 }
 
 impl Hooks {
@@ -79,7 +92,11 @@ impl Hooks {
 
     /// Evaluates a hook on a node, records any error, and returns whether it succeeded.
     async fn call(&self, node: usize, expression: &Expression, with: With<'_>) -> bool {
-        let ended = self.nodes[node].run(expression, with).await;
+        self.record(expression, self.nodes[node].run(expression, with).await).is_some()
+    }
+
+    /// Records the error of an evaluation, or clears the previous one.
+    fn record<T>(&self, expression: &Expression, ended: Result<T, ClientError>) -> Option<T> {
         let mut state = self.state.lock();
         match &ended {
             Ok(_) => drop(state.last_error_by_hook.remove(expression.field)),
@@ -94,35 +111,20 @@ impl Hooks {
                 state.last_error_by_hook.insert(expression.field, complaint);
             }
         }
-        ended.is_ok()
+        ended.ok()
     }
 
-    /// Runs `afterStart` for each new process of one node, and keeps the node connected to the peers that it
-    /// dials.
+    /// Runs `afterStart` for each new process of one node, and keeps the node connected to its neighbours
+    /// with a lower index.
     async fn supervise_node(&self, processes: &Processes, node: usize) {
-        let expressions = &self.nodes[node].chain.expressions;
-        let dials = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
-        // The pair of processes that was last connected, for each peer.
-        let mut connected: BTreeMap<usize, [Process; 2]> = BTreeMap::new();
+        let peers = self.chain.plan.nodes[node].peers.iter().filter(|peer| **peer < node);
+        let mut connections: Vec<Connection> =
+            peers.filter_map(|peer| self.connection(*peer, node)).collect();
         loop {
-            match (self.started(processes, node), &expressions.connect) {
-                (None, _) => self.start(processes, node).await,
-                (Some(_), None) => {}
-                (Some(own), Some(connect)) => {
-                    for peer in dials.clone() {
-                        let pair = self.started(processes, *peer).map(|other| [own, other]);
-                        let Some(pair) = pair.filter(|pair| connected.get(peer) != Some(pair)) else {
-                            continue;
-                        };
-                        let variables = self.variables(processes, node);
-                        let own = [("peer", variables.node(*peer))];
-                        let with =
-                            With { own: &own, variables: Some(&variables), source: None, limit: CALL_LIMIT };
-                        if self.call(node, connect, with).await {
-                            connected.insert(*peer, pair);
-                        }
-                    }
-                }
+            if self.started(processes, node).is_some() {
+                self.connect_all(processes, &mut connections).await;
+            } else {
+                self.start(processes, node).await;
             }
             sleep(RETRY_INTERVAL).await;
         }
@@ -130,7 +132,7 @@ impl Hooks {
 
     async fn start(&self, processes: &Processes, node: usize) {
         let Some(process) = processes.borrow().get(node).copied().flatten() else { return };
-        if self.nodes[node].heights().await.is_err() {
+        if self.probe(node).await.is_err() {
             return;
         }
         if self.set_up(processes, node, self.nodes[node].chain.expressions.after_start.as_ref()).await {
@@ -155,6 +157,7 @@ impl Hooks {
             None => 0,
         };
         *self.chain.prepared_height.lock() = Some(prepared_height);
+        until_genesis(&self.chain.plan).await;
         self.produce(processes, prepared_height).await;
     }
 
@@ -162,6 +165,7 @@ impl Hooks {
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
         let Some(&node) = self.chain.members.first() else { return 0 };
         *self.chain.prepared_height.lock() = None;
+        until_genesis(&self.chain.plan).await;
         while self.started(processes, node).is_none() || !self.set_up(processes, node, Some(prepare)).await {
             sleep(RETRY_INTERVAL).await;
         }
@@ -228,12 +232,8 @@ impl Declared {
             for hook in expressions.after_start.iter().chain(prepare) {
                 hook.validate_start(&variables.scope(members.first().copied(), &[]))?;
             }
-            let dial =
-                |node: &PlannedNode| Some((node.index, *node.peers.iter().find(|peer| **peer < node.index)?));
-            if let Some(connect) = &expressions.connect
-                && let Some((node, peer)) = plan.nodes_of(declaration).find_map(dial)
-            {
-                connect.validate_start(&variables.scope(Some(node), &[("peer", variables.node(peer))]))?;
+            if let Some(connect) = &expressions.connect {
+                self.validate_connect(chain, connect, &variables)?;
             }
         }
         Ok(())
@@ -262,6 +262,18 @@ impl LifecycleHooks for Hooks {
         }
         let nodes = join_all((0..self.nodes.len()).map(|node| self.supervise_node(&processes, node)));
         tokio::join!(nodes, self.prepare_and_produce(&processes, is_new));
+    }
+
+    async fn probe(&self, node: usize) -> Result<(), ClientError> {
+        let node = &self.nodes[node];
+        node.read(&node.chain.expressions.height, With::default(), values::number).await.map(drop)
+    }
+
+    fn healed(&self, pairs: &[(usize, usize)]) -> usize {
+        let asks = |node: usize| self.nodes[node].chain.reconnect().after_heal;
+        let pairs = pairs.iter().filter(|(lower, higher)| asks(*lower) || asks(*higher));
+        self.state.lock().healed.extend(pairs.clone());
+        pairs.count()
     }
 
     fn complaints(&self) -> Vec<Complaint> {

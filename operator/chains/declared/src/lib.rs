@@ -20,6 +20,7 @@
 //! `docs/reference/chain.md`.
 
 mod ceremony;
+mod genesis;
 mod hooks;
 mod images;
 mod implementations;
@@ -200,9 +201,14 @@ impl Chain for Declared {
             chain.expressions.validate(&chain.declaration, &chain.variables, &chain.members)?;
         }
         self.validate_templates()?;
+        self.start_within()?;
         self.validate_hooks()?;
         self.validate_stake()?;
         self.validate_topology()
+    }
+
+    fn start_within(&self) -> Result<Option<std::time::Duration>, ArtifactsError> {
+        genesis::start_within(&self.0)
     }
 
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {

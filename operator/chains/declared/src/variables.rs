@@ -106,8 +106,11 @@ impl Variables {
                 Value::from_pairs(parameters.into_iter().map(|(name, value)| (name, parameter(value)))),
             ),
         ];
+        // This is not among `GLOBALS`, because only a Chain with `start` has it.
+        let genesis = crate::genesis::time(plan).map(|time| (crate::genesis::VARIABLE, time.into()));
+        let globals = globals.into_iter().chain(genesis);
         Self::from(Source {
-            globals: globals.map(|(name, value)| (name.to_owned(), Data(value))).into(),
+            globals: globals.map(|(name, value)| (name.to_owned(), Data(value))).collect(),
             nodes: plan.nodes.iter().map(node).collect(),
             validators: plan.validators().map(|node| node.index).collect(),
         })

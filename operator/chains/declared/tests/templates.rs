@@ -4,6 +4,8 @@
 
 #[path = "templates/configuration.rs"]
 mod configuration;
+#[path = "templates/lifecycle.rs"]
+mod lifecycle;
 #[path = "templates/ports.rs"]
 mod ports;
 

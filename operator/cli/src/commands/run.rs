@@ -304,7 +304,7 @@ impl<'a> Run<'a> {
             Err(error) if problem::is_usage(&error) => return Err(error),
             Err(error) => {
                 say(&format!("error: {error:#}"));
-                let reason = if self.is_up { Reason::RunBrokeOff } else { Reason::TestnetNotStarted };
+                let reason = if self.is_up { Reason::RunBrokeOff } else { start::reason_of(&error) };
                 let why = Problem::new(reason, format!("{error:#}"));
                 self.without_verdict(Phase::Invalid, why, state.as_ref())
             }

@@ -5,10 +5,14 @@ use std::{io::IsTerminal as _, time::Duration};
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
+use netsplit_plan::experiment::Reason;
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
 
-use super::{start_timeout::StartTimeout, up};
+use super::{
+    start_timeout::{StartTimeout, time_to_genesis},
+    up,
+};
 use crate::{
     cli::StartArgs,
     shutdown::Interrupt,
@@ -18,6 +22,16 @@ use crate::{
 
 /// The minimum time between two printed problems, because a problem's text may change with each attempt.
 const BETWEEN_PROBLEMS: Duration = Duration::from_secs(3);
+
+/// A node was not up at the genesis time.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct LateForGenesis(String);
+
+/// Returns the reason code of a run whose testnet has failed to start with this error.
+pub fn reason_of(error: &anyhow::Error) -> Reason {
+    if error.is::<LateForGenesis>() { Reason::LateForGenesis } else { Reason::TestnetNotStarted }
+}
 
 /// Resumes a stopped testnet.
 pub async fn run(target: &dyn Target, args: &StartArgs) -> Result<()> {
@@ -71,6 +85,8 @@ pub async fn wait_for_first_final(
     let mut last = String::from("no state was received");
     let mut problem = String::new();
     let mut printed = String::new();
+    // Without a terminal, there is no progress line to show the countdown.
+    let mut announces_genesis = spinner.is_hidden() && !is_quiet;
     let mut quiet_until = tokio::time::Instant::now();
     loop {
         let next = tokio::time::timeout_at(deadline.at, launched.states.try_next()).await;
@@ -92,7 +108,13 @@ pub async fn wait_for_first_final(
         };
         if state.state == "failed" {
             spinner.finish_and_clear();
-            bail!("testnet `{}` cannot start: {}", state.name, state.problem);
+            let why = format!("testnet `{}` cannot start: {}", state.name, state.problem);
+            anyhow::ensure!(!state.is_late_for_genesis, LateForGenesis(why));
+            bail!(why);
+        }
+        if let Some(left) = time_to_genesis(&state).filter(|_| announces_genesis) {
+            announces_genesis = false;
+            eprintln!("{} waits: the genesis is in {:.0} s", state.name, left.as_secs_f64());
         }
         deadline.update(&state, tokio::time::Instant::now());
         problem.clone_from(&state.problem);
@@ -138,7 +160,16 @@ fn progress(state: &State) -> String {
     let running = state.nodes.iter().filter(|node| node.state == "running").count();
     let with_block = state.nodes.iter().filter(|node| node.final_height > state.resumed_height).count();
     let total = state.nodes.len();
-    format!("{}: {running} of {total} nodes run, {with_block} have a new final block", state.name)
+    // A node's `height` is that of its next block.
+    let head = state.nodes.iter().map(|node| node.height.saturating_sub(1)).max().unwrap_or(0);
+    let awaited = match time_to_genesis(state) {
+        Some(left) => format!("waiting {:.0} s for the genesis", left.as_secs_f64()),
+        None if with_block == 0 && head > state.resumed_height => {
+            format!("waiting for finality, with the head at height {head}")
+        }
+        None => format!("{with_block} have a new final block"),
+    };
+    format!("{}: {running} of {total} nodes run, {awaited}", state.name)
 }
 
 pub fn spinner() -> ProgressBar {
@@ -162,6 +193,14 @@ pub async fn spinning<T>(message: &'static str, work: impl Future<Output = T>) -
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_progress_line_says_what_is_awaited() {
+        let nodes = vec![Node { height: 8, ..Node::default() }];
+        let state = State { nodes, genesis_time: 1, ..State::default() };
+        assert!(progress(&state).ends_with("waiting for finality, with the head at height 7"));
+        assert!(progress(&State { genesis_time: u32::MAX.into(), ..state }).ends_with(" s for the genesis"));
+    }
 
     #[test]
     fn a_node_of_this_machine_that_exits_ends_the_wait_also_after_its_first_block() {

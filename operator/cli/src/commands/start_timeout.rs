@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_plan::experiment::limits::MAX_UNFINAL_BLOCKS;
+use netsplit_plan::{Genesis, experiment::limits::MAX_UNFINAL_BLOCKS};
 use netsplit_proto::control::Testnet as State;
 use tokio::time::Instant;
 
@@ -26,6 +26,11 @@ impl StartTimeout {
     }
 }
 
+/// Returns the time until the testnet's genesis, if that is still ahead.
+pub fn time_to_genesis(state: &State) -> Option<Duration> {
+    Genesis::at(state.genesis_time).remaining(netsplit_engine::unix_ms())
+}
+
 #[derive(Debug)]
 pub struct Deadline {
     start_timeout: StartTimeout,
@@ -35,7 +40,7 @@ pub struct Deadline {
 }
 
 impl Deadline {
-    /// Moves the deadline while the head advances and no node has a new final block yet.
+    /// Moves the deadline until the genesis, and while the head advances and no node has a new final block yet.
     pub fn update(&mut self, state: &State, now: Instant) {
         let head = state.nodes.iter().map(|node| node.height).max().unwrap_or(0);
         let awaits_first_step = state.nodes.iter().all(|node| node.final_height <= state.resumed_height);
@@ -46,6 +51,9 @@ impl Deadline {
         let has_advanced = self.head > 0 && head > self.head;
         if self.start_timeout.follows_head && has_advanced && awaits_first_step && is_in_reach {
             self.at = now + self.start_timeout.limit;
+        }
+        if let Some(left) = time_to_genesis(state).filter(|_| self.start_timeout.follows_head) {
+            self.at = now + left + self.start_timeout.limit;
         }
         self.head = self.head.max(head);
     }
@@ -69,6 +77,16 @@ mod tests {
             deadline.update(&State { nodes, ..State::default() }, start + Duration::from_secs(second));
         }
         (deadline.at - start).as_secs()
+    }
+
+    #[test]
+    fn only_the_default_limit_counts_from_the_genesis() {
+        let start = Instant::now();
+        for given in [None, Some(units::Duration(LIMIT))] {
+            let mut deadline = StartTimeout::new(given, LIMIT).begin(start);
+            deadline.update(&State { genesis_time: u32::MAX.into(), ..State::default() }, start);
+            assert_eq!(deadline.at > start + LIMIT, given.is_none());
+        }
     }
 
     #[test]

@@ -79,6 +79,9 @@ pub fn validate(
     // An earlier spec was refused, and has been corrected.
     let status = if status.finished_at.is_some() { ExperimentStatus::default() } else { status };
     let has_begun = status.started_at.is_some();
+    if !has_begun && session.awaits_genesis() {
+        return Err(Refused::Waits(format!("waits for the genesis of testnet {}", spec.testnet)));
+    }
     // An experiment that has already begun has priority. The session queues the others.
     if !has_begun
         && !valid.expect.is_empty()

@@ -18,8 +18,8 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    APPLY_AGAIN, Error, build::Built, build_whole, facts::Facts, failed_builds::FIRST_BACKOFF, load, status,
-    validate::Valid,
+    APPLY_AGAIN, Error, build::Built, build_whole, facts::Facts, failed_builds::FIRST_BACKOFF, genesis, load,
+    status, validate::Valid,
 };
 use crate::{
     context::Context,
@@ -214,8 +214,9 @@ async fn follow(context: &Arc<Context>, valid: &Valid, built: &Built) -> Result<
         seen,
         by_hand,
     );
+    let start = genesis::judge_start(genesis::objects(context, valid), Arc::clone(&session));
     let publisher = AbortOnDropHandle::new(tokio::spawn(async move {
-        tokio::join!(load, publish);
+        tokio::join!(start, load, publish);
     }));
     let followed = Followed::new(valid.uid.clone(), backend, session, facts, publisher);
     context.fleet.put_testnet(valid.key.clone(), followed.clone());

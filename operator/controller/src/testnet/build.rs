@@ -9,7 +9,7 @@ use netsplit_backend_kubernetes::{
 use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost, Pods, Ports};
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
-use netsplit_plan::{TestnetPlan, plan_testnet};
+use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
 use netsplit_spec::{NodeGroup, Place, Role, Testnet};
 
 use super::{file_budget::FileBudget, validate::Valid};
@@ -88,16 +88,16 @@ fn ports_in_pod(ports: &Ports) -> NodePorts {
 
 /// Builds a testnet's objects. Even a valid spec fails, with a message for the user, if its chain cannot run
 /// in pods, or if the objects' names or files exceed the API's limits.
-pub fn build(valid: &Valid, context: &Context) -> Result<Built, String> {
+pub fn build(valid: &Valid, genesis: Option<Genesis>, context: &Context) -> Result<Built, String> {
     // Templates and the keys of many accounts take seconds, and the Lease has to be renewed in the meantime.
-    let build = || tokio::task::block_in_place(|| build_now(valid, context));
+    let build = || tokio::task::block_in_place(|| build_now(valid, genesis, context));
     context.failed_builds.with_backoff(&valid.uid, &valid.accepted, build)
 }
 
-fn build_now(valid: &Valid, context: &Context) -> Result<Built, String> {
+fn build_now(valid: &Valid, genesis: Option<Genesis>, context: &Context) -> Result<Built, String> {
     let sentences = |problems| super::validate::sentences(&problems).join("; ");
     netsplit_spec::fits(Place::Pods, &valid.spec, None).map_err(sentences)?;
-    let plan = plan_testnet(&valid.spec).in_pods();
+    let plan = TestnetPlan { genesis, ..plan_testnet(&valid.spec).in_pods() };
     let chain = (context.catalog)(&plan).map_err(|error| error.to_string())?;
     let mut budget = FileBudget::new(&plan, &*chain, context.args.memory_limit, &context.large_files)?;
     if valid.is_new_network() {

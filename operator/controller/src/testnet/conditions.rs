@@ -4,7 +4,7 @@
 use netsplit_backend::first_few;
 use netsplit_backend_kubernetes::{AgentStatus, Trouble};
 use netsplit_spec::{
-    crd::{Condition, ConditionStatus, Progress},
+    crd::{Condition, ConditionStatus, Progress, TestnetStatus},
     format_duration,
 };
 
@@ -34,8 +34,9 @@ pub fn ready(facts: &Facts, nodes: &Nodes<'_>, blocked: Option<&Trouble>) -> Con
         }
         _ => {}
     }
+    let is_late = blocked.is_some_and(|why| why.reason == TestnetStatus::LATE_FOR_GENESIS);
     match blocked {
-        _ if nodes.awaited.is_empty() => {
+        _ if nodes.awaited.is_empty() && !is_late => {
             condition("Ready", true, "NodesReady", ready_message(nodes), generation)
         }
         Some(why) => condition("Ready", false, why.reason, why.message.clone(), generation),

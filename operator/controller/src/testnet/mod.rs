@@ -5,7 +5,8 @@
 //! to be *followed*. For as long as it is followed, [`status`] reports its state, including the
 //! [`conditions`].
 //!
-//! If the chain has a ceremony, nothing is applied until [`setup`] has stored its result.
+//! If the chain has a ceremony, nothing is applied until [`setup`] has stored its result. If it has a
+//! [`genesis`] time, that is chosen first.
 //!
 //! After a [`refusal`] of the newest spec, the spec that was accepted before goes through the same steps.
 
@@ -19,6 +20,7 @@ mod expressions;
 mod facts;
 mod failed_builds;
 mod file_budget;
+mod genesis;
 mod load;
 mod nodes;
 mod owned;
@@ -168,16 +170,20 @@ async fn attempt(context: &Arc<Context>, object: &Guarded<Testnet>, valid: &Vali
 
 /// Builds a testnet's objects, with the result of its ceremony if it has one.
 async fn build_whole(context: &Context, valid: &Valid) -> Result<Result<build::Built, Refusal>, Error> {
-    let build = || {
+    let build = |genesis| {
         valid
             .check_size()
-            .and_then(|()| build::build(valid, context))
+            .and_then(|()| build::build(valid, genesis, context))
             .map_err(|problem| not_built(valid, problem))
     };
-    if valid.spec.declaration.as_ref().is_none_or(|chain| chain.setup.is_none()) {
-        return Ok(build());
-    }
-    match setup::complete(context, valid, build).await {
+    let whole = async {
+        let genesis = genesis::resolve(context, valid, || build(None)).await?;
+        if valid.spec.declaration.as_ref().is_none_or(|chain| chain.setup.is_none()) {
+            return build(genesis).map_err(setup::Incomplete::Refused);
+        }
+        setup::complete(context, valid, || build(genesis.clone())).await
+    };
+    match Box::pin(whole).await {
         Ok(built) => Ok(Ok(built)),
         Err(setup::Incomplete::Refused(refusal)) => Ok(Err(refusal)),
         Err(setup::Incomplete::Api(BackendError::Refused(why) | BackendError::Invalid(why))) => {

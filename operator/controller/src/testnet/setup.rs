@@ -23,8 +23,8 @@ use crate::context::Context;
 const MAX_BYTES: usize = 30 << 20;
 /// The operator's memory limit must be this many times the size of a result, of which it holds several copies.
 const MEMORY_FACTOR: usize = 16;
-const CHECK_RUNNING: Duration = Duration::from_millis(500);
-const CHECK_STALLED: Duration = Duration::from_secs(5);
+pub const CHECK_RUNNING: Duration = Duration::from_millis(500);
+pub const CHECK_STALLED: Duration = Duration::from_secs(5);
 
 /// The reason why a testnet's objects cannot be applied yet.
 pub enum Incomplete {
@@ -56,14 +56,28 @@ pub async fn complete(
     valid: &Valid,
     build: impl Fn() -> Result<Built, Refusal>,
 ) -> Result<Built, Incomplete> {
-    let inputs = [valid.accepted.spec.as_str(), valid.accepted.chain.as_deref().unwrap_or_default()];
-    let setup = Setup::new(&context.client, &valid.key.0, &valid.owner, &inputs);
-    let ceremony = Ceremony { context, valid, setup };
+    let ceremony = Ceremony { context, valid, setup: of(context, valid) };
     let stored = match ceremony.setup.stored().await? {
         Some(stored) => stored,
         None => ceremony.advance(&build).await?,
     };
     ceremony.add_result(build()?, &stored).await
+}
+
+/// Returns the texts from which the testnet is built.
+pub fn inputs(valid: &Valid) -> [&str; 2] {
+    [valid.accepted.spec.as_str(), valid.accepted.chain.as_deref().unwrap_or_default()]
+}
+
+pub fn of(context: &Context, valid: &Valid) -> Setup {
+    Setup::new(&context.client, &valid.key.0, &valid.owner, &inputs(valid))
+}
+
+/// Returns whether nodes of this testnet may have started. The status can lag behind or be lost, so the
+/// testnet's ConfigMap and volumes count as well.
+pub async fn has_nodes(context: &Context, valid: &Valid) -> Result<bool, BackendError> {
+    Ok(valid.status.accepted.is_some()
+        || recorded_rules(&context.client, &valid.key.0, &valid.owner).await?.is_some())
 }
 
 struct Ceremony<'a> {
@@ -80,11 +94,8 @@ impl Ceremony<'_> {
     /// Takes the next step towards a stored result.
     async fn advance(&self, build: impl Fn() -> Result<Built, Refusal>) -> Result<Stored, Incomplete> {
         let Self { context, valid, setup } = self;
-        // A second ceremony could give a replaced pod other keys and another genesis than its peers have. The
-        // status can lag behind or be lost, so the testnet's ConfigMap and volumes count as well.
-        if valid.status.accepted.is_some()
-            || recorded_rules(&context.client, &valid.key.0, &valid.owner).await?.is_some()
-        {
+        // A second ceremony could give a replaced pod other keys and another genesis than its peers have.
+        if has_nodes(context, valid).await? {
             return Err(self.lost().into());
         }
         if valid.is_paused {

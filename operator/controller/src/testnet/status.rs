@@ -213,6 +213,7 @@ fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
 fn same_apart_from_measurements(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let words = |status: &TestnetStatus| TestnetStatus {
         final_height: 0,
+        genesis_time: None,
         links: None,
         software: Vec::new(),
         accepted: None,
@@ -276,8 +277,15 @@ async fn look(
         .or(trouble)
         .or_else(|| lost.map(as_trouble("PodsUnknown")))
         .or_else(|| session.obstacle().map(as_trouble("NodesNotReady")));
+    let late = session.late_for_genesis().map(|why| match &blocked {
+        Some(cause) if cause.reason != "NodesNotReady" => format!("{why}; {}", cause.message),
+        _ => why,
+    });
+    let is_late = late.is_some();
+    let blocked = late.map(as_trouble(TestnetStatus::LATE_FOR_GENESIS)).or(blocked);
     let was_ready = last.phase.as_deref().is_some_and(|phase| phase == "Running" || phase == "Degraded");
     let phase = match (nodes.awaited.is_empty(), was_ready) {
+        _ if is_late => "Invalid",
         (true, _) => "Running",
         (false, true) => "Degraded",
         (false, false) => "Starting",
@@ -300,6 +308,7 @@ async fn look(
         nodes: nodes.total as i32,
         ready: seen.iter().filter(|node| node.answers).count() as i32,
         final_height: highest.map_or(last.final_height, |height| height as i64),
+        genesis_time: session.genesis().map(|genesis| genesis.time as i64),
         experiment: (!state.experiment.is_empty()).then_some(state.experiment),
         problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,

@@ -38,6 +38,9 @@ impl State {
                 self.note_heal_request(n);
             }
         }
+        for text in &observed.reconnections {
+            log.note(TimelineKind::Reconnect, text);
+        }
         for (node, suspension) in suspensions.iter_mut().enumerate() {
             suspension.stays_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
         }

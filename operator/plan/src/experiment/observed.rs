@@ -19,6 +19,9 @@ pub struct Observed {
     /// The manual faults and the faults of other runs, including those that were healed recently.
     #[serde(default)]
     pub other_faults: Vec<OtherFault>,
+    /// One sentence for each heal since the last step after which the Chain's `connect` is repeated.
+    #[serde(default)]
+    pub reconnections: Vec<String>,
     /// A sentence that describes a link which has no fault, but differs from the testnet's `links`.
     #[serde(default)]
     pub link_problem: Option<String>,

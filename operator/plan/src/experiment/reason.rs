@@ -60,6 +60,7 @@ pub enum Reason {
     StateNotWritten,
     StateNotReadable,
     TestnetNotStarted,
+    LateForGenesis,
     RunBrokeOff,
     Interrupted,
     SpecNotValid,

@@ -149,6 +149,7 @@ pub enum TimelineKind {
     FaultProven,
     FaultHealed,
     FaultViolated,
+    Reconnect,
     NodeDown,
     NodeUp,
     FinalityStopped,

@@ -36,6 +36,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
         ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),
         ("votingPower", chain.voting_power.is_some(), "quorum", chain.quorum.is_some()),
+        ("reconnect", chain.reconnect.is_some(), "connect", chain.connect.is_some()),
         ("staked", chain.staked, "quorum", chain.quorum.is_some()),
         ("expectedIdentity", chain.expected_identity.is_some(), "identity", chain.identity.is_some()),
     ];

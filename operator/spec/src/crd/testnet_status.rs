@@ -25,6 +25,9 @@ pub struct TestnetStatus {
     /// The highest final height of any node. The value is at most 20 seconds old.
     #[serde(default)]
     pub final_height: i64,
+    /// The time at which the chain begins, in Unix seconds, if its Chain has `start`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub genesis_time: Option<i64>,
     /// The name of the experiment that is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub experiment: Option<String>,
@@ -45,6 +48,11 @@ pub struct TestnetStatus {
     /// The spec that the testnet keeps running if a later one is refused. It is absent if it is very large.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<AcceptedSpec>,
+}
+
+impl TestnetStatus {
+    /// The reason of the condition `Ready` if a node was not up at the genesis time.
+    pub const LATE_FOR_GENESIS: &str = "LateForGenesis";
 }
 
 /// The software that some nodes run. A field is empty if its value is not known.

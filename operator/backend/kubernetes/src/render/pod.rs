@@ -24,7 +24,7 @@ use k8s_openapi::{
 };
 
 use self::joining::Joining;
-pub use self::setup::setup_pod;
+pub use self::setup::{pull_pod, setup_pod};
 pub(super) use self::sidecars::with_sidecar_containers;
 use super::{
     GroupFiles,

@@ -78,7 +78,8 @@ impl Expression {
         own: &[&str],
     ) -> Result<Self, ArtifactsError> {
         let place = chain.place_of(field);
-        let compiled = Self::compile(field, text, own).and_then(|it| it.check_ports(chain).map(|()| it));
+        let own = [own, chain.start.as_ref().map(|_| crate::genesis::VARIABLE).as_slice()].concat();
+        let compiled = Self::compile(field, text, &own).and_then(|it| it.check_ports(chain).map(|()| it));
         let compiled =
             compiled.map_err(|problem| ArtifactsError::Declared { place: place.clone(), problem })?;
         Ok(Self { place, ..compiled })

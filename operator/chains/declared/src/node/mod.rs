@@ -12,7 +12,7 @@ mod inspect;
 #[cfg(test)]
 mod load_tests;
 mod misbehaviour;
-mod values;
+pub(crate) mod values;
 
 use std::{
     sync::{

@@ -48,12 +48,12 @@ pub(super) fn present(value: &Value) -> Result<(), &'static str> {
     if value.is_undefined() || value.is_none() { Err("a block") } else { Ok(()) }
 }
 
-pub(super) fn number(value: &Value) -> Result<u64, &'static str> {
+pub(crate) fn number(value: &Value) -> Result<u64, &'static str> {
     let number = u64::try_from(value.clone()).ok().filter(|number| value.is_number() && *number < 1 << 53);
     number.ok_or(if value.as_str().is_some() { "a whole number: add `| number`" } else { "a whole number" })
 }
 
-pub(super) fn text(value: &Value) -> Result<String, &'static str> {
+pub(crate) fn text(value: &Value) -> Result<String, &'static str> {
     let text = match value.kind() {
         ValueKind::Bytes => hex::encode(value.as_bytes().unwrap_or_default()),
         ValueKind::String | ValueKind::Number => value.to_string(),

@@ -154,6 +154,8 @@ impl Trial<'_> {
         }
         let Some(found) = self.target.get(&launched.name).await? else { return Ok(()) };
         let state = found.state;
+        self.plan = self.plan.clone().with_genesis_time(state.genesis_time);
+        self.chain = self.chain.with_genesis_time(state.genesis_time)?;
         self.note_commands(&state)?;
         let network = network::of(&self.chain, &*launched.handle, &state);
         let clients: Vec<_> =

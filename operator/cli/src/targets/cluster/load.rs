@@ -49,7 +49,11 @@ pub async fn begin(
     if request.for_ms == 0 {
         return Err(Usage("a load needs a duration above zero".to_owned()).into());
     }
-    let plan = plan_testnet(testnet);
+    let object = cluster.testnets().get(&testnet.name).await;
+    let status = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?.status;
+    let genesis_time = status.and_then(|status| status.genesis_time).map_or(0, i64::unsigned_abs);
+    let plan = plan_testnet(testnet).with_genesis_time(genesis_time);
+    netsplit_chain_api::extras::until_genesis(&plan).await;
     let chain = crate::chains::of(&plan)?;
     let first = plan.nodes.iter().find(|node| node.serves_honestly());
     let port = chain.ports(first.map_or(0, |node| node.index)).api;

@@ -51,10 +51,15 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             measured: links.measured.unsigned_abs(),
             as_asked: links.as_asked.unsigned_abs(),
         }),
+        genesis_time: status.genesis_time.map_or(0, i64::unsigned_abs),
+        is_late_for_genesis: status
+            .conditions
+            .iter()
+            .any(|it| it.reason == crd::TestnetStatus::LATE_FOR_GENESIS),
         ..State::default()
     };
     let Ok(spec) = object.running() else { return Ok(state) };
-    let plan = plan_testnet(&spec);
+    let plan = plan_testnet(&spec).with_genesis_time(state.genesis_time);
     let ip_family = spec.ip_family.map(family);
     // A declared chain is unknown until the operator has accepted the testnet.
     let Ok(chain) = crate::chains::of(&plan) else { return Ok(state) };

@@ -1,14 +1,18 @@
 //! Renders the pod of a setup ceremony. A container of our own image leads the ceremony, and one container for
-//! each of the commands' images runs those commands.
+//! each of the commands' images runs those commands. The pods that pull images ahead of it are placed in the same
+//! way.
 
 use std::collections::BTreeSet;
 
 use k8s_openapi::{
     api::core::v1::{
         Affinity, Container, LocalObjectReference, Pod, PodSecurityContext, PodSpec, Probe, SecurityContext,
-        TCPSocketAction,
+        TCPSocketAction, TopologySpreadConstraint,
     },
-    apimachinery::pkg::{apis::meta::v1::ObjectMeta, util::intstr::IntOrString},
+    apimachinery::pkg::{
+        apis::meta::v1::{LabelSelector, ObjectMeta},
+        util::intstr::IntOrString,
+    },
 };
 
 use super::{
@@ -21,6 +25,7 @@ use crate::{
     config::{
         AGENT_PORT, APP_LABEL, GroupSpec, KubernetesConfig, MANAGER, SETUP_LABEL, SHIM_FOLDER, SHIM_PROGRAM,
     },
+    genesis::GENESIS_LABEL,
     setup::{CONTAINER, FINGERPRINT, Job, in_pod},
 };
 
@@ -29,8 +34,56 @@ const JOB_VOLUME: &str = "job";
 
 /// Builds the pod, which may run on the same machines as the first validator. `secrets` contain the job.
 pub fn setup_pod(config: &KubernetesConfig, name: &str, job: &Job<'_>, secrets: &[String]) -> Pod {
-    let group = config.groups.iter().find(|group| group.validates && group.count > 0);
-    let group = group.cloned().unwrap_or_default();
+    let group = config.setup_group().cloned().unwrap_or_default();
+    let (mut metadata, mut spec) = before_nodes(config, &group, name, SETUP_LABEL);
+    metadata.annotations.get_or_insert_default().insert(FINGERPRINT.to_owned(), job.fingerprint.to_owned());
+    let of_job = volume_of_secrets(JOB_VOLUME.to_owned(), secrets);
+    spec.volumes.get_or_insert_default().extend([empty(DATA_VOLUME), empty(TMP_VOLUME), of_job]);
+    spec.containers = containers(config, &group, job);
+    Pod { metadata, spec: Some(spec), status: None }
+}
+
+/// Builds a pod that makes one of a group's machines pull these images, and then exits.
+pub fn pull_pod(config: &KubernetesConfig, group: &GroupSpec, name: &str, images: &BTreeSet<&str>) -> Pod {
+    let (metadata, mut spec) = before_nodes(config, group, name, GENESIS_LABEL);
+    spec.containers.extend(images.iter().enumerate().map(|(number, image)| Container {
+        name: format!("image-{number}"),
+        image: Some((*image).to_owned()),
+        command: Some(vec![format!("{SHIM_FOLDER}/{SHIM_PROGRAM}")]),
+        args: Some(vec![netsplit_node_shim::setup::EXIT_FLAG.to_owned()]),
+        working_dir: Some("/".to_owned()),
+        security_context: Some(SecurityContext { run_as_user: Some(NONROOT), ..restricted() }),
+        ..installer(config, group)
+    }));
+    // These pods are so small that they could all land on one machine.
+    spec.topology_spread_constraints = Some(vec![TopologySpreadConstraint {
+        label_selector: Some(LabelSelector {
+            match_labels: metadata.labels.clone(),
+            match_expressions: None,
+        }),
+        max_skew: 1,
+        topology_key: "kubernetes.io/hostname".to_owned(),
+        when_unsatisfiable: "ScheduleAnyway".to_owned(),
+        ..TopologySpreadConstraint::default()
+    }]);
+    Pod { metadata, spec: Some(spec), status: None }
+}
+
+impl KubernetesConfig {
+    /// Returns the group on whose machines the ceremony runs.
+    pub(crate) fn setup_group(&self) -> Option<&GroupSpec> {
+        self.groups.iter().find(|group| group.validates && group.count > 0)
+    }
+}
+
+/// Returns a pod with the shim and no containers, which runs once on one of the group's machines. `label`
+/// gets the testnet's name.
+fn before_nodes(
+    config: &KubernetesConfig,
+    group: &GroupSpec,
+    name: &str,
+    label: &str,
+) -> (ObjectMeta, PodSpec) {
     let like = group.pod.spec.clone().unwrap_or_default();
     let of_groups =
         config.groups.iter().filter_map(|group| group.pod.spec.as_ref()?.image_pull_secrets.clone());
@@ -41,19 +94,14 @@ pub fn setup_pod(config: &KubernetesConfig, name: &str, job: &Job<'_>, secrets: 
         owner_references: Some(vec![config.owner.clone()]),
         ..config.pod.metadata.clone().unwrap_or_default()
     };
-    let labels =
-        [(APP_LABEL, APP), ("app.kubernetes.io/managed-by", MANAGER), (SETUP_LABEL, &config.testnet)];
+    let labels = [(APP_LABEL, APP), ("app.kubernetes.io/managed-by", MANAGER), (label, &config.testnet)];
     metadata
         .labels
         .get_or_insert_default()
         .extend(labels.map(|(name, value)| (name.to_owned(), value.to_owned())));
-    metadata.annotations.get_or_insert_default().insert(FINGERPRINT.to_owned(), job.fingerprint.to_owned());
-    let mut volumes = [DATA_VOLUME, TMP_VOLUME, SHIM_VOLUME].map(empty).to_vec();
-    volumes.push(volume_of_secrets(JOB_VOLUME.to_owned(), secrets));
     let spec = PodSpec {
-        init_containers: Some(vec![installer(config, &group)]),
-        containers: containers(config, &group, job),
-        volumes: Some(volumes),
+        init_containers: Some(vec![installer(config, group)]),
+        volumes: Some(vec![empty(SHIM_VOLUME)]),
         restart_policy: Some("Never".to_owned()),
         termination_grace_period_seconds: Some(1),
         automount_service_account_token: Some(false),
@@ -76,7 +124,7 @@ pub fn setup_pod(config: &KubernetesConfig, name: &str, job: &Job<'_>, secrets: 
             .map(|all| Affinity { node_affinity: all.node_affinity, ..Affinity::default() }),
         ..PodSpec::default()
     };
-    Pod { metadata, spec: Some(spec), status: None }
+    (metadata, spec)
 }
 
 fn containers(config: &KubernetesConfig, group: &GroupSpec, job: &Job<'_>) -> Vec<Container> {
