@@ -107,8 +107,13 @@ impl TestnetPlan {
     pub fn time_to_finality(&self) -> Duration {
         match self.consensus {
             Some(Consensus::Pow { final_depth, .. }) => self.block_time * (final_depth + 1),
-            _ => self.block_time * (self.declaration.as_ref().map_or(0, |chain| chain.finality.depth()) + 1),
+            _ => self.block_time * (self.declared_depth() + 1),
         }
+    }
+
+    /// Returns how many blocks must follow a block of a declared chain before it is final.
+    pub fn declared_depth(&self) -> u32 {
+        self.declaration.as_ref().map_or(0, |chain| chain.finality.depth(self.validators().count()))
     }
 
     /// Returns the longest time that a packet takes from one node to another, as long as no fault slows it

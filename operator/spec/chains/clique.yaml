@@ -6,7 +6,8 @@ spec:
   about: geth 1.13 with clique, for Ethereum's family; whole seconds a block
   install: build it with `CGO_ENABLED=0 go install -ldflags -checklinkname=0 github.com/ethereum/go-ethereum/cmd/geth@v1.13.15`
   ports: {peer: [26600/tcp], api: 26601}
-  finality: {depth: 4}
+  # Each signer of a cut-off minority can still sign one block.
+  finality: {depth: 4, perValidator: 50%}
   quorum: 1/2
   keys: {key: secp256k1}
   files:
@@ -28,9 +29,11 @@ spec:
     {{ '--mine' if node.role == 'validator' }}
   # geth exits at startup if the name of a static peer does not resolve yet.
   # It ignores a new address of a known peer, so the peer is removed first. A working connection is left alone, because
-  # geth dials a peer at most once in 35 s.
+  # geth dials a peer at most once in 35 s. Only a restarted node is free of that limit, so it is the one to dial.
+  # The port is not compared, because that of an inbound connection is random.
+  reconnect: {fromRestarted: true}
   connect: >-
-    (peer.ip | at(26600)) in (rpc('admin_peers') | map(attribute='network.remoteAddress') | list)
+    rpc('admin_peers') | selectattr('network.remoteAddress', 'startingwith', peer.ip | at(26600) | replace(':26600', ':')) | list
     or [rpc('admin_removePeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600)),
     rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))]
   height: rpc('eth_blockNumber') | number

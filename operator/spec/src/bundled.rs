@@ -24,7 +24,8 @@ pub static ALL: [Bundled; 6] =
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
 /// chain, add its old digest here, so that the files of existing testnets still fit them.
-const EARLIER_DIGESTS: [(&str, &str); 2] = [("cosmos", "eb83c73b"), ("etcd", "606d29ff")];
+const EARLIER_DIGESTS: [(&str, &str); 4] =
+    [("cosmos", "eb83c73b"), ("etcd", "606d29ff"), ("clique", "d8dd2887"), ("litecoin", "b51306d0")];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
     ALL.iter().find(|one| one.name == name)

@@ -115,7 +115,7 @@ impl Capabilities {
         self
     }
 
-    fn declared(declaration: &Declaration) -> Self {
+    fn declared(declaration: &Declaration, validators: usize) -> Self {
         let given = [
             declaration.send.is_some() || declaration.transfers.is_some(),
             declaration.block.state.is_some(),
@@ -128,7 +128,7 @@ impl Capabilities {
             features: features.map(|((feature, _), _)| feature).collect(),
             max_validators: None,
             quorum: declaration.quorum,
-            depth: declaration.finality.depth(),
+            depth: declaration.finality.depth(validators),
             groups: Vec::new(),
             lacks: Vec::new(),
         }
@@ -141,7 +141,10 @@ impl Testnet {
     pub fn capabilities(&self) -> Capabilities {
         let name = self.chain.as_str().to_owned();
         let of_testnet = match self.declared() {
-            Some(declaration) => Capabilities::declared(&declaration),
+            Some(declaration) => {
+                let validators = self.nodes.iter().filter(|group| group.role == crate::Role::Validator);
+                Capabilities::declared(&declaration, validators.map(|group| group.count as usize).sum())
+            }
             None if self.chain == Chain::Netsplit => Capabilities {
                 name,
                 features: BUILT_IN.into(),

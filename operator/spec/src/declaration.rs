@@ -328,6 +328,9 @@ pub enum FinalityRule {
     Instant,
     /// A block is final once it has this many blocks on top of it.
     Depth(u32),
+    /// Like [`Self::Depth`], but the depth is at least this share of the number of validators, rounded down.
+    #[serde(untagged, rename_all = "camelCase")]
+    Scaled { depth: u32, per_validator: crate::Share },
     /// Blocks are final up to the height that this expression returns.
     #[serde(untagged)]
     Told(String),
@@ -335,8 +338,12 @@ pub enum FinalityRule {
 
 impl FinalityRule {
     /// Returns how many blocks must follow a block before it is final, or 0 if the rule has no fixed depth.
-    pub fn depth(&self) -> u32 {
-        if let Self::Depth(depth) = self { *depth } else { 0 }
+    pub fn depth(&self, validators: usize) -> u32 {
+        match *self {
+            Self::Depth(depth) => depth,
+            Self::Scaled { depth, per_validator } => depth.max(per_validator.of(validators) as u32),
+            Self::Instant | Self::Told(_) => 0,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use super::{experiment::bounded, label, software, testnet::between};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
 
+const MAX_DEPTH: u32 = 200;
 const GRACE_PERIODS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(10));
 
 pub(crate) fn check(report: &mut Report, chain: &Declaration) {
@@ -22,8 +23,8 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     software::files(report, "spec.files", &chain.files);
     software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
     bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
-    if let FinalityRule::Depth(depth) = chain.finality {
-        between(report, "spec.finality.depth", depth.into(), 1, 200);
+    if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {
+        between(report, "spec.finality.depth", depth.into(), 1, MAX_DEPTH.into());
     }
     if let Some(user) = chain.user {
         between(report, "spec.user", user.into(), 0, i32::MAX as u64);
@@ -44,5 +45,17 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         if is_given && !has_it && report.was_read(&format!("spec.{needed}")) {
             report.problem(&format!("spec.{field}"), format!("needs `{needed}`, too"));
         }
+    }
+}
+
+/// Checks a finality depth that grows with the number of validators.
+pub(super) fn scaled_depth(report: &mut Report, testnet: &crate::Testnet) {
+    let is_scaled =
+        testnet.declared().is_some_and(|chain| matches!(chain.finality, FinalityRule::Scaled { .. }));
+    if is_scaled && testnet.capabilities().depth > MAX_DEPTH {
+        let why = format!(
+            "the Chain's `finality.perValidator` gives a depth above {MAX_DEPTH}: use fewer validators"
+        );
+        report.problem("spec.nodes", why);
     }
 }

@@ -51,6 +51,7 @@ pub(crate) fn check(
         peers::discovery(report, testnet, table);
         roles::check(report, testnet, table);
         consensus::groups(report, testnet);
+        super::declaration::scaled_depth(report, testnet);
     }
     regions::check(report, testnet, with_nodes, file);
     if testnet.links.is_some() && !testnet.faults {

@@ -126,8 +126,10 @@ impl HasForm for FinalityRule {
             Value::Scalar { text, .. } if text == "instant" => Some(Self::Instant),
             Value::Scalar { text, .. } if text.contains('(') => Some(Self::Told(text.clone())),
             Value::Map(_) => {
-                let given = fields(report, node, path, &["depth"])?;
-                given.needed(report, "depth", "depth: 12", u32::form).map(Self::Depth)
+                let given = fields(report, node, path, &["depth", "perValidator"])?;
+                let share = given.optional(report, "perValidator", crate::Share::form);
+                let depth = given.needed(report, "depth", "depth: 12", u32::form)?;
+                Some(share.map_or(Self::Depth(depth), |per_validator| Self::Scaled { depth, per_validator }))
             }
             _ => {
                 wrong_shape(

@@ -14,6 +14,11 @@ impl Share {
         Self(share.min(Self::ALL.0))
     }
 
+    /// Returns this share of a number, rounded down.
+    pub fn of(self, whole: usize) -> usize {
+        whole.saturating_mul(self.0 as usize) / Self::ALL.0 as usize
+    }
+
     pub fn as_millionths(self) -> u32 {
         self.0
     }

@@ -46,7 +46,7 @@ impl Node {
                 format!("it gives {reported}, which is above `height`, {newest}"),
             ));
         }
-        let by_depth = newest.saturating_sub(self.chain.declaration.finality.depth().into());
+        let by_depth = newest.saturating_sub(self.chain.plan.declared_depth().into());
         Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 

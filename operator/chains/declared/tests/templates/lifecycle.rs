@@ -1,7 +1,8 @@
-//! Tests the genesis time and the options of `connect`.
+//! Tests the genesis time, the options of `connect`, and a finality depth that grows with the validators.
 
 use netsplit_chain_api::Chain as _;
 use netsplit_declared::Declared;
+use netsplit_spec::{Declaration, bundled};
 
 use super::{plan, validate};
 
@@ -40,4 +41,11 @@ fn a_heal_repeats_connect_only_if_the_chain_asks_for_it() {
         let extras = Declared::new(&plan, None).unwrap().extras(&plan, &network).unwrap();
         assert_eq!(extras.hooks.unwrap().healed(&[(0, 1)]), pairs);
     }
+}
+
+#[test]
+fn a_minority_of_clique_signers_cannot_make_a_final_block() {
+    let stored = serde_json::to_string(&bundled::find("clique").unwrap().declaration()).unwrap();
+    let finality = serde_json::from_str::<Declaration>(&stored).unwrap().finality;
+    assert_eq!([4, 9, 10, 11, 40].map(|signers| finality.depth(signers)), [4, 4, 5, 5, 20]);
 }
