@@ -43,7 +43,7 @@ pub use report::{Bar, Latency, LoadReport, Transactions};
 pub use sender::Sender;
 pub use sequenced::{AccountState, Admission, SequencedNode};
 pub use submit::{Refusal, RefusalKind, Submission, Submitter};
-pub use trial::{TrialError, trial};
+pub use trial::{TrialError, finish_trial, trial};
 pub use wallet::{SignedTransfer, Wallet, account_count};
 
 use crate::client::ChainClient;

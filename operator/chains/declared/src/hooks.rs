@@ -54,10 +54,10 @@ struct State {
     started: BTreeMap<usize, Process>,
     /// The nodes' last known addresses, and the variables that were built from them.
     located: Option<(Vec<IpAddr>, Variables)>,
-    /// The error of each hook whose last call has failed, by the name of its field in the Chain.
-    last_error_by_hook: BTreeMap<&'static str, Complaint>,
     /// The pairs of nodes that have to be connected again after a heal, with the lower index first.
     healed: BTreeSet<(usize, usize)>,
+    /// The error of each hook whose last call has failed, by the hook's location, which names its Chain.
+    last_error_by_hook: BTreeMap<String, Complaint>,
 }
 
 impl Hooks {
@@ -99,7 +99,7 @@ impl Hooks {
     fn record<T>(&self, expression: &Expression, ended: Result<T, ClientError>) -> Option<T> {
         let mut state = self.state.lock();
         match &ended {
-            Ok(_) => drop(state.last_error_by_hook.remove(expression.field)),
+            Ok(_) => drop(state.last_error_by_hook.remove(expression.place())),
             Err(error) => {
                 tracing::debug!(%error, "a call of the chain has failed");
                 let complaint = Complaint::of(error);
@@ -108,7 +108,7 @@ impl Hooks {
                 if matches!(error, ClientError::Unusable { .. }) {
                     *self.chain.unusable.lock() = Some(complaint.clone());
                 }
-                state.last_error_by_hook.insert(expression.field, complaint);
+                state.last_error_by_hook.insert(expression.place().to_owned(), complaint);
             }
         }
         ended.ok()

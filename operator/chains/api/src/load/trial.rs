@@ -24,7 +24,12 @@ pub enum TrialError {
 /// Sends a few transfers, and waits at most `limit` for them to succeed in final blocks.
 pub async fn trial(source: LoadSource, limit: Duration) -> Result<(), TrialError> {
     let config = LoadConfig { settle: limit, ..LoadConfig::new(TRANSFERS).lasting(Duration::from_secs(1)) };
-    let report = LoadGenerator::start(config, source)?.finish().await;
+    finish_trial(LoadGenerator::start(config, source)?, limit).await
+}
+
+/// Waits for the end of a load that settles within `limit`, and checks that its transfers succeeded.
+pub async fn finish_trial(load: LoadGenerator, limit: Duration) -> Result<(), TrialError> {
+    let report = load.finish().await;
     match report.most_frequent_error {
         Some(error) => Err(TrialError::NotAccepted(error)),
         None if report.failed > 0 => Err(TrialError::Failed),

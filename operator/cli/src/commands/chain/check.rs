@@ -8,11 +8,11 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context as _, Result, bail};
-use futures::{StreamExt as _, TryStreamExt as _, future::join_all};
+use anyhow::Result;
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, future::join_all};
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Launch as _, LoadSource, Network, NodeHost,
-    Process, StartAt,
+    BlockSeen, BlocksQuery, Chain as _, ChainClient, ClientError, Launch as _, LoadGenerator, Network,
+    NodeHost, Process, StartAt,
 };
 use netsplit_declared::{Declared, Step};
 use netsplit_host::paths::TestnetDir;
@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::{sync::watch, time::timeout};
 
-use super::{listeners, network};
+use super::{listeners, network, transactions};
 use crate::{
     chains,
     cli::ChainCheckArgs,
@@ -83,7 +83,9 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
     let noted = Arc::clone(&steps);
-    let trace = Arc::new(move |step| note(&mut noted.lock(), step));
+    let chains = plan.nodes.iter().map(|node| (node.name.clone(), plan.chain_of(node).as_str().to_owned()));
+    let chains: HashMap<_, _> = chains.collect();
+    let trace = Arc::new(move |step| note(&mut noted.lock(), step, &chains));
     let chain = Declared::new(&plan, Some(trace)).map_err(|mistake| Usage(mistake.to_string()))?;
     let start_timeout = start::start_timeout(target, &testnet, args.timeout);
 
@@ -95,7 +97,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     launched.handle.end().await?;
     tried??;
 
-    let Trial { mut found, declaration, .. } = trial;
+    let Trial { mut found, .. } = trial;
     let steps = std::mem::take(&mut *steps.lock());
     found.values = steps.into_iter().map(ValueRead::from).collect();
     found.drop_repeated_causes();
@@ -104,10 +106,17 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     } else {
         found.print();
     }
+    let names: Vec<_> = testnet.declarations().iter().map(|chain| format!("`{}`", chain.name)).collect();
+    let (noun, works, fails) = if names.len() == 1 {
+        ("Chain", "works: its", "does not work")
+    } else {
+        ("Chains", "work together: their", "do not work together")
+    };
+    let names = names.join(" and ");
     if !found.problems.is_empty() {
-        return Err(ChainFailed(format!("the Chain `{}` does not work yet", declaration.name)).into());
+        return Err(ChainFailed(format!("the {noun} {names} {fails} yet")).into());
     }
-    eprintln!("the Chain `{}` works: its nodes start, and agree on {BLOCKS} final blocks", declaration.name);
+    eprintln!("the {noun} {names} {works} nodes start, and agree on {BLOCKS} final blocks");
     Ok(())
 }
 
@@ -124,11 +133,12 @@ fn testnet_of(file: &Path) -> Result<Testnet> {
     chains::trial(&documents::chain(read, &name)?)
 }
 
-/// Records one step for each field, in the order in which the fields were first evaluated. The recorded step
-/// is the latest one of the node that evaluated the field first, unless it succeeded and another node's step
-/// failed.
-fn note(steps: &mut Vec<Step>, step: Step) {
-    match steps.iter_mut().find(|known| known.field == step.field) {
+/// Records one step for each field of each Chain, in the order in which the fields were first evaluated. The
+/// recorded step is the latest one of the node that evaluated the field first, unless it succeeded and another
+/// node's step failed. `chains` has the name of each node's Chain.
+fn note(steps: &mut Vec<Step>, step: Step, chains: &HashMap<String, String>) {
+    let chain = chains.get(&step.node);
+    match steps.iter_mut().find(|known| known.field == step.field && chains.get(&known.node) == chain) {
         Some(known) if known.node == step.node || known.outcome.is_ok() && step.outcome.is_err() => {
             *known = step;
         }
@@ -148,11 +158,41 @@ struct Trial<'a> {
 
 impl Trial<'_> {
     async fn run(&mut self, launched: &mut Launched) -> Result<()> {
+        let name = launched.name.clone();
+        let plan = self.plan.clone();
+        let mut load = None;
+        let starts_load = transactions::load_when_idle(self.target, &name, &plan, self.start_timeout.limit);
+        let network = tokio::select! {
+            network = Box::pin(self.read(launched)) => network?,
+            Err(error) = starts_load.map_ok(|started| load = started) => return Err(error),
+        };
+        if let Some(load) = &load {
+            self.found.notes.push(
+                "the nodes made no blocks for a while, so the check sent transactions: if the chain makes no \
+                 empty blocks, give its testnets a `load`"
+                    .to_owned(),
+            );
+            let error = load.live().borrow().most_frequent_error.clone();
+            self.found.notes.extend(error.map(|error| format!("a transaction was not accepted: {error}")));
+        }
+        match network.filter(|_| self.found.problems.is_empty()) {
+            Some(network) => start::spinning("sending a transaction", self.send(&network, load)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the Chain that a node runs.
+    fn declaration_of(&self, node: &str) -> &Declaration {
+        self.plan.node(node).and_then(|node| self.plan.declaration_of(node)).unwrap_or(&self.declaration)
+    }
+
+    /// Waits for the start, and tries everything but the load. Returns the network if the nodes have started.
+    async fn read(&mut self, launched: &mut Launched) -> Result<Option<Network>> {
         let started = start::first_final(launched, self.start_timeout).await;
         if let Err(error) = &started {
             self.found.problems.push(format!("{error:#}").trim().to_owned());
         }
-        let Some(found) = self.target.get(&launched.name).await? else { return Ok(()) };
+        let Some(found) = self.target.get(&launched.name).await? else { return Ok(None) };
         let state = found.state;
         self.plan = self.plan.clone().with_genesis_time(state.genesis_time);
         self.chain = self.chain.with_genesis_time(state.genesis_time)?;
@@ -166,17 +206,11 @@ impl Trial<'_> {
             start::spinning("making the chain's own calls", self.try_hooks(&network, &state)).await?;
         }
         if started.is_err() || !answers {
-            return self.explain_start(&launched.name, &state).await;
+            return self.explain_start(&launched.name, &state).await.map(|()| None);
         }
         self.note_ports(&state);
         start::spinning("reading blocks", self.compare_blocks(&clients)).await;
-        if self.found.problems.is_empty()
-            && let Err(error) = start::spinning("sending a transaction", self.send(&network)).await
-        {
-            let field = if self.declaration.transfers.is_some() { "transfers" } else { "send" };
-            self.found.problems.push(format!("{}: {error:#}", self.declaration.place_of(field)));
-        }
-        Ok(())
+        Ok(Some(network))
     }
 
     /// Records the setup and node commands, as rendered for the nodes' addresses. Records nothing for pods
@@ -198,20 +232,19 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Records the first failure of each field. Returns whether all nodes responded without an error.
-    fn note_failures<'e>(&mut self, errors: impl Iterator<Item = &'e ClientError>) -> bool {
-        let mut by_field = BTreeMap::new();
-        for error in errors {
-            by_field.entry(error.call()).or_insert(error);
+    /// Records the first failure of each field of each Chain, given one answer for each node. Returns whether
+    /// all nodes responded without an error.
+    fn note_failures<T>(&mut self, answers: &[Result<T, ClientError>]) -> bool {
+        let mut by_place = BTreeMap::new();
+        for (node, answer) in self.plan.nodes.iter().zip(answers) {
+            if let Err(error) = answer {
+                by_place.entry(self.declaration_of(&node.name).place_of(error.call())).or_insert(error);
+            }
         }
-        for (field, error) in &by_field {
-            self.found.problems.push(format!(
-                "{}: {}",
-                self.declaration.place_of(field),
-                error.with_causes()
-            ));
-        }
-        by_field.is_empty()
+        self.found
+            .problems
+            .extend(by_place.iter().map(|(place, error)| format!("{place}: {}", error.with_causes())));
+        by_place.is_empty()
     }
 
     async fn ask_status(&mut self, clients: &[Arc<dyn ChainClient>]) -> bool {
@@ -223,7 +256,7 @@ impl Trial<'_> {
             if let Some(expected) =
                 self.chain.identity(&self.plan, planned).filter(|it| *it != status.identity)
             {
-                let place = self.declaration.place_of("expectedIdentity");
+                let place = self.declaration_of(name).place_of("expectedIdentity");
                 self.found
                     .problems
                     .push(format!("{place}: {name} is `{}`, not `{expected}`", status.identity));
@@ -231,7 +264,7 @@ impl Trial<'_> {
             if let Some(other) =
                 identities.insert(&status.identity, name).filter(|_| !status.identity.is_empty())
             {
-                let place = self.declaration.place_of("identity");
+                let place = self.declaration_of(name).place_of("identity");
                 self.found
                     .problems
                     .push(format!("{place}: {other} and {name} are both `{}`", status.identity));
@@ -240,7 +273,7 @@ impl Trial<'_> {
         if let Err(why) = self.chain.check_voting_powers(answers.iter().flatten()) {
             self.found.problems.push(format!("{}: {why}", self.declaration.place_of("votingPower")));
         }
-        self.note_failures(answers.iter().filter_map(|answer| answer.as_ref().err()))
+        self.note_failures(&answers)
     }
 
     /// Repeats the chain's lifecycle calls, except for `prepare`. The testnet has already made them, but its
@@ -250,9 +283,11 @@ impl Trial<'_> {
         let process =
             |node: &Node| Some(Process { address: node.address.parse().ok()?, restarts: node.restarts });
         let (_kept, processes) = watch::channel(state.nodes.iter().map(process).collect());
+        // The validators take turns, so it can take a whole round to reach the `produce` of each Chain.
+        let turns = if self.plan.is_mixed() { self.plan.validators().count() as u32 } else { 1 };
         // The future returns immediately if the chain has no lifecycle calls, and otherwise runs until the
         // timeout.
-        timeout(self.plan.block_time + HOOKS, Arc::clone(&hooks).run(processes, false)).await.ok();
+        timeout(self.plan.block_time * turns + HOOKS, Arc::clone(&hooks).run(processes, false)).await.ok();
         self.found.problems.extend(hooks.complaints().into_iter().map(|complaint| complaint.text));
         Ok(())
     }
@@ -267,7 +302,7 @@ impl Trial<'_> {
         if node.pid != 0 && node.state == "running" {
             let open: Vec<String> = listeners::of(node.pid).iter().map(ToString::to_string).collect();
             let open = if open.is_empty() { "no TCP port".to_owned() } else { open.join(", ") };
-            let api = self.declaration.ports.api;
+            let api = self.declaration_of(&node.name).ports.api;
             self.found.notes.push(format!(
                 "{} listens on {open}; netsplit connects to {} on port {api}",
                 node.name, node.address
@@ -311,62 +346,70 @@ impl Trial<'_> {
         let Ok(read) = timeout(self.start_timeout.limit, join_all(clients.iter().map(first))).await else {
             let seconds = self.start_timeout.limit.as_secs();
             self.found.problems.push(format!(
-                "{}: not every node has {BLOCKS} final blocks after {seconds} s; a chain that makes blocks on demand needs `produce`",
+                "{}: not every node has {BLOCKS} final blocks after {seconds} s; a chain that makes blocks on demand needs `produce`, `send` or `transfers`",
                 self.declaration.place_of("height")
             ));
             return;
         };
-        self.note_failures(read.iter().filter_map(|blocks| blocks.as_ref().err()));
+        self.note_failures(&read);
         let read: Vec<_> =
             clients.iter().zip(read).filter_map(|(client, it)| Some((client.node(), it.ok()?))).collect();
         let Some(((first, expected), others)) = read.split_first() else { return };
-        if let Some(accusation) = expected.iter().find_map(|block| block.accusations.first()) {
-            let place = self.declaration.place_of("block.misbehaviour");
+        let accused = read.iter().find_map(|(node, blocks)| {
+            Some((node, blocks.iter().find_map(|block| block.accusations.first())?))
+        });
+        if let Some((node, accusation)) = accused {
+            let place = self.declaration_of(node).place_of("block.misbehaviour");
             self.found.problems.push(format!("{place}: {accusation}, although there was no fault"));
         }
         let difference = others.iter().find_map(|(node, blocks)| {
             let pairs = || expected.iter().zip(blocks);
             let by_id = pairs().find(|(one, other)| one.id != other.id).map(|(one, _)| ("block.id", one));
-            let by_state = || pairs().find(|(one, other)| one.state_root != other.state_root);
+            let have_states = [first, node].iter().all(|node| self.declaration_of(node).block.state.is_some());
+            let by_state = || pairs().find(|(one, other)| have_states && one.state_root != other.state_root);
             let (field, block) = by_id.or_else(|| Some(("block.state", by_state()?.0)))?;
             Some(format!(
                 "{}: {first} and {node} give different values for block {}: either they are not connected, or the \
                  value includes node-specific data",
-                self.declaration.place_of(field),
+                self.declaration_of(node).place_of(field),
                 block.height
             ))
         });
         self.found.problems.extend(difference);
     }
 
-    /// Sends two transactions, and looks for the first in the final blocks.
-    async fn send(&self, network: &Network) -> Result<()> {
-        let load = self.chain.extras(&self.plan, network)?.load;
-        if let Some(source @ LoadSource::Sequenced { .. }) = load {
-            return Ok(netsplit_chain_api::load::trial(source, self.start_timeout.limit).await?);
+    /// Tries the load of each Chain that has senders. `running` is the load that an idle chain got.
+    async fn send(&mut self, network: &Network, mut running: Option<LoadGenerator>) -> Result<()> {
+        let limit = self.start_timeout.limit;
+        let is_signed = self.declaration.transfers.is_some();
+        let field = if is_signed { "transfers" } else { "send" };
+        // A second signed load would use the same accounts, so the running one serves as the trial.
+        if let Some(load) = running.take_if(|_| is_signed) {
+            load.stop();
+            let error = netsplit_chain_api::load::finish_trial(load, limit).await.err();
+            self.found
+                .problems
+                .extend(error.map(|error| format!("{}: {error}", self.declaration.place_of(field))));
+            return Ok(());
         }
-        let Some(LoadSource::Sent { senders, followed, .. }) = load else { return Ok(()) };
-        let sender = senders.first().context("`senders` is not true for any node")?;
-        let query = BlocksQuery { from: StartAt::Next, transaction_ids: true, state_roots: false };
-        let mut blocks = followed.last().context("there is no node")?.blocks(query).await?;
-        let id = sender.send(0).await?;
-        // This call fails if the second transaction has the same ID as the first.
-        sender.send(1).await?;
-        let arrives = async {
-            while let Some(block) = blocks.try_next().await? {
-                if block.transaction_ids.contains(&id) {
-                    break;
-                }
+        let mut by_place: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (lane, node) in self.chain.senders()?.into_iter().enumerate() {
+            by_place
+                .entry(self.declaration_of(&self.plan.nodes[node].name).place_of(field))
+                .or_default()
+                .push(lane);
+        }
+        // A load without any sender has to fail.
+        if by_place.is_empty() {
+            by_place.insert(self.declaration.place_of(field), Vec::new());
+        }
+        for (place, lanes) in by_place {
+            if let Err(error) = transactions::try_load(&self.chain, &self.plan, network, &lanes, limit).await
+            {
+                self.found.problems.push(format!("{place}: {error:#}"));
             }
-            Ok(())
-        };
-        match timeout(self.start_timeout.limit, arrives).await {
-            Ok(ended) => ended,
-            Err(_) => bail!(
-                "its value is not in `block.transactions` of any final block after {} s",
-                self.start_timeout.limit.as_secs()
-            ),
         }
+        Ok(())
     }
 }
 

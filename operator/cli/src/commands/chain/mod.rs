@@ -3,6 +3,7 @@
 mod check;
 mod listeners;
 mod network;
+mod transactions;
 
 use anyhow::Result;
 use netsplit_engine::table;
