@@ -13,6 +13,9 @@ pub struct Transfers {
     /// Bank transfers of the Cosmos SDK, which are sent to CometBFT's RPC on the `api` port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cosmos: Option<CosmosTransfers>,
+    /// Transfers of the native coin of an EVM chain, which are sent to the JSON-RPC API on the `api` port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ethereum: Option<EthereumTransfers>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
@@ -37,6 +40,30 @@ pub struct CosmosTransfers {
     pub fee: Option<String>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
+pub struct EthereumTransfers {
+    /// A template for the chain ID of the genesis.
+    #[field(need = "chainId: \"1337\"", form = source())]
+    pub chain_id: String,
+    /// A template for the gas limit of one transfer. The default is "21000".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub gas: Option<String>,
+    /// A template for the highest price of a unit of gas, in wei. The default is 1,000 gwei.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub max_fee: Option<String>,
+    /// A template for the tip for a unit of gas, in wei. The default is 1 gwei.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub max_priority_fee: Option<String>,
+    /// A template for a fixed price of a unit of gas, in wei. It selects transactions without EIP-1559.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub gas_price: Option<String>,
+}
+
 /// Checks `transfers`, and the fields of `block` that show whether a transaction has failed.
 pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     let block = &chain.block;
@@ -55,7 +82,18 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if chain.send.is_some() {
         report.problem("spec.transfers", "cannot be combined with `send`: remove one of them");
     }
-    if transfers.cosmos.is_none() && report.was_read("spec.transfers.cosmos") {
-        report.problem("spec.transfers", "names no format: add `cosmos`");
+    let was_read = report.was_read("spec.transfers.cosmos") && report.was_read("spec.transfers.ethereum");
+    match (&transfers.cosmos, &transfers.ethereum) {
+        (None, None) if was_read => {
+            report.problem("spec.transfers", "names no format: add `cosmos` or `ethereum`");
+        }
+        (Some(_), Some(_)) => report.problem("spec.transfers", "names two formats: remove one of them"),
+        (None, Some(EthereumTransfers { gas_price: Some(_), max_fee, max_priority_fee, .. }))
+            if max_fee.is_some() || max_priority_fee.is_some() =>
+        {
+            let message = "cannot be combined with `maxFee` or `maxPriorityFee`: keep one kind of fee";
+            report.problem("spec.transfers.ethereum.gasPrice", message);
+        }
+        _ => {}
     }
 }

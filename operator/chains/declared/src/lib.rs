@@ -12,7 +12,7 @@
 //! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
 //! * `implementations.rs` finds the Chain of each node, if groups name their own.
 //! * `node/client.rs` polls the nodes.
-//! * `transfers.rs` and `node/cosmos.rs` sign and submit the transfers of a signed load.
+//! * `transfers.rs` and `node/sequenced.rs` sign and submit the transfers of a signed load.
 //! * `node/misbehaviour.rs` reads the evidence in a block.
 //! * `node/history.rs` reads blocks again for the final audit.
 //!

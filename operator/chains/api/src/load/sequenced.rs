@@ -1,4 +1,4 @@
-//! Signs and delivers transfers for a node that accepts the sequences of an account only in order.
+//! Signs and delivers transfers for a node that executes the sequences of an account only in order.
 //!
 //! An account has one call open at a time. A sequence always gives the same transfer, so sending it again
 //! neither pays twice nor displaces a copy that other nodes still have.
@@ -7,6 +7,7 @@
 //! from the first attempt, or the transfer counts among the node's errors.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -31,6 +32,9 @@ const MAX_SKIPS: usize = 64;
 const MAX_RESENT: usize = 4_096;
 /// The number of accounts that are checked for lost transfers concurrently.
 const CHECKS_AT_ONCE: usize = 8;
+/// Replaces [`CHECKS_WITHOUT_PROGRESS`] for a node that accepts gaps, because no later transfer reveals a loss
+/// there. A chain with epochs grows at only one check in each epoch.
+const CHECKS_BEFORE_GAP_SEARCH: u32 = 3;
 
 /// One node, together with the keys of the load's accounts. Sequences must stay far below `u64::MAX`.
 #[async_trait]
@@ -40,7 +44,13 @@ pub trait SequencedNode: Send + Sync {
     /// Waits until the node has a block from which it can read accounts.
     async fn until_started(&self) {}
 
-    /// Reads an account as of the node's newest final block.
+    /// Returns whether the node accepts a transfer although it lacks an earlier one of the account.
+    fn accepts_gaps(&self) -> bool {
+        false
+    }
+
+    /// Reads an account as of the node's newest final block. A node that accepts gaps instead gives the first
+    /// sequence that is in neither its blocks nor its mempool.
     async fn account(&self, account: usize) -> Result<AccountState, ClientError>;
 
     /// Signs the transfer of an account that is in this state. The bytes are always the same.
@@ -90,7 +100,7 @@ struct Slot {
     /// See [`AccountState::number`].
     number_on_chain: u64,
     /// The value of [`Sequencer::failures`] when the node last had all transfers of the account, or `None` if
-    /// it is known to lack one.
+    /// there is another reason to think that it lacks one.
     failures: Option<u64>,
 }
 
@@ -202,15 +212,21 @@ impl Sequencer {
         transfer: &SignedTransfer,
     ) -> Result<Admission, ClientError> {
         let failures = self.failures.load(Ordering::Relaxed);
+        if self.node.accepts_gaps() && slot.failures != Some(failures) && self.has_pending(slot) {
+            let account = slot.account.number;
+            let lacked = self.note_reach(self.node.account(account).await)?.sequence;
+            // A node that has fallen behind gets the final transfers with their blocks.
+            let first = lacked.max(self.tracker.confirmed(account));
+            if let Some(refused) = self.resend(slot, first..sequence).await? {
+                return Ok(refused);
+            }
+        }
         let mut admission = self.submit(sequence, transfer).await?;
         if let Admission::Refused { expected: Some(expected), .. } = admission
             && expected < sequence
         {
-            for earlier in (expected..sequence).take(MAX_RESENT) {
-                let admission = self.submit(earlier, &self.sign(slot, earlier)).await?;
-                if admission.next_after(earlier).is_none() {
-                    return Ok(admission);
-                }
+            if let Some(refused) = self.resend(slot, expected..sequence).await? {
+                return Ok(refused);
             }
             admission = self.submit(sequence, transfer).await?;
         }
@@ -220,12 +236,29 @@ impl Sequencer {
         Ok(admission)
     }
 
+    /// Submits earlier transfers again. Returns the answer to the first one that the node does not take.
+    async fn resend(&self, slot: &Slot, sequences: Range<u64>) -> Result<Option<Admission>, ClientError> {
+        for sequence in sequences.take(MAX_RESENT) {
+            let admission = self.submit(sequence, &self.sign(slot, sequence)).await?;
+            if admission.next_after(sequence).is_none() {
+                return Ok(Some(admission));
+            }
+        }
+        Ok(None)
+    }
+
     async fn submit(&self, sequence: u64, transfer: &SignedTransfer) -> Result<Admission, ClientError> {
         let called_at = Instant::now();
         let admission = match self.note_reach(self.node.submit(transfer).await) {
             Err(ClientError::Refused { message, .. }) => {
                 let refusal = Refusal { kind: RefusalKind::of_message(&message), message };
                 Admission::Refused { refusal, expected: None }
+            }
+            // Such a node says only that the sequence is taken.
+            Ok(Admission::Refused { refusal, expected: None })
+                if refusal.kind == RefusalKind::StaleNonce && self.node.accepts_gaps() =>
+            {
+                Admission::Refused { refusal, expected: Some(sequence + 1) }
             }
             other => other?,
         };
@@ -294,8 +327,12 @@ impl Sequencer {
     async fn check(&self, account: usize, has_grown: bool) -> Result<(), ClientError> {
         // An open call delivers the account's earlier transfers anyway.
         let Ok(mut slot) = self.slots[&account].try_lock() else { return Ok(()) };
-        let is_stuck =
-            slot.account.check(self.tracker.confirmed(account), has_grown) >= CHECKS_WITHOUT_PROGRESS;
+        let accepts_gaps = self.node.accepts_gaps();
+        let limit = if accepts_gaps { CHECKS_BEFORE_GAP_SEARCH } else { CHECKS_WITHOUT_PROGRESS };
+        let is_stuck = slot.account.check(self.tracker.confirmed(account), has_grown) >= limit;
+        if is_stuck && accepts_gaps {
+            slot.failures = None;
+        }
         let may_lack_one = slot.failures != Some(self.failures.load(Ordering::Relaxed));
         if self.has_pending(&slot) && (is_stuck || may_lack_one) {
             slot.account.checks_without_progress = 0;

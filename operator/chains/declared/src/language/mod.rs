@@ -130,8 +130,6 @@ pub(crate) struct Expressions {
     pub voting_power: Option<Expression>,
     pub send: Option<Expression>,
     pub senders: Option<Expression>,
-    pub read_account: Option<Expression>,
-    pub broadcast: Option<Expression>,
 }
 
 impl Expressions {
@@ -145,7 +143,6 @@ impl Expressions {
             netsplit_spec::declaration::FinalityRule::Told(text) => Some(text.clone()),
             _ => None,
         };
-        let [read_account, broadcast] = crate::transfers::calls(chain);
         Ok(Self {
             height: Expression::new(chain, "height", &chain.height, &[])?,
             final_height: optional("finality", &reported, &[])?,
@@ -173,8 +170,6 @@ impl Expressions {
             voting_power: optional("votingPower", &chain.voting_power, &[])?,
             send: optional("send", &chain.send, &["unique", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
-            read_account: optional("transfers (account)", &read_account, &["path", "data"])?,
-            broadcast: optional("transfers (broadcast)", &broadcast, &["transaction"])?,
         })
     }
 
@@ -209,8 +204,6 @@ impl Expressions {
             voting_power,
             send,
             senders,
-            read_account,
-            broadcast,
             sidecar_versions,
         } = self;
         let optional = [
@@ -233,8 +226,6 @@ impl Expressions {
             voting_power,
             send,
             senders,
-            read_account,
-            broadcast,
         ];
         for expression in
             [height, id].into_iter().chain(optional.into_iter().chain(sidecar_versions).flatten())
@@ -242,8 +233,9 @@ impl Expressions {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
         let templates = Templates::validating(chain);
-        for expression in
-            expected_identity.iter().chain(senders.iter().filter(|_| send.is_some() || broadcast.is_some()))
+        for expression in expected_identity
+            .iter()
+            .chain(senders.iter().filter(|_| send.is_some() || chain.transfers.is_some()))
         {
             for node in nodes {
                 templates.value(expression, &variables.scope(Some(*node), &[]))?;

@@ -86,6 +86,9 @@ impl Node {
             seen.transaction_ids = if query.transaction_ids { ids } else { Vec::new() };
         }
         seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
+        if self.reads_results && query.transaction_ids {
+            self.check_base_fee(height).await?;
+        }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
             let convert = if self.chain.plan.is_mixed() { values::plain_hex } else { values::label };

@@ -1,23 +1,18 @@
 //! Reads accounts and broadcasts signed transfers through CometBFT's RPC.
 
-use std::time::Duration;
-
-use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use minijinja::Value;
 use netsplit_chain_api::{
-    ClientError, Id, Refusal, RefusalKind, SignedTransfer,
-    load::{AccountState, Admission, SequencedNode},
+    ClientError, Refusal, RefusalKind, SignedTransfer,
+    load::{AccountState, Admission},
 };
 use netsplit_signing::cosmos::{ACCOUNT_QUERY, AccountInfo};
 
-use super::{Node, SEND_LIMIT, With, shorten, values};
-use crate::transfers::Wallet;
+use super::{Node, SEND_LIMIT, With, sequenced::broadcast, shorten, values};
+use crate::transfers::cosmos::Wallet;
 
-const HAS_TRANSFERS: &str = "only a chain with `transfers` has a signed load";
 /// The code with which the SDK answers a query before the first block.
 const NO_BLOCK_YET: u64 = 26;
-const START_POLL: Duration = Duration::from_millis(100);
 /// No real account reaches this sequence, and counting on from it cannot overflow.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
@@ -79,69 +74,39 @@ impl Response {
     }
 }
 
-impl Node {
-    fn wallet(&self) -> &Wallet {
-        self.chain.wallet.as_ref().expect(HAS_TRANSFERS)
+pub(super) async fn account(
+    node: &Node,
+    wallet: &Wallet,
+    account: usize,
+) -> Result<AccountState, ClientError> {
+    let expression = &wallet.read_account;
+    let account = wallet.account(account);
+    let own = [("path", ACCOUNT_QUERY.into()), ("data", hex::encode(account.query()).into())];
+    let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
+    let (response, _) = node.read(expression, with, Response::of).await?;
+    let unusable =
+        |why: String| node.inconsistent(expression.field, format!("account {}: {why}", account.address()));
+    if response.code == NO_BLOCK_YET {
+        return Err(unusable(response.error()));
     }
+    if response.code != 0 {
+        let remedy = "check `addressPrefix`, and that the genesis has each of `loadAccounts`";
+        return Err(unusable(format!("{}; {remedy}", response.error())));
+    }
+    let bytes =
+        STANDARD.decode(&response.value).map_err(|error| unusable(format!("it is not Base64: {error}")))?;
+    let AccountInfo { number, sequence } =
+        account.info(&bytes).map_err(|error| unusable(error.to_string()))?;
+    if sequence >= MAX_SEQUENCE {
+        return Err(unusable(format!("its sequence, {sequence}, is too high")));
+    }
+    Ok(AccountState { number, sequence })
 }
 
-#[async_trait]
-impl SequencedNode for Node {
-    fn name(&self) -> &str {
-        Self::name(self)
-    }
-
-    async fn until_started(&self) {
-        while !self.heights().await.is_ok_and(|heights| heights.last_final > 0) {
-            tokio::time::sleep(START_POLL).await;
-        }
-    }
-
-    async fn account(&self, account: usize) -> Result<AccountState, ClientError> {
-        let expression = self.chain.expressions.read_account.as_ref().expect(HAS_TRANSFERS);
-        let account = self.wallet().account(account);
-        let own = [("path", ACCOUNT_QUERY.into()), ("data", hex::encode(account.query()).into())];
-        let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
-        let (response, _) = self.read(expression, with, Response::of).await?;
-        let unusable = |why: String| {
-            self.inconsistent(expression.field, format!("account {}: {why}", account.address()))
-        };
-        if response.code == NO_BLOCK_YET {
-            return Err(unusable(response.error()));
-        }
-        if response.code != 0 {
-            let remedy = "check `addressPrefix`, and that the genesis has each of `loadAccounts`";
-            return Err(unusable(format!("{}; {remedy}", response.error())));
-        }
-        let bytes = STANDARD
-            .decode(&response.value)
-            .map_err(|error| unusable(format!("it is not Base64: {error}")))?;
-        let AccountInfo { number, sequence } =
-            account.info(&bytes).map_err(|error| unusable(error.to_string()))?;
-        if sequence >= MAX_SEQUENCE {
-            return Err(unusable(format!("its sequence, {sequence}, is too high")));
-        }
-        Ok(AccountState { number, sequence })
-    }
-
-    fn sign(&self, account: usize, AccountState { number, sequence }: AccountState) -> SignedTransfer {
-        let signed = self.wallet().transfer(account, AccountInfo { number, sequence });
-        SignedTransfer { id: Id(signed.hash), bytes: signed.bytes.into(), kind: None }
-    }
-
-    async fn submit(&self, transfer: &SignedTransfer) -> Result<Admission, ClientError> {
-        let expression = self.chain.expressions.broadcast.as_ref().expect(HAS_TRANSFERS);
-        let own = [("transaction", STANDARD.encode(&transfer.bytes).into())];
-        let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
-        match self.read(expression, with, Response::of).await {
-            Ok((response, _)) => Ok(response.admission()),
-            // Leave out the request, whose Base64 would make each error look like a new kind.
-            Err(ClientError::Refused { node, call, message }) => {
-                let answer =
-                    message.split_once(" was answered with ").map_or(&*message, |(_, answer)| answer);
-                Err(ClientError::Refused { node, call, message: answer.to_owned() })
-            }
-            Err(error) => Err(error),
-        }
-    }
+pub(super) async fn submit(
+    node: &Node,
+    wallet: &Wallet,
+    transfer: &SignedTransfer,
+) -> Result<Admission, ClientError> {
+    Ok(broadcast(node, &wallet.broadcast, STANDARD.encode(&transfer.bytes), Response::of).await?.admission())
 }

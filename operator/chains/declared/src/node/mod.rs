@@ -4,6 +4,7 @@ mod blocks;
 mod client;
 mod cosmos;
 mod endpoints;
+mod ethereum;
 mod follower;
 mod history;
 mod http;
@@ -12,6 +13,7 @@ mod inspect;
 #[cfg(test)]
 mod load_tests;
 mod misbehaviour;
+mod sequenced;
 pub(crate) mod values;
 
 use std::{

@@ -1,4 +1,4 @@
-//! Runs loads in paused time against a node that checks sequences as the Cosmos SDK does.
+//! Runs loads in paused time against a node that checks sequences as the Cosmos SDK or geth does.
 
 use std::collections::HashSet;
 
@@ -26,6 +26,8 @@ enum Api {
 #[derive(Default)]
 struct State {
     api: Api,
+    /// The transfers that wait behind a gap, on a node that accepts gaps.
+    queued: Option<Vec<Id>>,
     is_stalled: bool,
     fails_in_blocks: bool,
     blocks: Vec<Vec<Id>>,
@@ -38,8 +40,31 @@ impl State {
         FIRST + self.blocks.iter().flatten().filter(|id| id.0[0] == account).count() as u64
     }
 
+    fn pending_sequence(&self, account: u8) -> u64 {
+        self.final_sequence(account) + self.mempool.iter().filter(|id| id.0[0] == account).count() as u64
+    }
+
     fn restart(&mut self) {
-        *self = Self { blocks: std::mem::take(&mut self.blocks), ..Self::default() };
+        let queued = self.queued.as_ref().map(|_| Vec::new());
+        *self = Self { blocks: std::mem::take(&mut self.blocks), queued, ..Self::default() };
+    }
+
+    fn admit_with_gaps(&mut self, id: Id) -> Admission {
+        if u64::from(id.0[1]) < self.final_sequence(id.0[0]) {
+            return refused(RefusalKind::StaleNonce, None);
+        }
+        if !self.cache.insert(id) {
+            return refused(RefusalKind::Duplicate, None);
+        }
+        let mut queued = self.queued.take().unwrap_or_default();
+        queued.push(id);
+        while let Some(next) =
+            queued.iter().position(|id| u64::from(id.0[1]) == self.pending_sequence(id.0[0]))
+        {
+            self.mempool.push(queued.remove(next));
+        }
+        self.queued = Some(queued);
+        Admission::Accepted
     }
 }
 
@@ -96,6 +121,10 @@ impl SequencedNode for Fake {
         "n-0"
     }
 
+    fn accepts_gaps(&self) -> bool {
+        self.0.lock().queued.is_some()
+    }
+
     async fn account(&self, account: usize) -> Result<AccountState, ClientError> {
         let state = self.0.lock();
         match state.api {
@@ -107,7 +136,11 @@ impl SequencedNode for Fake {
             }),
             _ => Ok(AccountState {
                 number: account as u64 + 40,
-                sequence: state.final_sequence(account as u8),
+                sequence: if state.queued.is_some() {
+                    state.pending_sequence(account as u8)
+                } else {
+                    state.final_sequence(account as u8)
+                },
             }),
         }
     }
@@ -127,14 +160,14 @@ impl SequencedNode for Fake {
         match state.api {
             Api::Down => return Err(closed()),
             Api::Refuses(kind, expected) => return Ok(refused(kind, expected)),
+            _ if state.queued.is_some() => return Ok(state.admit_with_gaps(transfer.id)),
             _ => {}
         }
         if state.cache.contains(&transfer.id) {
             let message = "tx already exists in cache".to_owned();
             return Err(ClientError::Refused { node: "n-0".to_owned(), call: "a call", message });
         }
-        let pending = state.mempool.iter().filter(|id| id.0[0] == account).count() as u64;
-        let expected = state.final_sequence(account) + pending;
+        let expected = state.pending_sequence(account);
         if u64::from(sequence) != expected {
             return Ok(refused(RefusalKind::StaleNonce, Some(expected)));
         }
@@ -314,4 +347,33 @@ async fn a_trial_says_why_no_transfer_succeeded() {
     assert!(matches!(failed, Err(TrialError::Failed)));
     let stalled = with(State { is_stalled: true, ..State::default() }).await;
     assert!(matches!(stalled, Err(TrialError::NotFinal(2))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap_that_the_node_accepts_is_filled() {
+    for (api, slowest_ms) in [(Api::Down, 4_000.0..5_000.0), (Api::Works, 5_000.0..9_000.0)] {
+        let fake = Fake::start(State { is_stalled: true, queued: Some(Vec::new()), ..State::default() });
+        let load = fake.load(2, 12);
+        sleep(3 * SECOND + SECOND / 20).await;
+        fake.0.lock().api = api;
+        sleep(SECOND).await;
+        fake.0.lock().restart();
+        let report = load.finish().await;
+        assert!(report.committed > 100 && report.transactions.pending == 0, "{:?}", report.transactions);
+        assert!(slowest_ms.contains(&report.latency.max_ms), "{:?}", report.latency);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_used_sequence_is_skipped_although_the_node_names_no_other() {
+    let fake = Fake::start(State { queued: Some(Vec::new()), ..State::default() });
+    let load = fake.load(1, 2);
+    sleep(SECOND + SECOND / 20).await;
+    {
+        let mut state = fake.0.lock();
+        let mut block = std::mem::take(&mut state.mempool);
+        block.extend([Id([0; 32]); 3]);
+        state.blocks.push(block);
+    }
+    assert_all_final(&load.finish().await, 20);
 }

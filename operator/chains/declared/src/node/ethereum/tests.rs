@@ -1,0 +1,77 @@
+use netsplit_chain_api::{BlocksQuery, load::SequencedNode as _};
+use serde_json::json;
+
+use super::*;
+use crate::node::{
+    blocks::BARE,
+    load_tests::{SPEC, chain, node},
+};
+
+const FIRST: AccountState = AccountState { number: 0, sequence: 0 };
+
+fn spec(fields: &str) -> String {
+    SPEC.replace("cosmos: {", &format!("ethereum: {{chainId: '7', {fields}}} # "))
+}
+
+#[test]
+fn accounts_can_pay_the_highest_price() {
+    for (fields, balance) in [("", "21000000000000001000000000"), ("gas: 3, gasPrice: 2", "7000000000")] {
+        let accounts = serde_json::to_value(chain(&spec(fields)).unwrap().0.load_accounts()).unwrap();
+        assert_eq!(accounts[1]["balance"], balance);
+        assert_eq!(accounts[1]["address"].as_str().unwrap().len(), 42);
+    }
+}
+
+#[test]
+fn a_wrong_field_is_named() {
+    for (spec, said) in [
+        (spec("gas: 0"), "transfers.ethereum.gas: gives `0`"),
+        (spec("maxFee: 2gwei"), "without a unit"),
+        (spec("maxFee: 5"), "must not exceed `maxFee`, 5"),
+        (spec("maxFee: 5, gasPrice: 5"), "keep one kind of fee"),
+        (spec(&format!("gasPrice: '{}'", u128::MAX >> 20)), "more than 128 bits"),
+        (SPEC.replace("cosmos:", "ethereum: {chainId: '7'}\n    cosmos:"), "names two formats"),
+        (SPEC.replace("command:", "finalityBlocks: 9\n  command:"), "only if `finality` is an expression"),
+    ] {
+        let error = chain(&spec).unwrap_err();
+        assert!(error.contains(said), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn only_its_own_hash_accepts_a_transfer() {
+    let other = node(&spec(""), json!("0x1f"));
+    assert_eq!(other.account(0).await.unwrap().sequence, 31);
+    let transfer = other.sign(0, FIRST);
+    assert!(matches!(other.submit(&transfer).await, Err(ClientError::Unusable { .. })));
+    let echoing = node(&spec(""), json!(format!("0x{}", hex::encode(transfer.id.0))));
+    assert_eq!(echoing.submit(&transfer).await.unwrap(), Admission::Accepted);
+}
+
+#[test]
+fn a_full_pool_is_not_blamed_on_the_load() {
+    for (message, kind) in [
+        ("transaction underpriced", RefusalKind::Full),
+        ("transaction underpriced: tip needed 1, tip permitted 0", RefusalKind::Fee),
+        ("replacement transaction underpriced", RefusalKind::StaleNonce),
+        ("Nonce too low", RefusalKind::StaleNonce),
+        ("invalid sender: invalid chain id for signer", RefusalKind::WrongChain),
+        ("database is closed", RefusalKind::Other),
+    ] {
+        assert_eq!(refusal_kind(message), kind, "{message}");
+    }
+}
+
+#[tokio::test]
+async fn a_base_fee_above_the_price_of_the_load_is_reported() {
+    for (field, base_fee, is_reported) in [
+        ("baseFeePerGas", json!("0x10"), false),
+        ("baseFeePerGas", json!("0x11"), true),
+        ("baseFeePerGas", json!(null), false),
+        ("other", json!("0x11"), false),
+    ] {
+        let node = node(&spec("gasPrice: 16"), json!({ "height": 1, "ids": [], field: base_fee }));
+        node.block(1, BlocksQuery { transaction_ids: true, ..BARE }).await.unwrap();
+        assert_eq!(node.chain.unusable.lock().is_some(), is_reported, "{field}: {base_fee}");
+    }
+}

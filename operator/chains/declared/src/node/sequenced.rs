@@ -1,0 +1,88 @@
+//! Lets the signed load use a node, whichever format the Chain's `transfers` have.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use minijinja::Value;
+use netsplit_chain_api::{
+    ClientError, Id, SignedTransfer,
+    load::{AccountState, Admission, SequencedNode},
+};
+use netsplit_signing::cosmos::AccountInfo;
+
+use super::{Node, SEND_LIMIT, With, cosmos, ethereum};
+use crate::{language::Expression, transfers::Wallet};
+
+const START_POLL: Duration = Duration::from_millis(100);
+
+impl Node {
+    fn wallet(&self) -> &Wallet {
+        self.chain.wallet().expect("only a chain with `transfers` has a signed load")
+    }
+}
+
+#[async_trait]
+impl SequencedNode for Node {
+    fn name(&self) -> &str {
+        Self::name(self)
+    }
+
+    async fn until_started(&self) {
+        // An EVM chain has its accounts from the genesis on, and may make no block without a transaction.
+        let needs_block = matches!(self.wallet(), Wallet::Cosmos(_));
+        while !self.heights().await.is_ok_and(|heights| heights.last_final > 0 || !needs_block) {
+            tokio::time::sleep(START_POLL).await;
+        }
+    }
+
+    fn accepts_gaps(&self) -> bool {
+        matches!(self.wallet(), Wallet::Ethereum(_))
+    }
+
+    async fn account(&self, account: usize) -> Result<AccountState, ClientError> {
+        match self.wallet() {
+            Wallet::Cosmos(wallet) => cosmos::account(self, wallet, account).await,
+            Wallet::Ethereum(wallet) => ethereum::account(self, wallet, account).await,
+        }
+    }
+
+    fn sign(&self, account: usize, AccountState { number, sequence }: AccountState) -> SignedTransfer {
+        let (hash, bytes) = match self.wallet() {
+            Wallet::Cosmos(wallet) => {
+                let signed = wallet.transfer(account, AccountInfo { number, sequence });
+                (signed.hash, signed.bytes)
+            }
+            Wallet::Ethereum(wallet) => {
+                let signed = wallet.transfer(account, sequence);
+                (signed.hash, signed.bytes)
+            }
+        };
+        SignedTransfer { id: Id(hash), bytes: bytes.into(), kind: None }
+    }
+
+    async fn submit(&self, transfer: &SignedTransfer) -> Result<Admission, ClientError> {
+        match self.wallet() {
+            Wallet::Cosmos(wallet) => cosmos::submit(self, wallet, transfer).await,
+            Wallet::Ethereum(wallet) => ethereum::submit(self, wallet, transfer).await,
+        }
+    }
+}
+
+/// Evaluates the expression that sends an encoded transaction.
+pub(super) async fn broadcast<T>(
+    node: &Node,
+    expression: &Expression,
+    transaction: String,
+    convert: fn(&Value) -> Result<T, &'static str>,
+) -> Result<T, ClientError> {
+    let own = [("transaction", transaction.into())];
+    match node.read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, convert).await {
+        Ok((answer, _)) => Ok(answer),
+        // Leave out the request, whose transaction would make each error look like a new kind.
+        Err(ClientError::Refused { node, call, message }) => {
+            let answer = message.split_once(" was answered with ").map_or(&*message, |(_, answer)| answer);
+            Err(ClientError::Refused { node, call, message: answer.to_owned() })
+        }
+        Err(error) => Err(error),
+    }
+}
