@@ -105,6 +105,9 @@ impl PlannedNode {
 impl TestnetPlan {
     /// Returns how long a transaction usually takes to become final.
     pub fn time_to_finality(&self) -> Duration {
+        if let Some(blocks) = self.declaration.as_ref().and_then(|chain| chain.finality_blocks) {
+            return self.block_time * (blocks + 1);
+        }
         match self.consensus {
             Some(Consensus::Pow { final_depth, .. }) => self.block_time * (final_depth + 1),
             _ => self.block_time * (self.declared_depth() + 1),

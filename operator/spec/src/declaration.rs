@@ -70,8 +70,13 @@ pub struct Declaration {
     /// When a block is final: `instant` (the default), `{depth: 12}`, or an expression for the final height.
     #[field(or = FinalityRule::Instant)]
     pub finality: FinalityRule,
-    /// The chain needs more than this fraction of the validators to make blocks, such as `2/3`. By default,
-    /// the side of a partition with the most validators is expected to continue.
+    /// If `finality` is an expression, the largest number of blocks from a transaction's block to its finality
+    /// on a healthy chain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finality_blocks: Option<u32>,
+    /// The chain needs more than this fraction of the validators to make blocks, such as `2/3`, or at least
+    /// the fraction, as in `>=2/3`. By default, the side of a partition with the most validators is expected
+    /// to continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quorum: Option<Quorum>,
     /// If true, the Chain gives each validator voting power in proportion to `node.stake`, and `quorum` is a
@@ -353,14 +358,17 @@ impl FinalityRule {
 pub struct Quorum {
     pub part: u8,
     pub whole: u8,
+    /// Whether exactly that fraction is enough, too.
+    pub is_inclusive: bool,
 }
 
 impl Quorum {
-    pub const TWO_THIRDS: Self = Self { part: 2, whole: 3 };
+    pub const TWO_THIRDS: Self = Self { part: 2, whole: 3, is_inclusive: false };
 
     /// Returns the size of the smallest quorum among this number of votes.
     pub fn of(self, votes: usize) -> usize {
-        votes * usize::from(self.part) / usize::from(self.whole) + 1
+        let parts = votes * usize::from(self.part);
+        parts.saturating_sub(self.is_inclusive.into()) / usize::from(self.whole) + 1
     }
 }
 
@@ -368,9 +376,16 @@ impl TryFrom<String> for Quorum {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let read =
-            |(part, whole): (&str, &str)| Some(Self { part: part.parse().ok()?, whole: whole.parse().ok()? });
-        let quorum = text.split_once('/').and_then(read).filter(|quorum| quorum.part < quorum.whole);
+        let inclusive = text.strip_prefix(">=");
+        let is_inclusive = inclusive.is_some();
+        let read = |(part, whole): (&str, &str)| {
+            Some(Self { part: part.parse().ok()?, whole: whole.parse().ok()?, is_inclusive })
+        };
+        let quorum = inclusive
+            .unwrap_or(&text)
+            .split_once('/')
+            .and_then(read)
+            .filter(|quorum| quorum.part < quorum.whole);
         quorum.ok_or_else(|| {
             format!("`{}` is not a share below 1: write `1/2` or `2/3`", crate::units::clip(&text))
         })
@@ -378,8 +393,8 @@ impl TryFrom<String> for Quorum {
 }
 
 impl From<Quorum> for String {
-    fn from(Quorum { part, whole }: Quorum) -> Self {
-        format!("{part}/{whole}")
+    fn from(Quorum { part, whole, is_inclusive }: Quorum) -> Self {
+        format!("{}{part}/{whole}", if is_inclusive { ">=" } else { "" })
     }
 }
 

@@ -60,6 +60,7 @@ impl Testnet {
         Arc::new(Declaration {
             quorum: first.quorum,
             staked: first.staked,
+            finality_blocks: first.finality_blocks,
             start: first.start.clone(),
             setup: first.setup.clone(),
             transfers: first.transfers.clone(),

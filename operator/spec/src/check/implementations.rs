@@ -7,7 +7,7 @@ use crate::report::Report;
 use crate::{Chain, Declaration, Testnet};
 
 /// The fields that a group's Chain must omit or repeat. [`Testnet::completed`] fills them in.
-const DECIDED: [&str; 6] = ["quorum", "staked", "start", "setup", "prepare", "transfers"];
+const DECIDED: [&str; 7] = ["quorum", "staked", "finalityBlocks", "start", "setup", "prepare", "transfers"];
 /// The fields that all Chains or none must have, because a verdict would otherwise depend on which node it reads.
 const UNIFORM: [&str; 3] = ["votingPower", "block.results", "block.misbehaviour"];
 

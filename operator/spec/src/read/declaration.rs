@@ -109,7 +109,7 @@ impl HasForm for Quorum {
         let read = |report: &mut Report, node: &Node, path: &str| {
             unit(report, node, path, "a share such as `2/3`", |text| text.to_owned().try_into())
         };
-        Form::new(read, || json!({ "type": "string", "pattern": "^[0-9]+/[0-9]+$" }))
+        Form::new(read, || json!({ "type": "string", "pattern": "^(>=)?[0-9]+/[0-9]+$" }))
     }
 }
 

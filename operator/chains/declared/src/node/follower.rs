@@ -21,6 +21,8 @@ use super::{
 const POLL: Duration = Duration::from_millis(50);
 /// The polling interval in a testnet with more than [`FEW`] nodes.
 const POLL_OF_MANY: Duration = Duration::from_millis(90);
+/// The longest polling interval of a chain with `finalityBlocks`. It must stay well below [`RECENT`].
+const POLL_OF_SLOW: Duration = Duration::from_millis(200);
 const FEW: usize = 16;
 /// The number of blocks that are requested concurrently.
 const AT_ONCE: usize = 4;
@@ -89,7 +91,11 @@ pub(super) async fn final_heights(client: Arc<Inner>) -> Result<HeightStream, Cl
 }
 
 fn poll_pause(client: &Inner) -> Duration {
-    if client.node.chain.plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY }
+    let plan = &client.node.chain.plan;
+    let shortest = if plan.nodes.len() <= FEW { POLL } else { POLL_OF_MANY };
+    // Where finality takes many blocks, a tenth of one does not matter to any measurement.
+    let is_slow = plan.declaration.as_ref().is_some_and(|chain| chain.finality_blocks.is_some());
+    if is_slow { (plan.block_time / 10).clamp(shortest, POLL_OF_SLOW) } else { shortest }
 }
 
 pub(super) struct Follower {

@@ -1,4 +1,7 @@
+use std::time::Duration;
+
 use netsplit_chain_api::{BlocksQuery, load::SequencedNode as _};
+use netsplit_spec::declaration::Quorum;
 use serde_json::json;
 
 use super::*;
@@ -73,5 +76,20 @@ async fn a_base_fee_above_the_price_of_the_load_is_reported() {
         let node = node(&spec("gasPrice: 16"), json!({ "height": 1, "ids": [], field: base_fee }));
         node.block(1, BlocksQuery { transaction_ids: true, ..BARE }).await.unwrap();
         assert_eq!(node.chain.unusable.lock().is_some(), is_reported, "{field}: {base_fee}");
+    }
+}
+
+#[test]
+fn a_load_waits_for_the_blocks_until_finality() {
+    let spec = SPEC.replace("command:", "finality: rpc('final')\n  finalityBlocks: 9\n  command:");
+    assert_eq!(chain(&spec).unwrap().0.plan.time_to_finality(), Duration::from_secs(2));
+}
+
+#[test]
+fn exactly_two_thirds_can_be_a_quorum() {
+    for (text, sizes) in [("2/3", [1, 3, 3, 5]), (">=2/3", [1, 2, 3, 4])] {
+        let quorum = Quorum::try_from(text.to_owned()).unwrap();
+        assert_eq!([1, 3, 4, 6].map(|votes| quorum.of(votes)), sizes);
+        assert_eq!(String::from(quorum), text);
     }
 }
