@@ -231,6 +231,7 @@ impl Launch {
         for below in [RECORDS, "data"] {
             fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
+        crate::home::isolate(&self.environment, folder)?;
         let mut patched = PatchedFiles::read(folder).map_err(cannot("read which files are patched"))?;
         for file in self.files.iter().filter(|file| !file.is_kept(folder)) {
             let written = patched.forget(&file.path).and_then(|()| file.write(folder));

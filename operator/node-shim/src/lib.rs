@@ -31,6 +31,7 @@ pub mod direct_output;
 pub mod exits;
 mod fault;
 pub mod frame;
+mod home;
 pub mod kernel;
 pub mod launch;
 pub mod launch_error;
