@@ -15,6 +15,7 @@ import platform
 import subprocess
 import tarfile
 import tempfile
+from pathlib import Path
 
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -23,7 +24,7 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("out", help="archive to write")
     parser.add_argument("name", help="image reference, with a tag")
-    parser.add_argument("files", nargs="+", metavar="FROM=TO", help="a file and its place in the image")
+    parser.add_argument("files", nargs="+", metavar="FROM=TO", help="a file or a folder, and its place in the image")
     parser.add_argument("--entry", required=True, help="program that the image runs")
     parser.add_argument("--user", default="", help="UID:GID that it runs as (default: root)")
     parser.add_argument("--libraries", action="store_true", help="add the shared libraries that the files load")
@@ -55,8 +56,17 @@ def stripped(program: str, folder: str) -> str:
     return copy
 
 
+def contents(folder: str, place: str) -> dict[str, str | Path]:
+    """Returns the files below a folder by their places in the image. A Path is the target of a symbolic link."""
+    return {
+        str(place / path.relative_to(folder)): path.readlink() if path.is_symlink() else str(path)
+        for path in Path(folder).rglob("*")
+        if path.is_symlink() or path.is_file()
+    }
+
+
 def layer(files):
-    """A tar of {place: bytes or path}: parents first, sorted, root's, without times."""
+    """A tar of {place: bytes, path or link}: parents first, sorted, root's, without times."""
     folders = set()
     for place in files:
         parent = os.path.dirname(place.lstrip("/"))
@@ -72,13 +82,17 @@ def layer(files):
             entry.type, entry.mode = tarfile.DIRTYPE, 0o1777 if folder == "tmp" else 0o755
             tar.addfile(entry)
         for place, source in sorted(files.items()):
+            entry = tarfile.TarInfo(place.lstrip("/"))
+            if isinstance(source, Path):
+                entry.type, entry.linkname = tarfile.SYMTYPE, str(source)
+                tar.addfile(entry)
+                continue
             if isinstance(source, str):
                 mode = 0o755 if os.access(source, os.X_OK) else 0o644
                 with open(source, "rb") as file:
                     source = file.read()
             else:
                 mode = 0o644
-            entry = tarfile.TarInfo(place.lstrip("/"))
             entry.size, entry.mode = len(source), mode
             tar.addfile(entry, io.BytesIO(source))
     return buffer.getvalue()
@@ -102,6 +116,9 @@ def main():
     with tempfile.TemporaryDirectory() as scratch:
         for pair in options.files:
             source, _, place = pair.partition("=")
+            if os.path.isdir(source):
+                files.update(contents(source, place))
+                continue
             is_program = os.access(source, os.X_OK)
             files[place] = stripped(source, scratch) if options.strip and is_program else source
             if options.libraries and is_program:

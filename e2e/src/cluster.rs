@@ -306,8 +306,8 @@ impl Cluster {
         image
     }
 
-    /// Makes an image that has each file under the given name in its root folder, and loads it into our own
-    /// cluster.
+    /// Makes an image that has each file or folder under the given name in its root folder, and loads it into
+    /// our own cluster.
     pub fn load_image(&self, image: &str, files: &[(&Path, String)], user: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let archive = folder.path().join("image.tar").display().to_string();
@@ -316,7 +316,9 @@ impl Cluster {
         make.args([archive.as_str(), image]);
         make.args(files.iter().map(|(file, name)| format!("{}=/{name}", file.display())));
         make.args(["--entry", "/unused", "--user", user]);
-        let ldd = Command::new("ldd").args(files.iter().map(|(file, _)| file)).output();
+        let ldd = Command::new("ldd")
+            .args(files.iter().map(|(file, _)| file).filter(|file| file.is_file()))
+            .output();
         make.args(ldd.is_ok_and(|ldd| ldd.status.success()).then_some("--libraries"));
         self.ok(make);
         self.ok(self.script(&["import", &archive]));

@@ -38,6 +38,16 @@ pub fn cometbft() -> PathBuf {
     built_by_script("cometbft")
 }
 
+/// Returns the path of geth, which is built on first use.
+pub fn geth() -> PathBuf {
+    built_by_script("geth")
+}
+
+/// Returns the path of Lodestar's start script, which is installed on first use, next to its modules.
+pub fn lodestar() -> PathBuf {
+    built_by_script("lodestar")
+}
+
 /// Returns the path of wasmd, and builds it first if it is not cached. Its other builds are in the same
 /// folder.
 pub fn wasmd() -> PathBuf {

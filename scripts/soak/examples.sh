@@ -10,7 +10,7 @@ examples=("${@:3}")
 # swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
 [ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)
 
-declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1)
+declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1 [slashing]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
 ../scripts/setup.sh chains
 if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
@@ -19,6 +19,9 @@ if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
 fi
 if [[ " ${examples[*]} " = *" cosmos"* ]]; then
     PATH=$(../scripts/wasmd.sh):$PATH
+fi
+if [[ " ${examples[*]} " = *" ethereum"* ]]; then
+    ethereum=("NETSPLIT_GETH=$(../scripts/geth.sh)/geth" "NETSPLIT_LODESTAR=$(../scripts/lodestar.sh)/lodestar")
 fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -38,11 +41,14 @@ code=0
 for example in "${examples[@]}"; do
     names=$(experiments "$example")
     [ -n "$names" ] || { echo "$example has no experiment" >&2; exit 2; }
+    # clique.yaml needs an older geth.
+    programs=()
+    [[ $example != ethereum* ]] || programs=("${ethereum[@]}")
     for name in $names; do
         right=0
         for ((run = 0; run < runs; run++)); do
             ended=0
-            printed=$("$netsplit" run "$example" --name "$name" 2>&1) || ended=$?
+            printed=$(env "${programs[@]}" "$netsplit" run "$example" --name "$name" 2>&1) || ended=$?
             if [ $ended = "${fails[$name]-0}" ]; then
                 right=$((right + 1))
             else

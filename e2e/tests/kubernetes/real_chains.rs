@@ -1,8 +1,12 @@
-//! Runs the bundled chain `cosmos` with real programs in pods.
+//! Runs the bundled chains `cosmos` and `ethereum` with real programs in pods.
 
-use std::{env::consts::ARCH, time::Duration};
+use std::{
+    env::consts::ARCH,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-use netsplit_e2e::{Claim, exit, wasmd};
+use netsplit_e2e::{Claim, exit, geth, lodestar, wasmd};
 
 use crate::{everywhere::Place as _, namespaced::Namespaced};
 
@@ -38,4 +42,33 @@ fn the_cluster_commands_of_the_cosmos_guide_pass() {
         assert_eq!(ended.code, Some(exit::PASSED), "{command}");
         place.nothing_left();
     }
+}
+
+fn installed(program: &str) -> PathBuf {
+    let search = std::env::var_os("PATH").expect("PATH is set");
+    let found = std::env::split_paths(&search).map(|folder| folder.join(program)).find(|file| file.is_file());
+    found.unwrap_or_else(|| panic!("{program} is not installed"))
+}
+
+/// Neither image has the other's client, and their users differ.
+#[test]
+fn ethereum_passes_a_split_with_an_image_for_each_client() {
+    let Some(place) = Namespaced::new("ethereum") else { return };
+    let cluster = &place.here.cluster;
+    cluster.load_image("registry.example/geth:v1", &[(geth().as_path(), "geth".to_owned())], "0:0");
+    let start_script = lodestar();
+    let tools = ["node", "sh", "dirname", "readlink"].map(|name| (installed(name), name));
+    // A native module loads this library, which Node.js itself does not need.
+    let library = format!("/lib/{ARCH}-linux-gnu/librt.so.1");
+    let mut files: Vec<_> = tools.iter().map(|(file, name)| (file.as_path(), (*name).to_owned())).collect();
+    files.extend(["/bin/sh", library.as_str()].map(|file| (Path::new(file), file[1..].to_owned())));
+    files.push((start_script.parent().expect("the script is next to its modules"), String::new()));
+    cluster.load_image("registry.example/lodestar:v1", &files, "1000:1000");
+
+    let lab = place.lab();
+    let file = lab.write("ethereum.yaml", include_str!("../../../examples/ethereum.yaml"));
+    let ended = lab.start(&["run", &file]).wait(2 * RUN_LIMIT);
+    println!("{}{}", ended.stderr, ended.stdout);
+    assert_eq!(ended.code, Some(exit::PASSED));
+    place.nothing_left();
 }

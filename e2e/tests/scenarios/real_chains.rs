@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+mod ethereum;
+
 use std::{env, fs, path::Path};
 
 use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit, until, wasmd};

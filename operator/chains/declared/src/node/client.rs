@@ -40,7 +40,7 @@ const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Returns whether the error means that the node returned a block, but not the outcome of executing it.
 pub(super) fn is_state_missing(error: &ClientError) -> bool {
-    matches!(error.call(), "block.state" | "block.results")
+    matches!(error.call(), "block.state" | "block.results" | super::misbehaviour::EVIDENCE)
         && !matches!(error, ClientError::Unreachable { .. })
 }
 

@@ -15,6 +15,7 @@ use super::{
     blocks::{BARE, Block, Heights},
     client::{Inner, is_state_missing, retry_time_for},
     history::Fields,
+    misbehaviour::EVIDENCE,
 };
 
 /// The interval at which a node's height is polled. A block is seen at most this much later.
@@ -179,7 +180,9 @@ impl Follower {
         {
             // A node that is merely slow does not count as withholding. It is unobserved in the meantime,
             // which has its own consequences.
-            let withholds = read.is_err() && asked_at.elapsed() < READ_LIMIT;
+            // The same holds if the evidence comes from another process of the node, which is down.
+            let lacks_process = matches!(read, Err(ClientError::Unreachable { call: EVIDENCE, .. }));
+            let withholds = read.is_err() && !lacks_process && asked_at.elapsed() < READ_LIMIT;
             let mut memory = client.memory.lock();
             memory.note_poll(heights.last_final, asked_at);
             for block in &mut self.read {

@@ -12,6 +12,7 @@ use crate::{
     variables::Variables,
 };
 
+pub(super) const EVIDENCE: &str = "block.misbehaviour.evidence";
 /// The number of items that are evaluated in one block. A single item already keeps a run from passing.
 const MAX_ITEMS: usize = 256;
 const MAX_VALIDATORS: usize = 100_000;
@@ -44,7 +45,7 @@ impl Misbehaviour {
         let ids = compile("block.misbehaviour.validatorIds", ids, &[])?;
         let kind = fields.kind.as_deref().map(|kind| compile("block.misbehaviour.kind", kind, &of_item));
         Ok(Some(Self {
-            evidence: compile("block.misbehaviour.evidence", &fields.evidence, of_block)?,
+            evidence: compile(EVIDENCE, &fields.evidence, of_block)?,
             accused: compile("block.misbehaviour.accused", &fields.accused, &of_item)?,
             kind: kind.transpose()?,
             nodes: nodes_by_validator(&ids, &Templates::validating(chain), plan, variables)?,

@@ -1,0 +1,77 @@
+//! Runs the bundled chain `ethereum` with geth and Lodestar.
+
+use std::time::Duration;
+
+use netsplit_e2e::{Lab, exit, geth, lodestar, until};
+
+use crate::chains::read;
+
+const RUN_LIMIT: Duration = Duration::from_mins(8);
+
+fn lab() -> Lab {
+    let mut lab = Lab::new();
+    lab.set("NETSPLIT_GETH", &geth());
+    lab.set("NETSPLIT_LODESTAR", &lodestar());
+    lab
+}
+
+/// The guide runs all three examples unchanged, on one testnet.
+#[test]
+fn the_commands_of_the_ethereum_guide_end_as_it_says() {
+    let lab = lab();
+    let guide = read("docs/guides/ethereum.md");
+    let commands = guide.lines().filter_map(|line| line.strip_prefix("    netsplit "));
+    let commands: Vec<_> = commands.filter(|command| !command.starts_with("--on kubernetes")).collect();
+    assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum")).count(), 3);
+    for command in commands {
+        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
+        println!("{}{}", ended.stderr, ended.stdout);
+        if command == "run ethereum-slashing.yaml" {
+            assert_eq!(ended.code, Some(exit::FAILED));
+            assert!(ended.stdout.contains("against n-3 (validator 15): two blocks for slot 1"));
+        } else {
+            assert_eq!(ended.code, Some(exit::PASSED), "{command}");
+        }
+    }
+    lab.assert_nothing_left();
+}
+
+/// The generator marks its state, which shows that the beacon node has not computed its own.
+#[test]
+fn a_node_starts_from_the_genesis_of_another_generator() {
+    let lab = lab();
+    let generator = r#"
+NODE_BACKEND=js node --input-type=module - "$@" <<'END'
+import fs from "node:fs";
+import {createIChainForkConfig} from "MODULES/@lodestar/config/lib/index.js";
+import {initDevState} from "MODULES/@lodestar/beacon-node/lib/node/utils/state.js";
+const [folder, time, count] = process.argv.slice(2);
+const eth1BlockHash = Buffer.from(JSON.parse(fs.readFileSync(folder + "/lodestar.json")).genesisEth1Hash.slice(2), "hex");
+const config = createIChainForkConfig({ALTAIR_FORK_EPOCH: 0, BELLATRIX_FORK_EPOCH: 0, CAPELLA_FORK_EPOCH: 0});
+const {state} = initDevState(config, Number(count), {eth1BlockHash, genesisTime: Number(time)});
+state.genesisValidatorsRoot = Buffer.alloc(32, 0x77);
+fs.writeFileSync(folder + "/genesis.ssz", state.serialize());
+END
+"#;
+    let modules = lodestar().with_file_name("node_modules");
+    lab.write("generator.sh", &generator.replace("MODULES", modules.to_str().unwrap()));
+    let testnet = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: own}
+spec:
+  chain: {name: ethereum, parameters: {generator: {from: generator.sh}, keysPerNode: 8, chainId: 77}}
+  blockTime: 1s
+  nodes: [{name: n}]
+  load: {transfersPerSecond: 5, accounts: 4}
+";
+    lab.ok(&["up", "-f", &lab.write("own.yaml", testnet), "--detach"]);
+    let genesis =
+        lab.ok(&["exec", "n-0", "--", "curl", "-sS", "http://127.0.0.1:9596/eth/v1/beacon/genesis"]);
+    assert!(genesis.contains(&"77".repeat(32)), "{genesis}");
+    until("transfers are final", Duration::from_mins(1), || {
+        lab.status("own").load.is_some_and(|load| load.committed > 20)
+    });
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
