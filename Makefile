@@ -61,6 +61,10 @@ ethereum: ## build geth with Go and install Lodestar with npm unless they are ca
 	@folder=$$(scripts/geth.sh) && echo "NETSPLIT_GETH=$$folder/geth"
 	@folder=$$(scripts/lodestar.sh) && echo "NETSPLIT_LODESTAR=$$folder/lodestar"
 
+bitcoin: ## unpack Bitcoin Knots and build btcd with Go unless they are cached, and print their paths, for the chains `bitcoin` and `btcd`
+	@folder=$$(scripts/knots.sh) && echo "NETSPLIT_BITCOIND=$$folder/bitcoind"
+	@folder=$$(scripts/btcd.sh) && echo "NETSPLIT_BTCD=$$folder/btcd"
+
 build: setup ## build netsplit and netsplit-node
 	@echo "building (the first time: 11 to 24 minutes on two cores)"
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
@@ -171,7 +175,7 @@ test: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first ti
 test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
-test-chains: setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum ## run the scenarios on real Cosmos SDK and Ethereum nodes, here and on Kubernetes (needs root, Go and Node.js 20)
+test-chains: setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
 	$(CARGO) build --locked --workspace --all-targets
 	NETSPLIT_BIN=$(abspath $(TARGET))/debug $(CARGO) nextest run --locked --workspace --profile chains
 
@@ -220,4 +224,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean

@@ -54,6 +54,16 @@ pub fn wasmd() -> PathBuf {
     built_by_script("wasmd")
 }
 
+/// Returns the path of btcd, which is built on first use.
+pub fn btcd() -> PathBuf {
+    built_by_script("btcd")
+}
+
+/// Returns the path of the `bitcoind` of Bitcoin Knots, which is downloaded on first use.
+pub fn bitcoind() -> PathBuf {
+    built_by_script("knots").with_file_name("bitcoind")
+}
+
 fn built_by_script(program: &str) -> PathBuf {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../scripts/{program}.sh"));
     let built = Command::new(&script)

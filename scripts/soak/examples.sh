@@ -23,6 +23,10 @@ fi
 if [[ " ${examples[*]} " = *" ethereum"* ]]; then
     ethereum=("NETSPLIT_GETH=$(../scripts/geth.sh)/geth" "NETSPLIT_LODESTAR=$(../scripts/lodestar.sh)/lodestar")
 fi
+if [[ " ${examples[*]} " = *" bitcoin.yaml "* ]]; then
+    PATH=$(../scripts/knots.sh):$PATH
+    PATH=$(../scripts/btcd.sh):$PATH
+fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 NETSPLIT_STATE_DIR=$work/state

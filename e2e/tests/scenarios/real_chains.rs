@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+mod bitcoin;
+
 mod ethereum;
 
 use std::{env, fs, path::Path};

@@ -59,6 +59,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "cometbft.yaml", "splits four CometBFT validators in half"),
     example!("examples", "release.yaml", "gates a release: mixed versions, an upgrade, and runs to compare"),
     example!("examples", "sidecar.yaml", "runs CometBFT's application as a sidecar, and kills and pauses the sidecar"),
+    example!("examples", "bitcoin.yaml", "splits bitcoind from btcd, two implementations in one testnet"),
     example!("examples", "litecoin.yaml", "splits four Litecoin Core nodes, so that the chain forks"),
     example!("examples", "etcd.yaml", "cuts off each etcd member in turn, which at some point includes the leader"),
     example!("examples", "ceremony.yaml", "generates keys and genesis with `cometbft testnet`, and lets a node join"),

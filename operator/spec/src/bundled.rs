@@ -19,8 +19,17 @@ macro_rules! bundled {
     };
 }
 
-pub static ALL: [Bundled; 7] =
-    bundled!("cosmos", "ethereum", "litecoin", "etcd", "cometbft", "cometbft-testnet", "clique");
+pub static ALL: [Bundled; 9] = bundled!(
+    "cosmos",
+    "ethereum",
+    "bitcoin",
+    "btcd",
+    "litecoin",
+    "etcd",
+    "cometbft",
+    "cometbft-testnet",
+    "clique"
+);
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
 /// chain, add its old digest here, so that the files of existing testnets still fit them.

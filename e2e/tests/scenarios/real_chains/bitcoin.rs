@@ -1,0 +1,23 @@
+//! Runs the bundled chains `bitcoin` and `btcd` with real programs.
+
+use netsplit_e2e::{Lab, PATIENCE, bitcoind, btcd};
+
+use crate::chains::read;
+
+#[test]
+fn the_commands_of_the_guide_pass_and_btcd_stays_in_its_folder() {
+    let mut lab = Lab::new();
+    lab.set("NETSPLIT_BITCOIND", &bitcoind());
+    lab.set("NETSPLIT_BTCD", &btcd());
+    let guide = read("docs/guides/implementations.md");
+    for command in guide.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
+        println!("{}", lab.ok(&command.split_whitespace().collect::<Vec<_>>()));
+    }
+    assert!(lab.report("report.html").contains("by-implementation"));
+
+    lab.ok(&["up", "-f", "bitcoin.yaml", "--detach"]);
+    lab.above("bitcoin", 150, PATIENCE);
+    lab.ok(&["exec", "btcd-0", "--", "test", "-d", ".btcd"]);
+    lab.ok(&["down", "bitcoin"]);
+    lab.assert_nothing_left();
+}

@@ -1,0 +1,40 @@
+# btcd in its private mode, regtest. It was tested with btcd 0.26.2. A group can run it beside the chain `bitcoin`.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: btcd}
+spec:
+  about: btcd in regtest; mines on demand, and has no wallet
+  install: install it with `go install github.com/btcsuite/btcd@v0.26.2`
+  auth: "t:t"
+  tls: {certificate: rpc.cert, key: rpc.key}
+  ports: {peer: [18444/tcp], api: 18443}
+  finality: {depth: 12}
+  # btcd always creates .btcd in the home folder that /etc/passwd names. It uses HOME only for a user who is not listed there.
+  env: {NETSPLIT_ISOLATE_HOME: "1"}
+  user: 61000
+  unsupported:
+    faults:
+      kill: btcd deletes its regtest blocks at each start
+      restart: btcd deletes its regtest blocks at each start
+      leave: btcd deletes its regtest blocks at each start
+      upgrade: btcd deletes its regtest blocks at each start
+  # Only --connect turns the search for peers off. It names a closed port, because btcd exits if a peer's name does not resolve yet.
+  command: >-
+    btcd --regtest --datadir=data --logdir=logs --nodnsseed --noonion --nobanning --connect=127.0.0.1:1
+    --listen={{ node.bind | at(18444) }} --rpclisten={{ node.bind | at(18443) }}
+    --rpccert=rpc.cert --rpckey=rpc.key --rpcuser=t --rpcpass=t --rpcmaxclients=100
+    --trickleinterval=100ms --miningaddr=mfcGAzvis9JQAb6avB6WBGiGrgWzLxuGaC --uacomment={{ node.name }}
+  connect: >-
+    (peer.ip | at(peer.ports.peer[0])) in (rpc('getpeerinfo') | map(attribute='addr') | list)
+    or rpc('node', 'connect', peer.ip | at(peer.ports.peer[0]), 'perm')
+  produce: rpc('generate', 1)
+  height: rpc('getblockcount')
+  block:
+    get: rpc('getblock', rpc('getblockhash', height), 1)
+    id: it.hash
+    parent: it.previousblockhash
+    transactions: it.tx[1:]
+  # A peer's name is the comment in its user agent.
+  peers: rpc('getpeerinfo') | map(attribute='subver') | select | map('split', '(') | map('last') | map('split', ')') | map('first')
+  mempool: rpc('getmempoolinfo').size
+  version: rpc('getinfo').version
