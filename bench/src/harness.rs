@@ -30,6 +30,7 @@ pub const NAME: &str = "bench";
 pub struct Harness {
     folder: TempDir,
     netsplit: PathBuf,
+    env: Vec<(&'static str, String)>,
 }
 
 /// A running testnet, which is taken down when this value is dropped.
@@ -82,7 +83,12 @@ impl Harness {
         let netsplit = programs.join("netsplit");
         ensure!(netsplit.is_file(), "there is no {}: build it first, or give --programs", netsplit.display());
         let folder = tempfile::tempdir().context("cannot make a folder for the testnets")?;
-        Ok(Self { folder, netsplit })
+        Ok(Self { folder, netsplit, env: Vec::new() })
+    }
+
+    /// Creates another harness, which runs the same `netsplit` with these variables.
+    pub fn with_env(&self, env: Vec<(&'static str, String)>) -> Result<Self> {
+        Ok(Self { env, ..Self::new(&self.netsplit.with_file_name(""))? })
     }
 
     /// Launches a full mesh of `validators` validators and `full` full nodes, with a block time of 100 ms and
@@ -148,6 +154,7 @@ impl Harness {
         let output = Command::new(&self.netsplit)
             .args(arguments)
             .env("NETSPLIT_STATE_DIR", self.state_folder())
+            .envs(self.env.iter().cloned())
             .stdin(Stdio::null())
             .output()
             .with_context(|| format!("cannot run {}", self.netsplit.display()))?;

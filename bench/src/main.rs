@@ -11,6 +11,7 @@ mod consensus;
 mod cosmos;
 mod cut;
 mod earlier;
+mod ethereum;
 mod explore;
 mod files;
 mod harness;
@@ -59,7 +60,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, ethereum, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

@@ -38,6 +38,7 @@ pub enum Part {
     Files,
     Chains,
     Cosmos,
+    Ethereum,
     Logs,
     Explore,
     Links,
@@ -146,6 +147,9 @@ pub async fn all(
     }
     if wanted(Part::Cosmos) {
         rows.extend(crate::cosmos::rows(harness));
+    }
+    if wanted(Part::Ethereum) {
+        rows.extend(crate::ethereum::rows(harness));
     }
     if wanted(Part::Explore) {
         rows.push(crate::explore::row(harness, plan.search_minutes));

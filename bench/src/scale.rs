@@ -69,7 +69,7 @@ fn runs(harness: &Harness, nodes: u32, count: u32) -> Result<Passed> {
 }
 
 /// Returns a process and all its descendants, except the nodes.
-fn process_tree(root: u32, nodes: &[u32]) -> Result<Vec<u32>> {
+pub fn process_tree(root: u32, nodes: &[u32]) -> Result<Vec<u32>> {
     let mut all = vec![root];
     for thread in fs::read_dir(format!("/proc/{root}/task"))? {
         for child in fs::read_to_string(thread?.path().join("children"))?.split_whitespace() {
