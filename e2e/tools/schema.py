@@ -51,8 +51,8 @@ def misspelled(value: Any) -> Iterator[tuple[str, Any]]:
     elif isinstance(value, list):
         children = list(enumerate(value))
     for key, child in children:
-        # Each Chain declares its own parameters, so only `netsplit validate` knows their names.
-        if key == "parameters":
+        # Each Chain declares its own parameters, and the keys of a patch are those of the node's file.
+        if key in ("parameters", "set", "add"):
             continue
         for name, wrong in misspelled(child):
             changed = copy.copy(value)
