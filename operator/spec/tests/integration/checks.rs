@@ -44,7 +44,7 @@ fn each_error_is_named_with_its_line() {
         ("", "query: {holds: a, within: 10ms}", "the minimum is 1s"),
         ("", "script: {run: a | b}", "no shell runs it"),
         ("", "script: {run: \"a 'b\"}", "a quote that is not closed"),
-        ("", "script: {run: a, at: 25h}", "the maximum is 24h"),
+        ("", "script: {run: a, at: 25h}", "the maximum is 1d"),
         ("", "durability", "needs a load"),
         ("chain: {name: bare}", "durability", "needs `send` in the Chain `bare`"),
         ("load: {transfersPerSecond: 200000}", "durability", "at most 1000000 are kept"),
