@@ -93,7 +93,7 @@ impl Lifecycle<'_> {
         let all = [
             document("Chain", &chain),
             document("Testnet", &testnet()),
-            experiment(&json!([]), &json!(["agreement"])),
+            experiment(&json!([]), &json!([{ "agreement": {} }])),
         ];
         let (_, outcome) = lab.experiment(&lab.write("late.yaml", &all.concat()));
         let words = outcome.words();
@@ -113,18 +113,17 @@ impl Lifecycle<'_> {
         chain["reconnect"] = json!({ "afterHeal": true, "fromRestarted": true });
         self.up(&chain, &testnet());
         self.until_logged("b-0", "dial/a-0-start-1", 1);
-        lab.ok(&["restart", "-t", "life", "a-0"]);
-        self.until_logged("a-0", "dial/b-0-start-1", 1);
-        assert!(!self.log("b-0").contains("dial/a-0-start-2"), "only the restarted node dials");
 
         let faults = json!([
-            { "name": "split", "at": "1s", "for": "2s", "partition": [["a"], ["b"]] },
-            { "log": { "seen": "dial/a-0-start-2", "within": "1m" }, "for": "1s", "kill": ["a"], "process": "idle" },
+            { "at": "1s", "for": "2s", "kill": ["a"] },
+            { "log": { "seen": "dial/b-0-start-1", "within": "1m" }, "for": "2s", "partition": [["a"], ["b"]] },
+            { "log": { "seen": "dial/a-0-start-2", "within": "1m" }, "for": "2s", "kill": ["a"], "process": "idle" },
         ]);
-        lab.passes(&lab.write("split.yaml", &experiment(&faults, &json!(["agreement"]))));
+        lab.passes(&lab.write("split.yaml", &experiment(&faults, &json!([{ "agreement": {} }]))));
         let report = lab.report("report.json");
         assert_eq!(report.matches("repeats `connect` for 1 pair of nodes after").count(), 1, "{report}");
         self.until_logged("a-0", "dial/b-0-start-1", 2);
+        assert_eq!(self.log("b-0").matches("call dial").count(), 2, "a restarted node is not dialled");
         self.down();
     }
 }
