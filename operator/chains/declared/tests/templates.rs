@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 fn plan(chain: &str, name: &str) -> Result<TestnetPlan, String> {
     let parameters = bundled::find(name).map(|chain| json!(chain.declaration().example_parameters()));
     let parameters = parameters.unwrap_or_default();
-    let role = if name == "etcd" { "validator" } else { "full" };
+    let role = if matches!(name, "etcd" | "ethereum") { "validator" } else { "full" };
     let text = format!(
         "{chain}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: golden}}\nspec:\n  seed: 7\n  \
          chain: {{name: {name}, parameters: {parameters}}}\n  consensus: {{bft: {{blockTime: 1s}}}}\n  \
@@ -224,7 +224,8 @@ fn booleans_are_written_as_configuration_files_spell_them() {
 fn validation_refuses_a_value_that_is_not_there_but_a_stored_testnet_starts() {
     for (field, said) in [
         ("env: {A: '{{ node.region }}'}", "spec.env.A: undefined value: the value is `none`"),
-        ("connect: rpc('dial', peer.ip, peer.identity)", "the field `identity` is missing"),
+        ("connect: rpc('dial', peer.ip, peer.identity)", "`peer.identity` needs `identity`"),
+        ("connect: rpc('dial', peer.enode)", "the field `enode` is missing"),
         ("afterStart: rpc('unlock', node.wallet)", "the field `wallet` is missing"),
     ] {
         let error = validate(&chain_with(field), "mine").unwrap_err();
