@@ -91,7 +91,7 @@ impl Node {
         }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
         if let Some(state) = expressions.state.as_ref().filter(|_| query.state_roots) {
-            let convert = if self.chain.plan.is_mixed() { values::plain_hex } else { values::label };
+            let convert = values::state(&self.chain.plan);
             seen.state_root = Some(self.read(state, with, convert).await?.0.into());
         }
         let mut is_without_evidence = false;

@@ -129,7 +129,7 @@ impl Node {
             parent: self.field(expressions.parent.as_ref().filter(|_| height > 1), with, values::id).await?,
             count: self.field(expressions.count.as_ref(), with, values::number).await?,
             transactions: self.field(list, with, values::ids).await?.map(|ids| Transactions::of(&ids)),
-            state: self.field(state, with, values::label).await?.map(Arc::from),
+            state: self.field(state, with, values::state(&self.chain.plan)).await?.map(Arc::from),
             evidence: self.field(evidence, with, values::items).await?.map(|items| items.len()),
         })
     }

@@ -5,6 +5,7 @@
 
 use minijinja::{Value, value::ValueKind};
 use netsplit_chain_api::Id;
+use netsplit_plan::TestnetPlan;
 
 use super::shorten;
 
@@ -27,8 +28,13 @@ pub(super) fn label(value: &Value) -> Result<String, &'static str> {
     text(value).map(abbreviate)
 }
 
-/// Works like [`label`], but writes hex in lower case and without `0x`, in which implementations differ.
-pub(super) fn plain_hex(value: &Value) -> Result<String, &'static str> {
+/// Returns the conversion of `block.state`. Implementations differ in how they write hex.
+pub(super) fn state(plan: &TestnetPlan) -> fn(&Value) -> Result<String, &'static str> {
+    if plan.is_mixed() { plain_hex } else { label }
+}
+
+/// Works like [`label`], but writes hex in lower case and without `0x`.
+fn plain_hex(value: &Value) -> Result<String, &'static str> {
     let text = text(value)?;
     let digits = text.strip_prefix("0x").unwrap_or(&text);
     let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
