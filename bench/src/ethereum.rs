@@ -31,7 +31,9 @@ fn measure(harness: &Harness) -> Result<(Duration, f64)> {
         programs.push((variable, format!("{}/{name}", folder.trim())));
     }
     let harness = harness.with_env(programs)?;
-    let testnet = harness.launch("bft: {blockTime: 2s}", "{name: n, count: 4}", "chain: {name: ethereum}")?;
+    // The default leaves a reserve for a busy host.
+    let chain = "chain: {name: ethereum, parameters: {startWithin: 34s}}";
+    let testnet = harness.launch("bft: {blockTime: 2s}", "{name: n, count: 4}", chain)?;
     let supervisor = testnet.supervisor()?;
     // The launchers count, too, so processes are chosen by their program.
     let program = |pid: u32| fs::read_link(format!("/proc/{pid}/exe")).ok();

@@ -9,7 +9,7 @@ spec:
   parameters:
     chainId: {type: integer, default: 1337, about: the chain ID}
     keysPerNode: {type: integer, default: 4, about: the number of validator keys of each node}
-    startWithin: {type: string, default: 35s, about: the time that the nodes have to start before the genesis}
+    startWithin: {type: string, default: 60s, about: the time that the nodes have to start before the genesis}
     generator: {type: string, default: "", about: "a shell script that writes genesis.ssz, usually as {from: FILE}"}
     gethImage: {type: string, default: "", about: geth's image on Kubernetes}
     lodestarImage: {type: string, default: "", about: Lodestar's image on Kubernetes}
