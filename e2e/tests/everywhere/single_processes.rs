@@ -44,7 +44,7 @@ pub fn a_sidecar_is_upgraded_and_restarted_alone(
 
     let to = json!({ "program": perl, "image": images[1], "args": ["faulty"] });
     let upgrade = json!({ "name": "it", "at": "0s", "upgrade": ["v"], "process": "app", "to": to });
-    let outcome = lab.json(&["run", &experiment(upgrade, "^7000 runs faulty$"), "--json"]);
+    let outcome = lab.json(&["run", &experiment(upgrade, "^7000 runs faulty$")]);
     let evidence = outcome["faults"][0]["evidence"].to_string();
     assert_eq!(
         evidence.contains(&format!("faulty in {}", images[1])),
