@@ -81,15 +81,16 @@ fn judge_suspended(status: &NodeStatus, name: &str, process_fault: ProcessFault)
     }
 }
 
-/// Checks whether all of the node's processes are running again, including those that exited because they
-/// depend on the suspended one.
+/// Checks whether all of the node's processes are running and listening again, including those that exited
+/// because they depend on the suspended one.
 fn judge_resumed(status: &NodeStatus, wanted: &[ProcessSuspension]) -> Proof {
     let processes = &status.runs.processes;
     let others = || wanted.iter().filter(|suspension| suspension.node == status.name);
     // No process starts while another fault keeps one down.
     let must_wait = others().any(|suspension| suspension.fault.is_down());
     let is_back = |process: &ProcessStatus| {
-        let is_free = process.suspension.is_none() && !process.paused && (process.runs || must_wait);
+        let is_up = process.runs && !process.is_starting;
+        let is_free = process.suspension.is_none() && !process.paused && (is_up || must_wait);
         is_free || others().any(|suspension| suspension.process == process.name)
     };
     if !processes.is_empty() && processes.iter().all(is_back) {
@@ -104,22 +105,34 @@ mod tests {
 
     use super::*;
 
+    fn node_with(app: ProcessStatus, exits: &str) -> NodeStatus {
+        let processes = vec![ProcessStatus { name: "app".to_owned(), ..app }];
+        NodeStatus {
+            name: "a-0".to_owned(),
+            state: NodeState::Running,
+            pid: None,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            restarts: 0,
+            paused: false,
+            suspension: None,
+            runs: Runs { processes, exits: decode_exits(exits), ..Runs::default() },
+        }
+    }
+
+    #[test]
+    fn a_sidecar_is_back_once_it_listens() {
+        for is_starting in [true, false] {
+            let node = node_with(ProcessStatus { runs: true, is_starting, ..ProcessStatus::default() }, "");
+            assert_eq!(judge_resumed(&node, &[]).is_proven(), !is_starting);
+        }
+    }
+
     #[test]
     fn a_restart_is_proven_once_the_process_has_shut_down() {
         let is_proven = |runs, exits: &str| {
-            let suspension = Some(ProcessFault::Ended);
-            let app = ProcessStatus { name: "app".to_owned(), runs, suspension, ..ProcessStatus::default() };
-            let status = NodeStatus {
-                name: "a-0".to_owned(),
-                state: NodeState::Running,
-                pid: None,
-                address: std::net::Ipv4Addr::LOCALHOST.into(),
-                restarts: 0,
-                paused: false,
-                suspension: None,
-                runs: Runs { processes: vec![app], exits: decode_exits(exits), ..Runs::default() },
-            };
-            judge_suspended(&status, "app", ProcessFault::Ended).is_proven()
+            let app =
+                ProcessStatus { runs, suspension: Some(ProcessFault::Ended), ..ProcessStatus::default() };
+            judge_suspended(&node_with(app, exits), "app", ProcessFault::Ended).is_proven()
         };
         assert!(is_proven(false, "exit 16\n7 0 shutdown app"));
         assert!(!is_proven(true, ""));

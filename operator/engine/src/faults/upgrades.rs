@@ -83,8 +83,7 @@ pub(super) fn versions_before(
 /// What an upgrade has done to one node.
 enum Progress {
     NotStarted(String),
-    /// The new process does not listen yet, or it has the same files as the old one and has not reported its
-    /// version yet.
+    /// The new process has started, but the proof needs it to listen or to report its version.
     AwaitsAnswer(String),
     Violated(String),
     Changed(String),
@@ -170,6 +169,15 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
     if is_starting {
         return Progress::AwaitsAnswer(format!(
             "the upgraded process of {node} does not listen on its port yet"
+        ));
+    }
+    let has_version =
+        |name: &str| views.iter().any(|view| view.name == node && view.sidecar_versions.contains_key(name));
+    if let Some(name) = fault.effect.single_process().filter(|name| has_version(name))
+        && version_since(fault, views, node, fault.applied_at_ms).is_none()
+    {
+        return Progress::AwaitsAnswer(format!(
+            "`{name}` of {node} has not reported its version since the upgrade"
         ));
     }
     let Some(before) = fault.ran.get(node).filter(|before| !before.digest.is_empty()) else {
@@ -323,6 +331,7 @@ mod tests {
         };
         assert_eq!(seen(runs("new", id), false, "1", 0), (true, 0));
         assert_eq!(seen(runs("new", id), true, "1", 0), (false, 0), "it does not listen");
+        assert_eq!(seen(runs("new", id), false, "1", 150), (false, 0), "it does not answer");
         assert_eq!(seen(runs("new", 0), false, "1", 0), (false, 0));
         assert_eq!(seen(runs("old", id), false, "2", 0), (true, 0));
         assert_eq!(seen(runs("old", id), false, "1", 0), (false, 1));

@@ -400,11 +400,16 @@ impl FaultState {
         if self.open_at_ms.is_none() {
             let is_down = |node: &NodeIndex| up.get(*node).copied().flatten() == Some(false);
             let some_down = self.process().is_some_and(|process| process.nodes.iter().any(is_down));
+            // A sidecar has as long to listen again as a node has to answer at the start of a run.
+            let start_ms =
+                if self.process().is_some_and(SuspensionFault::ends_one_process) { PENDING_MS } else { 0 };
+            let limit_ms = self.proof_ms().max(start_ms);
             if seen.confirmed_open && !some_down {
                 self.open_at_ms = Some(now_ms);
-            } else if self.is_late() {
+            } else if self.waited_ms > limit_ms {
                 let Words { targets, healed, .. } = self.kind().words();
-                let (id, within) = (self.id(), seconds(self.proof_ms()));
+                let id = self.id();
+                let within = seconds(limit_ms);
                 let what = format!("its {targets} were not seen {healed} within {within}");
                 let text = format!("fault `{id}` was healed, but {what}");
                 return Some(Problem::new(Reason::HealNotProven, text));

@@ -37,6 +37,11 @@ impl<N> SuspensionFault<N> {
         self.what != NodeFault::Pause && self.process.is_none()
     }
 
+    /// Returns whether the fault keeps one process of each node down, while the others may run.
+    pub fn ends_one_process(&self) -> bool {
+        self.what != NodeFault::Pause && self.process.is_some()
+    }
+
     /// Returns a description such as `kill app` or `upgrade to ./new`, if the kind of fault alone is not
     /// enough.
     fn detail(&self) -> Option<String> {
