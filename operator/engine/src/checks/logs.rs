@@ -11,7 +11,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use netsplit_backend::{INCOMPLETE_LOG, LogSink, REMINDER, REPEATING_LOG, TAIL_RESTARTS};
 use netsplit_plan::experiment::{Checked, LogLine, LogRead};
-use netsplit_spec::{NodeIndex, ValidExperiment, checks::ValidCheck};
+use netsplit_spec::{FaultKind, MAIN_PROCESS, NodeIndex, ValidExperiment, checks::ValidCheck};
 use parking_lot::Mutex;
 use regex::Regex;
 use tokio::{sync::watch, task::JoinSet, time::Instant};
@@ -53,12 +53,15 @@ pub(super) struct Logs {
 struct Log(Mutex<Scan>);
 
 #[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the log")]
 struct Scan {
     patterns: Vec<Pattern>,
     unfinished: Vec<u8>,
     is_open: bool,
     /// Whether the node has logged anything, before or during the run.
     has_logged: bool,
+    has_own_line: bool,
+    has_sidecar_line: bool,
     lost: Option<String>,
     restarted_at_ms: Option<u64>,
     replay: Replay,
@@ -89,6 +92,8 @@ enum Reader {
 struct Pattern {
     reader: Reader,
     regex: Regex,
+    /// The only process whose lines count, if the line has to come from its new version.
+    process: Option<String>,
     first: Option<LogLine>,
     last: Option<LogLine>,
     /// The hashes of the lines that have matched, including those at the beginning of the log, before the
@@ -105,22 +110,28 @@ struct Pattern {
 impl Logs {
     pub fn follow(session: &Arc<Session>, valid: &ValidExperiment) -> Result<Self> {
         let mut nodes: BTreeMap<NodeIndex, Arc<Log>> = BTreeMap::new();
-        let mut add = |reader: Reader, pattern: &str, of: &[NodeIndex], can_date_lines: bool| {
+        let mut add = |reader: Reader, pattern: &str, of: &[NodeIndex], after: Option<usize>| {
+            let can_date_lines = after.is_none() && matches!(reader, Reader::Check(_));
             let regex = Regex::new(pattern).context("a `log` pattern is not a valid regular expression")?;
             for node in of {
-                let pattern = Pattern { can_date_lines, ..Pattern::new(reader, regex.clone()) };
+                let process = match after.map(|fault| &valid.faults[fault].kind) {
+                    Some(FaultKind::Upgrade { upgrade, process, .. }) if upgrade.contains(node) => {
+                        process.clone()
+                    }
+                    _ => None,
+                };
+                let pattern = Pattern { process, can_date_lines, ..Pattern::new(reader, regex.clone()) };
                 nodes.entry(*node).or_default().0.lock().patterns.push(pattern);
             }
             anyhow::Ok(())
         };
         for (check, wanted) in super::of(valid) {
             let ValidCheck::Log(wanted) = wanted else { continue };
-            let can_date_lines = wanted.seen.is_none_or(|seen| seen.after.is_none());
-            add(Reader::Check(check), &wanted.pattern, &wanted.of, can_date_lines)?;
+            add(Reader::Check(check), &wanted.pattern, &wanted.of, wanted.seen.and_then(|seen| seen.after))?;
         }
         for (index, fault) in valid.faults.iter().enumerate() {
             let Some(line) = &fault.line else { continue };
-            add(Reader::Fault(index), &line.pattern, &line.of, false)?;
+            add(Reader::Fault(index), &line.pattern, &line.of, None)?;
         }
         let flush_request = watch::Sender::new(0);
         let mut tasks = JoinSet::new();
@@ -180,7 +191,7 @@ impl Logs {
             let pattern = scan.patterns.iter().find(|pattern| pattern.reader == reader)?;
             let is_whole = flush_id.is_some_and(|id| scan.flushed_up_to >= id);
             // A node that writes its log to a file of its own would pass every `never`.
-            let is_mute = is_whole && !scan.has_logged;
+            let is_mute = is_whole && scan.is_mute();
             // A halt only needs the lines up to the first exit.
             let has_gap = scan.restarted_at_ms.is_some() && matches!(reader, Reader::Check(_));
             let doubt =
@@ -203,8 +214,9 @@ impl LogSink for Log {
         let mut scan = self.0.lock();
         scan.is_open = true;
         scan.has_logged = beginning.is_some();
-        for line in lines_of(&plain(beginning.unwrap_or_default())) {
-            let line = scan.take_notice(line);
+        // The node's own lines may be in the part that is not read.
+        scan.has_own_line = is_partial;
+        for (_, line) in scan.take_lines(&plain(beginning.unwrap_or_default())) {
             for pattern in scan.patterns.iter_mut().filter(|pattern| pattern.regex.is_match(line)) {
                 pattern.remember(line);
             }
@@ -283,10 +295,28 @@ impl Scan {
         }
     }
 
+    /// Splits text into lines, each with the name of its process and without netsplit's additions. A lone
+    /// carriage return also ends a line, as it does in a progress bar.
+    fn take_lines<'a>(&mut self, text: &'a str) -> Vec<(&'a str, &'a str)> {
+        let mut lines = Vec::new();
+        for (sidecar, line) in text.split('\n').map(split_tag) {
+            self.has_sidecar_line |= sidecar.is_some();
+            self.has_own_line |= sidecar.is_none() && !line.is_empty() && !line.starts_with("netsplit: ");
+            let parts = line.strip_suffix('\r').unwrap_or(line).split('\r');
+            lines.extend(parts.map(|part| (sidecar.unwrap_or(MAIN_PROCESS), self.take_notice(part))));
+        }
+        lines
+    }
+
+    /// Returns whether the node's own process has never written to the log. A sidecar's `tail` may do it instead.
+    fn is_mute(&self) -> bool {
+        !self.has_logged || (self.has_sidecar_line && !self.has_own_line && self.replay == Replay::Never)
+    }
+
     /// Matches complete lines against all patterns. `text` does not include the final newline.
     fn match_lines(&mut self, text: &[u8]) {
         let text = plain(text);
-        let lines: Vec<&str> = lines_of(&text).map(|line| self.take_notice(line)).collect();
+        let lines = self.take_lines(&text);
         for pattern in &mut self.patterns {
             pattern.match_lines(&lines, self.replay);
         }
@@ -298,6 +328,7 @@ impl Pattern {
         Self {
             reader,
             regex,
+            process: None,
             first: None,
             last: None,
             known_lines: HashSet::new(),
@@ -306,11 +337,11 @@ impl Pattern {
         }
     }
 
-    fn match_lines(&mut self, lines: &[&str], replay: Replay) {
+    fn match_lines(&mut self, lines: &[(&str, &str)], replay: Replay) {
         let timed = |line: &str| LogLine { at_ms: unix_ms(), text: shown(line.as_bytes()) };
         let mut last = None;
-        for &line in lines {
-            if !self.regex.is_match(line) {
+        for &(process, line) in lines {
+            if self.process.as_ref().is_some_and(|only| only != process) || !self.regex.is_match(line) {
                 continue;
             }
             let is_unknown = self.remember(line);
@@ -347,14 +378,6 @@ impl Pattern {
     }
 }
 
-/// Splits text into lines, without the tags of sidecars. A lone carriage return also ends a line, as it does in
-/// a progress bar.
-fn lines_of(text: &str) -> impl Iterator<Item = &str> {
-    text.split('\n')
-        .map(|line| split_tag(line).1)
-        .flat_map(|line| line.strip_suffix('\r').unwrap_or(line).split('\r'))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -383,6 +406,16 @@ mod tests {
         assert_eq!(first(&scanned("app", &[b"[sidecar app] up\n"])), None);
         assert_eq!(first(&scanned("^$", &[b"a\r\nb\r\n"])), None);
         assert_eq!(first(&scanned(r"a\sb", &[b"a\nb\n"])), None);
+    }
+
+    #[test]
+    fn one_process_does_not_speak_for_another() {
+        let log = scanned("up", &[b"[sidecar app] starts\n"]);
+        assert!(log.0.lock().is_mute());
+        log.0.lock().patterns[0].process = Some("app".to_owned());
+        log.text(b"up 1\n[sidecar other] up 2\n[sidecar app] up 3\n");
+        assert_eq!(first(&log).as_deref(), Some("up 3"));
+        assert!(!log.0.lock().is_mute());
     }
 
     #[test]
