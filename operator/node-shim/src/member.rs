@@ -40,6 +40,7 @@ use crate::{
 
 /// The time that a sidecar has from its start until it must listen on its port.
 const READY_WITHIN: Duration = Duration::from_mins(2);
+const MAX_LOOK_PAUSE: Duration = Duration::from_millis(500);
 /// The interval at which memory is measured. Each new value rewrites the file of the states.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
 /// The maximum number of bytes relayed at a time, so that a process that writes without pause cannot keep the
@@ -70,6 +71,8 @@ pub(crate) struct Member {
     pub status: Option<ExitStatus>,
     /// The time at which the process was started. It is cleared once the process listens on its port.
     starting_since: Option<Instant>,
+    /// When to look at that port again.
+    next_look: Instant,
     pub starts: u32,
     pub suspension: Option<ProcessFault>,
     has_lapsed: bool,
@@ -101,6 +104,7 @@ impl Member {
             last_pid: None,
             status: None,
             starting_since: None,
+            next_look: Instant::now(),
             starts: 0,
             suspension: None,
             has_lapsed: false,
@@ -226,6 +230,11 @@ impl Member {
             self.starting_since = Some(Instant::now());
         }
         let Some((port, since)) = self.port.zip(self.starting_since) else { return Ok(!self.is_killed) };
+        if Instant::now() < self.next_look {
+            return Ok(false);
+        }
+        // Listing the sockets takes milliseconds of processor time, which a slow start needs itself.
+        self.next_look = Instant::now() + (since.elapsed() / 5).min(MAX_LOOK_PAUSE);
         if kernel::listens(port) {
             self.starting_since = None;
         } else if self.suspension.is_some() {
