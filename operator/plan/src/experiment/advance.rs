@@ -203,6 +203,7 @@ impl State {
             stays_ended: false,
             is_frozen: is_whole && !is_ended,
             is_partial: is_suspended && !is_whole,
+            is_partly_ended: suspending().any(crate::SuspensionFault::ends_one_process),
         }
     }
 

@@ -168,6 +168,8 @@ pub(crate) struct Suspension {
     pub is_frozen: bool,
     /// Whether only sidecars are killed or paused, so that the node may still make progress.
     pub is_partial: bool,
+    /// Whether one of the node's processes is kept down. Like a restart, that may set its height back.
+    pub is_partly_ended: bool,
 }
 
 /// The trackers to which the nodes' reports are added.
@@ -427,7 +429,7 @@ impl NodeState {
         let is_asked_by_others = seen.is_kept_down || self.is_restarted_manually(seen);
         self.restarts_by_hand = Some(seen.restarts_by_hand);
         let is_asked = is_ended || is_asked_by_others;
-        if is_asked || restarted || !seen.up {
+        if is_asked || restarted || !seen.up || suspension.is_partly_ended {
             self.interrupted_at_ms = Some(log.now_ms);
         }
         if is_asked && self.ended.is_none() {

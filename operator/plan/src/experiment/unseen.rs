@@ -333,6 +333,7 @@ mod tests {
         stays_ended: false,
         is_frozen: false,
         is_partial: false,
+        is_partly_ended: false,
     };
     const SUSPENDED: Suspension = Suspension { is_suspended: true, ..FREE };
 
