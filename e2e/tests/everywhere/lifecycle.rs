@@ -111,17 +111,22 @@ impl Lifecycle<'_> {
         chain["identity"] = json!("get('/identity')");
         chain["connect"] = json!("get('/dial/' ~ peer.identity)");
         chain["reconnect"] = json!({ "afterHeal": true, "fromRestarted": true });
-        self.up(&chain, &testnet());
+        // Unlike the other two, this node never completes `afterStart`, so it is not connected.
+        chain["afterStart"] = json!("get('/refuse' if node.group == 'c' else '/')");
+        let mut testnet = testnet();
+        testnet["nodes"] = json!([{ "name": "a" }, { "name": "b" }, { "name": "c" }]);
+        self.up(&chain, &testnet);
         self.until_logged("b-0", "dial/a-0-start-1", 1);
 
         let faults = json!([
             { "at": "1s", "for": "2s", "kill": ["a"] },
-            { "log": { "seen": "dial/b-0-start-1", "within": "1m" }, "for": "2s", "partition": [["a"], ["b"]] },
+            { "log": { "seen": "dial/b-0-start-1", "within": "1m" }, "for": "2s", "cut": { "from": ["a"], "to": ["b"] } },
             { "log": { "seen": "dial/a-0-start-2", "within": "1m" }, "for": "2s", "kill": ["a"], "process": "idle" },
         ]);
         lab.passes(&lab.write("split.yaml", &experiment(&faults, &json!([{ "agreement": {} }]))));
         let report = lab.report("report.json");
         assert_eq!(report.matches("repeats `connect` for 1 pair of nodes after").count(), 1, "{report}");
+        assert_eq!(report.matches("`afterStart` keeps failing on c-0").count(), 1, "{report}");
         self.until_logged("a-0", "dial/b-0-start-1", 2);
         assert_eq!(self.log("b-0").matches("call dial").count(), 2, "a restarted node is not dialled");
         self.down();

@@ -21,6 +21,7 @@ while (accept(my $client, $server)) {
     # The clock of `time` lags by a few milliseconds.
     print $age < -1 ? 'early ' : '', "call $call\n" if $call =~ /^(dial|send|produce)/;
     my $body = $call eq 'identity' ? qq("$identity") : $age < 0 ? 0 : $age;
-    print $client "HTTP/1.0 200 OK\r\nContent-Length: ", length $body, "\r\n\r\n$body";
+    my $status = $call eq 'refuse' ? '500 Refused' : '200 OK';
+    print $client "HTTP/1.0 $status\r\nContent-Length: ", length $body, "\r\n\r\n$body";
     close $client;
 }

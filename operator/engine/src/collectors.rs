@@ -70,6 +70,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(EarlierShutdowns),
         Box::new(crate::genesis::LateNodes),
         Box::new(crate::reconnect::Reconnections(session.reconnections.subscribe())),
+        Box::new(FailingHooks::default()),
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
@@ -87,6 +88,23 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(Audit::default()),
         Box::new(BeforeFaults::default()),
     ]
+}
+
+/// Notes each hook that keeps failing, once for each node. This does not change the verdict, because the
+/// node may be refusing the call through a defect of its own.
+#[derive(Default)]
+struct FailingHooks(BTreeSet<(&'static str, usize)>);
+
+impl Collector for FailingHooks {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        let Some(hooks) = &snapshot.session.extras.hooks else { return };
+        for ((hook, node), error) in hooks.persistent_failures() {
+            if error.at_ms >= state.started_ms() && self.0.insert((hook, node)) {
+                let name = &snapshot.session.plan.nodes[node].name;
+                observed.failing_hooks.push(format!("`{hook}` keeps failing on {name}: {}", error.text));
+            }
+        }
+    }
 }
 
 struct Load;

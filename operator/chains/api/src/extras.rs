@@ -1,6 +1,6 @@
 //! Optional features that only some chains have.
 
-use std::{fmt, net::IpAddr, sync::Arc, time::SystemTime};
+use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc, time::SystemTime};
 
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -46,6 +46,10 @@ pub trait LifecycleHooks: Send + Sync {
 
     /// Returns the errors of the calls that have failed recently.
     fn complaints(&self) -> Vec<Complaint>;
+
+    /// Returns the latest error of each hook that keeps failing although it is retried, by the name of the
+    /// hook and the index of the node.
+    fn persistent_failures(&self) -> BTreeMap<(&'static str, usize), Complaint>;
 
     /// Returns the latest unusable answer to an expression of the load. The load counts such answers itself, so
     /// they do not invalidate a run.

@@ -39,6 +39,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const SETUP_LIMIT: Duration = Duration::from_mins(1);
 /// The time limit for `connect` and `produce`.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
+/// A call counts as a persistent failure once it has failed for this long. A starting process needs a moment.
+const PERSISTENT_MS: u64 = 2_000;
 
 type Processes = watch::Receiver<Vec<Option<Process>>>;
 
@@ -46,6 +48,13 @@ pub(crate) struct Hooks {
     chain: Arc<Shared>,
     nodes: Vec<Arc<Node>>,
     state: Mutex<State>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RetriedCall {
+    hook: &'static str,
+    node: usize,
+    peer: Option<usize>,
 }
 
 #[derive(Default)]
@@ -56,6 +65,8 @@ struct State {
     located: Option<(Vec<IpAddr>, Variables)>,
     /// The pairs of nodes that have to be connected again after a heal, with the lower index first.
     healed: BTreeSet<(usize, usize)>,
+    /// The time of the first error, and the latest error, of each retried call that has not succeeded since.
+    retried: BTreeMap<RetriedCall, (u64, Complaint)>,
     /// The error of each hook whose last call has failed, by the hook's location, which names its Chain.
     last_error_by_hook: BTreeMap<String, Complaint>,
 }
@@ -90,9 +101,19 @@ impl Hooks {
         variables.for_chain(of_chain)
     }
 
-    /// Evaluates a hook on a node, records any error, and returns whether it succeeded.
-    async fn call(&self, node: usize, expression: &Expression, with: With<'_>) -> bool {
-        self.record(expression, self.nodes[node].run(expression, with).await).is_some()
+    /// Evaluates a hook that the caller will retry, records any error, and returns whether it succeeded.
+    async fn call(&self, call: RetriedCall, expression: &Expression, with: With<'_>) -> bool {
+        let ended = self.nodes[call.node].run(expression, with).await;
+        self.record_attempt(call, ended.as_ref().err());
+        self.record(expression, ended).is_some()
+    }
+
+    fn record_attempt(&self, call: RetriedCall, error: Option<&ClientError>) {
+        let mut state = self.state.lock();
+        let since_ms = state.retried.remove(&call).map(|(since_ms, _)| since_ms);
+        if let Some(complaint) = error.map(Complaint::of) {
+            state.retried.insert(call, (since_ms.unwrap_or(complaint.at_ms), complaint));
+        }
     }
 
     /// Records the error of an evaluation, or clears the previous one.
@@ -144,7 +165,7 @@ impl Hooks {
         let Some(expression) = expression else { return true };
         let variables = self.variables(processes, node);
         self.call(
-            node,
+            RetriedCall { hook: expression.field, node, peer: None },
             expression,
             With { variables: Some(&variables), limit: SETUP_LIMIT, ..With::default() },
         )
@@ -211,7 +232,7 @@ impl Hooks {
                         if self.has_reached(node, prepared_height).await {
                             let own: [(&str, Value); 1] = [("unique", unique())];
                             let with = With { own: &own, limit: CALL_LIMIT, ..With::default() };
-                            self.call(node, produce, with).await;
+                            self.record(produce, self.nodes[node].run(produce, with).await);
                         }
                         node
                     });
@@ -279,6 +300,13 @@ impl LifecycleHooks for Hooks {
     fn complaints(&self) -> Vec<Complaint> {
         let unusable = self.chain.unusable.lock().clone();
         unusable.into_iter().chain(self.state.lock().last_error_by_hook.values().cloned()).collect()
+    }
+
+    fn persistent_failures(&self) -> BTreeMap<(&'static str, usize), Complaint> {
+        let state = self.state.lock();
+        let lasting =
+            state.retried.iter().filter(|(_, (since_ms, last))| last.at_ms >= since_ms + PERSISTENT_MS);
+        lasting.map(|(call, (_, last))| ((call.hook, call.node), last.clone())).collect()
     }
 
     fn load_complaint(&self) -> Option<Complaint> {

@@ -38,6 +38,9 @@ impl State {
                 self.note_heal_request(n);
             }
         }
+        for text in &observed.failing_hooks {
+            log.note(TimelineKind::Note, text);
+        }
         for text in &observed.reconnections {
             log.note(TimelineKind::Reconnect, text);
         }

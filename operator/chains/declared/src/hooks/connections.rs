@@ -9,7 +9,7 @@ use netsplit_chain_api::{ArtifactsError, Process};
 use netsplit_spec::lifecycle::Reconnect;
 use tokio::time::Instant;
 
-use super::{CALL_LIMIT, Hooks, Processes, RETRY_INTERVAL};
+use super::{CALL_LIMIT, Hooks, Processes, RETRY_INTERVAL, RetriedCall};
 use crate::{
     Declared, Shared,
     language::Expression,
@@ -113,15 +113,17 @@ impl Hooks {
     async fn connect(&self, processes: &Processes, node: usize, peer: usize) -> bool {
         let Some(connect) = &self.nodes[node].chain.expressions.connect else { return true };
         let variables = self.variables(processes, node);
+        let call = RetriedCall { hook: connect.field, node, peer: Some(peer) };
         let mut fields = variables.node(peer);
         if let Some(identity) = self.nodes[peer].chain.identity_for(connect) {
             let read = self.nodes[peer].read(identity, With::default(), values::text).await;
+            let read = read.inspect_err(|error| self.record_attempt(call, Some(error)));
             let Some((identity, _)) = self.record(identity, read) else { return false };
             fields = with_identity(&fields, identity);
         }
         let own = [("peer", fields)];
         let with = With { own: &own, variables: Some(&variables), limit: CALL_LIMIT, ..With::default() };
-        self.call(node, connect, with).await
+        self.call(call, connect, with).await
     }
 }
 
