@@ -48,6 +48,8 @@ const READY_SIDECARS: &str = ".netsplit/ready-sidecars";
 const WIPE_MARKER: &str = ".netsplit/forget";
 /// The folder with a copy of each file as the launch file last specified it.
 const SPECIFIED_FILES: &str = ".netsplit/given";
+const VOLUME_HINT: &str =
+    ". In a pod, use a storage class that applies `fsGroup`, or set the Chain's `user` to the volume's owner";
 
 /// Everything that is needed to start a node.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -221,7 +223,10 @@ impl Launch {
     /// Prepares the folder, so that the node can start in it.
     pub(crate) fn prepare(&self, folder: &Path, patcher: Patcher) -> Result<(), LaunchError> {
         let cannot = |what: &'static str| {
-            move |error: io::Error| format!("cannot {what} in {}: {error}", folder.display())
+            move |error: io::Error| {
+                let hint = if error.kind() == ErrorKind::PermissionDenied { VOLUME_HINT } else { "" };
+                format!("cannot {what} in {}: {error}{hint}", folder.display())
+            }
         };
         if folder.join(WIPE_MARKER).exists() {
             wipe(folder).map_err(cannot("delete the node's data"))?;
