@@ -5,7 +5,7 @@ use std::{
     fs,
     io::{self, ErrorKind, Write as _},
     os::unix::{
-        fs::{MetadataExt as _, OpenOptionsExt as _},
+        fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _},
         process::ExitStatusExt as _,
     },
     path::{Path, PathBuf},
@@ -85,6 +85,7 @@ pub struct Sidecar {
 pub struct File {
     /// The path relative to the node's folder.
     pub path: String,
+    /// The permission bits. With `S_IFDIR`, this is a folder.
     pub mode: u32,
     pub contents: Vec<u8>,
 }
@@ -233,12 +234,21 @@ impl Launch {
             eprintln!("netsplit: this node starts without its data");
         }
         let is_new = !folder.join("data").exists();
+        let (folders, files): (Vec<&File>, Vec<&File>) =
+            self.files.iter().partition(|file| file.mode & nix::libc::S_IFDIR != 0);
+        for below in folders {
+            let created = fs::DirBuilder::new()
+                .recursive(true)
+                .mode(below.mode & 0o777)
+                .create(folder.join(&below.path));
+            created.map_err(cannot("create a folder"))?;
+        }
         for below in [RECORDS, "data"] {
             fs::create_dir_all(folder.join(below)).map_err(cannot("create a folder"))?;
         }
         crate::home::isolate(&self.environment, folder)?;
         let mut patched = PatchedFiles::read(folder).map_err(cannot("read which files are patched"))?;
-        for file in self.files.iter().filter(|file| !file.is_kept(folder)) {
+        for file in files.into_iter().filter(|file| !file.is_kept(folder)) {
             let written = patched.forget(&file.path).and_then(|()| file.write(folder));
             written.map_err(|error| format!("cannot write {}: {error}", file.path))?;
         }

@@ -1,4 +1,3 @@
-
 use super::*;
 use crate::patches::tests::append;
 
@@ -81,4 +80,12 @@ fn the_init_of_a_sidecar_runs_once_and_its_failure_empties_only_a_new_folder() {
     assert_eq!(runs("added", "true"), "node,app,added,added,");
     forget(folder.path()).unwrap();
     assert_eq!(runs("app", "true"), "node,app,");
+}
+
+#[test]
+fn an_empty_folder_is_created_with_its_mode() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = vec![File { path: "data".to_owned(), mode: 0o40700, contents: Vec::new() }];
+    Launch { files, ..Launch::default() }.prepare(folder.path(), append).unwrap();
+    assert_eq!(fs::metadata(folder.path().join("data")).unwrap().mode(), 0o40700);
 }

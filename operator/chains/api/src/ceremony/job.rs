@@ -3,7 +3,7 @@
 use std::{
     fs,
     io::{self, ErrorKind, Write as _},
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -19,6 +19,8 @@ const COMMAND_LIMIT: Duration = Duration::from_mins(5);
 const MAX_NODE_BYTES: usize = 64 << 20;
 /// The bytes that each file counts in addition to its path and contents, so that empty files are limited too.
 const FILE_OVERHEAD: usize = 128;
+/// The bit of a mode that marks a folder in the result. It is `S_IFDIR`.
+const FOLDER: u32 = 0o40000;
 
 /// A ceremony together with the files from which it starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,11 +121,14 @@ impl CeremonyJob {
                 }
                 _ => cannot(format!("give {} to {node}", folder.display()))(error),
             })?;
-            if files.is_empty() {
+            if files.iter().all(|file| file.mode & FOLDER != 0) {
                 return Err(CeremonyError::Empty { node: node.clone(), folder });
             }
+            // The sort is stable, so a folder still precedes those inside it.
+            files.sort_by_key(|file| file.mode & FOLDER);
+            let regular = files.partition_point(|file| file.mode & FOLDER == 0);
             for patch in patches {
-                patch.apply_among(&mut files)?;
+                patch.apply_among(&mut files[..regular])?;
             }
             let bytes = files.iter().map(|file| counted_size(&file.path, file.bytes.len())).sum();
             room = room.checked_sub(bytes).ok_or_else(too_large)?;
@@ -166,7 +171,7 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         fs::create_dir_all(to.parent().unwrap_or(to))?;
         return fs::copy(from, to).map(drop);
     }
-    fs::create_dir_all(to)?;
+    fs::DirBuilder::new().recursive(true).mode(folder_mode(from)?).create(to)?;
     for entry in fs::read_dir(from)? {
         let name = entry?.file_name();
         copy(&from.join(&name), &to.join(&name))?;
@@ -174,17 +179,25 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Returns the permissions for the copy of a folder, whose owner must be able to fill it.
+fn folder_mode(folder: &Path) -> io::Result<u32> {
+    Ok((fs::metadata(folder)?.permissions().mode() & 0o777) | 0o700)
+}
+
 fn counted_size(path: &Path, bytes: usize) -> usize {
     bytes.saturating_add(path.as_os_str().len() + FILE_OVERHEAD)
 }
 
-/// Reads all files below a folder. Fails with [`ErrorKind::FileTooLarge`] before they exceed `room`.
+/// Reads everything below a folder. Fails with [`ErrorKind::FileTooLarge`] before they exceed `room`.
 fn collect(root: &Path, below: &Path, files: &mut Vec<ArtifactFile>, room: &mut usize) -> io::Result<()> {
     let mut entries = fs::read_dir(root.join(below))?.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(fs::DirEntry::file_name);
     for entry in entries {
         let path = below.join(entry.file_name());
         if entry.file_type()?.is_dir() {
+            *room = room.checked_sub(counted_size(&path, 0)).ok_or(ErrorKind::FileTooLarge)?;
+            let mode = FOLDER | folder_mode(&entry.path())?;
+            files.push(ArtifactFile { path: path.clone(), bytes: Vec::<u8>::new().into(), mode });
             collect(root, &path, files, room)?;
             continue;
         }

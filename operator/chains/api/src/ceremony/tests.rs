@@ -58,6 +58,17 @@ async fn each_node_gets_its_own_patched_files_within_a_common_limit() {
     assert!(error.contains("for all nodes together"), "{error}");
 }
 
+#[tokio::test]
+async fn an_empty_folder_is_in_the_result_with_its_mode() {
+    use std::os::unix::fs::DirBuilderExt as _;
+    let root = tempfile::tempdir().unwrap();
+    let job = job("node", "x");
+    job.run(root.path(), &mut Mock).await.unwrap();
+    std::fs::DirBuilder::new().mode(0o700).create(root.path().join("a/empty")).unwrap();
+    let folder = ArtifactFile { mode: 0o40700, ..file("empty", b"") };
+    assert_eq!(job.result(root.path(), 500).unwrap()[0], [file("k", b"A"), folder]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_command_that_fails_or_hangs_is_named_with_its_hint() {
     let root = tempfile::tempdir().unwrap();
