@@ -146,7 +146,7 @@ impl Sequencer {
             let free = admission.next_after(sequence).filter(|_| skips < MAX_SKIPS);
             match admission {
                 Admission::Refused { refusal, .. } if self.tracker.withdraw(&transfer.id) => {
-                    let Some(free) = free else {
+                    let Some(free) = self.confirm_free(account, free).await else {
                         self.count_refusal(&mut slot, &refusal, sent.elapsed());
                         return Ok(());
                     };
@@ -167,6 +167,18 @@ impl Sequencer {
         // An unanswered transfer keeps its sequence, and is sent again if the node turns out to lack it.
         slot.account.next = sequence + 1;
         ended
+    }
+
+    /// Returns the sequence to try after a refusal that suggests `free`. A node that accepts gaps is asked for
+    /// it, because trying one after the other would flood a node that refuses them all.
+    async fn confirm_free(&self, account: usize, free: Option<u64>) -> Option<u64> {
+        let free = free?;
+        if !self.node.accepts_gaps() {
+            return Some(free);
+        }
+        // Without an answer, the refusal stands and is counted.
+        let state = self.note_reach(self.node.account(account).await).ok()?;
+        (state.sequence >= free).then_some(state.sequence)
     }
 
     /// Waits until the account has no open call, and reads it from the node if necessary.

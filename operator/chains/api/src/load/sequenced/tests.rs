@@ -372,7 +372,7 @@ async fn a_used_sequence_is_skipped_although_the_node_names_no_other() {
     {
         let mut state = fake.0.lock();
         let mut block = std::mem::take(&mut state.mempool);
-        block.extend([Id([0; 32]); 3]);
+        block.extend([Id([0; 32]); 2 * MAX_SKIPS]);
         state.blocks.push(block);
     }
     assert_all_final(&load.finish().await, 20);
