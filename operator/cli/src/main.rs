@@ -124,7 +124,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         Command::PodEcho { address, ask: false } => runtime()?.block_on(echo::serve(address))?,
         Command::PodEcho { address, ask: true } => runtime()?.block_on(echo::ask(address))?,
         Command::PodSetup { address, max_bytes } => {
-            runtime()?.block_on(pod_setup::run(address, max_bytes))?
+            runtime()?.block_on(pod_setup::run(address, max_bytes))?;
         }
         Command::JoinFiles { from, to, prefix } => {
             netsplit_backend_kubernetes::parts::join(&from, &to, &prefix.unwrap_or_default())?;

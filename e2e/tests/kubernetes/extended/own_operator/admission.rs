@@ -156,7 +156,10 @@ fn refused() -> Vec<Refused> {
         (fault("disk: [a], delay: 1s, full: true"), "a `disk` has either `delay` or `full`"),
         (fault("kill: [a], every: 9s"), "`every` and `repeat` go together"),
         (fault("kill: [a], rest: bridge"), "only a `partition` has a `rest`"),
-        ("{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(), "a fault needs `at`, `height`, `log`, `after` or `halt`"),
+        (
+            "{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(),
+            "a fault needs `at`, `height`, `log`, `after` or `halt`",
+        ),
         (fault("upgrade: [a]"), "an `upgrade` needs `to`"),
         (fault("kill: [a], every: 9s, repeat: 0"), "should be greater than or equal to 1"),
         (fault("kill: []"), "spec.faults[0].kill in body should have at least 1 items"),
