@@ -10,6 +10,7 @@ spec:
     chainId: {type: integer, default: 1337, about: the chain ID}
     keysPerNode: {type: integer, default: 4, about: the number of validator keys of each node}
     startWithin: {type: string, default: 60s, about: the time that the nodes have to start before the genesis}
+    peerScoring: {type: boolean, default: false, about: "whether Lodestar bans peers, as it does with those that a split cuts off"}
     generator: {type: string, default: "", about: "a shell script that writes genesis.ssz, usually as {from: FILE}"}
     gethImage: {type: string, default: "", about: geth's image on Kubernetes}
     lodestarImage: {type: string, default: "", about: Lodestar's image on Kubernetes}
@@ -28,8 +29,15 @@ spec:
     roles: {full: every node runs a validator client}
     faults: {join: a validator that loses its slashing protection may sign twice}
   keys: {p2p: secp256k1, jwt: secp256k1}
-  env: {LODESTAR_PRESET: minimal}
+  env:
+    LODESTAR_PRESET: minimal
+    # The use of `node` keeps this variable from the ceremony, which lacks the file.
+    NODE_OPTIONS: "{{ '--require ./no-scoring.cjs' if node.name and not parameters.peerScoring else '' }}"
   files:
+    # Lodestar 1.5.1 bans a peer for 30 minutes after a few unanswered pings, and has no flag against that.
+    # With `--attachToGlobalThis`, it hands its beacon node to this setter.
+    no-scoring.cjs: |
+      Object.defineProperty(globalThis, "bn", {set(node) { node.network.peerRpcScores.applyAction = () => {}; }});
     jwt: {template: "{{ node.keys.jwt.secret }}", secret: true}
     nodekey: {template: "{{ node.keys.p2p.secret }}", secret: true}
   # The genesis is assembled in the folder `genesis`, which each node gets.
@@ -91,7 +99,7 @@ spec:
         {% else %} --rcConfig genesis/lodestar.json --genesisValidators {{ parameters.keysPerNode * validators | length }} {% endif %}
         --sync.isSingleNode {{ 'true' if nodes | length == 1 else 'false' }}
         --execution.urls http://127.0.0.1:8551 --jwt-secret jwt --logFileLevel error --discv5 false --mdns false
-        --listenAddress {{ node.bind }} --subscribeAllSubnets --chain.blsVerifyAllMainThread
+        --listenAddress {{ node.bind }} --subscribeAllSubnets --chain.blsVerifyAllMainThread --attachToGlobalThis
         --rest.address 0.0.0.0 --rest.namespace * --metrics --metrics.address 0.0.0.0
   # The validator client starts last, because it waits for 12 s whenever the beacon node does not answer.
   command: >-
