@@ -258,6 +258,11 @@ impl Chain {
         }
     }
 
+    /// Returns whether a Chain document describes this chain, even if that document is not known yet.
+    pub fn is_declared(&self) -> bool {
+        *self != Self::Netsplit
+    }
+
     /// Returns the parameters that the testnet sets. [`Declaration::parameters_for`] adds the defaults.
     pub fn parameters(&self) -> &BTreeMap<String, ParameterValue> {
         static NONE: BTreeMap<String, ParameterValue> = BTreeMap::new();

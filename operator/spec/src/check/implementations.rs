@@ -16,7 +16,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     for (n, group) in testnet.nodes.iter().enumerate() {
         let Some(named) = group.chain.as_ref().filter(|_| report.was_read("spec.chain")) else { continue };
         let path = format!("spec.nodes[{n}].chain");
-        if (*named == Chain::Netsplit) != (testnet.chain == Chain::Netsplit) {
+        if named.is_declared() != testnet.chain.is_declared() {
             let message =
                 "the built-in chain cannot run beside a Chain: name a Chain both here and in `spec.chain`";
             report.problem(&path, message);
