@@ -25,10 +25,12 @@ pub fn json_schema() -> Value {
         "parameters": { "type": ["object", "null"] },
     });
     let two_chains = json!({ "required": ["name", "cometbft"] });
-    testnet["properties"]["chain"]["anyOf"] = json!([
+    let chain_choice = json!([
         { "enum": ["netsplit", null] },
         { "type": "object", "additionalProperties": false, "not": two_chains, "properties": by_name },
     ]);
+    testnet["properties"]["nodes"]["items"]["properties"]["chain"]["anyOf"] = chain_choice.clone();
+    testnet["properties"]["chain"]["anyOf"] = chain_choice;
     let description = testnet["properties"]["topology"]["description"].take();
     testnet["properties"]["topology"] = topology(&description);
     testnet["anyOf"] = json!([{ "required": ["blockTime"] }, { "required": ["consensus"] }]);
