@@ -20,6 +20,13 @@ fn lab() -> Lab {
     lab
 }
 
+/// Returns the arguments of each `netsplit` command in a guide, except the commands for a cluster.
+fn local_commands(guide: &str) -> Vec<String> {
+    let text = read(guide);
+    let commands = text.lines().filter_map(|line| line.strip_prefix("    netsplit "));
+    commands.filter(|command| !command.starts_with("--on kubernetes")).map(str::to_owned).collect()
+}
+
 /// Asserts that the verdict names a height and two hashes, and that each node has logged its hash there.
 fn assert_names_both_app_hashes(lab: &Lab, printed: &str) {
     let verdict = printed.lines().find_map(|line| line.strip_prefix("different states: after height "));
@@ -39,9 +46,7 @@ fn assert_names_both_app_hashes(lab: &Lab, printed: &str) {
 #[test]
 fn the_commands_of_the_cosmos_guide_end_as_it_says() {
     let lab = lab();
-    let guide = read("docs/guides/cosmos.md");
-    let commands = guide.lines().filter_map(|line| line.strip_prefix("    netsplit "));
-    let commands: Vec<_> = commands.filter(|command| !command.starts_with("--on kubernetes")).collect();
+    let commands = local_commands("docs/guides/cosmos.md");
     for example in ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty"] {
         assert!(commands.iter().any(|command| command.starts_with(&format!("run {example}.yaml"))));
     }

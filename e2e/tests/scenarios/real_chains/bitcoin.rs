@@ -2,15 +2,14 @@
 
 use netsplit_e2e::{Lab, PATIENCE, bitcoind, btcd};
 
-use crate::chains::read;
+use super::local_commands;
 
 #[test]
 fn the_commands_of_the_guide_pass_and_btcd_stays_in_its_folder() {
     let mut lab = Lab::new();
     lab.set("NETSPLIT_BITCOIND", &bitcoind());
     lab.set("NETSPLIT_BTCD", &btcd());
-    let guide = read("docs/guides/implementations.md");
-    for command in guide.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
+    for command in local_commands("docs/guides/implementations.md") {
         println!("{}", lab.ok(&command.split_whitespace().collect::<Vec<_>>()));
     }
     assert!(lab.report("report.html").contains("by-implementation"));

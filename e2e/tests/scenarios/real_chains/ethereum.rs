@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use netsplit_e2e::{Lab, exit, geth, lodestar, until};
 
-use crate::chains::read;
+use super::local_commands;
 
 const RUN_LIMIT: Duration = Duration::from_mins(8);
 
@@ -19,9 +19,7 @@ fn lab() -> Lab {
 #[test]
 fn the_commands_of_the_ethereum_guide_end_as_it_says() {
     let lab = lab();
-    let guide = read("docs/guides/ethereum.md");
-    let commands = guide.lines().filter_map(|line| line.strip_prefix("    netsplit "));
-    let commands: Vec<_> = commands.filter(|command| !command.starts_with("--on kubernetes")).collect();
+    let commands = local_commands("docs/guides/ethereum.md");
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum")).count(), 3);
     for command in commands {
         let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
