@@ -1,12 +1,15 @@
 //! The observed state of the nodes, and their new blocks.
 
 mod fresh;
+mod lifecycle;
 
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::fresh::Fresh;
+use self::lifecycle::Ended;
+pub(crate) use self::lifecycle::Exit;
 use super::agreement::Agreement;
-use super::exits::{self, ExitCause, ExitLog, ExitObserved, ProcessExit};
+use super::exits::ExitLog;
 use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
@@ -16,7 +19,6 @@ use super::read_lag::ReadLags;
 use super::span::Span;
 use super::unseen::Unseen;
 use super::validity::Validity;
-use super::verdict::TimelineKind;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Nodes {
@@ -111,46 +113,6 @@ pub(crate) struct NodeState {
     pub polls: Polls,
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub unseen: Unseen,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Ended {
-    /// A fault or a user has asked the process to exit. A paused node exits only when it is resumed.
-    Asked,
-    /// The process was asked to exit, and was seen to do so.
-    AsAsked,
-    ByItself,
-}
-
-/// An exit that no fault excuses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Exit {
-    pub at_ms: u64,
-    /// The exit status as the backend reports it, such as `killed (9)`.
-    pub how: String,
-    /// Whether the node crashed during a shutdown that a fault had requested.
-    #[serde(default, skip_serializing_if = "super::is_default")]
-    pub is_in_shutdown: bool,
-    /// The process that has caused it, if the backend has recorded that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub process: Option<ProcessExit>,
-}
-
-impl Exit {
-    fn new(at_ms: u64, how: String) -> Self {
-        Self { at_ms, how, is_in_shutdown: false, process: None }
-    }
-
-    /// Fills in `process` from the recorded exits, which may arrive before or after the node's status.
-    fn find_process(&mut self, recorded: &[ExitObserved]) {
-        let explains = |exit: &&ProcessExit| {
-            let fits = if self.is_in_shutdown { exit.crashed } else { exit.cause == ExitCause::ByItself };
-            fits && self.how.starts_with(&exit.status)
-        };
-        if self.process.is_none() {
-            self.process = recorded.iter().map(|one| &one.exit).find(explains).cloned();
-        }
-    }
 }
 
 /// What the run's own faults do to a node.
@@ -332,158 +294,6 @@ impl NodeState {
     /// Returns whether the node is running and reports its blocks.
     pub fn is_watched(&self) -> bool {
         self.up && self.following
-    }
-
-    /// Returns whether its process is known to have exited. A node that is merely not reported may still run.
-    pub fn is_known_down(&self) -> bool {
-        !self.up && matches!(self.ended, Some(Ended::AsAsked | Ended::ByItself))
-    }
-
-    /// Returns whether the node has no process because a fault or a user has stopped it.
-    pub fn is_down_as_asked(&self) -> bool {
-        !self.up && self.ended == Some(Ended::AsAsked)
-    }
-
-    /// Treats the end of the node's process as if a fault had asked for it.
-    pub fn excuse_exit(&mut self) {
-        if self.ended == Some(Ended::ByItself) {
-            self.ended = Some(Ended::AsAsked);
-        }
-        self.exited_at_ms = self.exit.as_ref().map(|earlier| earlier.at_ms);
-    }
-
-    /// Returns whether a fault has released the node, and its new process has exited by itself.
-    pub fn has_failed_to_return(&self) -> bool {
-        self.restarts_when_kept_down.is_some() && self.ended == Some(Ended::ByItself)
-    }
-
-    /// Detects a process that exits right after its start. Such a process may never be seen running, or only
-    /// before its fault is seen to be over.
-    fn see_return(&mut self, log: &mut Log, seen: &NodeObserved) {
-        if seen.is_kept_down {
-            self.restarts_when_kept_down = self.restarts_when_kept_down.max(Some(seen.restarts));
-        } else if (seen.up && self.ended.is_none()) || self.is_restarted_manually(seen) {
-            self.restarts_when_kept_down = None;
-        } else if let Some(how) = seen.ending.as_ref().filter(|_| !seen.up)
-            && self.restarts_when_kept_down.is_some_and(|before| seen.restarts > before)
-            && self.ended != Some(Ended::ByItself)
-        {
-            log.note(TimelineKind::NodeDown, format!("{} exited at its start", self.name));
-            self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, format!("{how} at its start")));
-        }
-    }
-
-    pub fn has_restarted(&self, seen: &NodeObserved) -> bool {
-        seen.up && self.restarts.is_some_and(|before| seen.restarts > before)
-    }
-
-    /// Returns whether a user has asked for the node's restart since the last step.
-    pub fn is_restarted_manually(&self, seen: &NodeObserved) -> bool {
-        self.restarts_by_hand.is_some_and(|before| seen.restarts_by_hand > before)
-    }
-
-    /// Returns which of the node's own process and its sidecars have exited since the last step.
-    pub fn newly_exited<'a>(&self, seen: &'a NodeObserved) -> impl Iterator<Item = &'a str> + use<'a> {
-        let new = exits::after(self.last_exit_id, &seen.exits).iter();
-        new.filter(|new| new.exit.child_of.is_none()).map(|new| new.exit.process.as_str())
-    }
-
-    /// Returns the exits since the last step. Exits from before the node was first seen running, or before
-    /// its exits were first known, do not belong to this run.
-    fn new_exits<'a>(&mut self, seen: &'a NodeObserved) -> &'a [ExitObserved] {
-        let new = exits::after(self.last_exit_id, &seen.exits);
-        self.last_exit_id = new.last().map(|newest| newest.id).or(self.last_exit_id);
-        let are_earlier = !self.was_up || self.awaits_earlier_exits;
-        self.awaits_earlier_exits = are_earlier && seen.are_exits_unknown;
-        if are_earlier { &[] } else { new }
-    }
-
-    /// Records the first crash or unexpected exit. It counts at once, because the node may keep running for a
-    /// long time while its other processes are shut down.
-    fn see_exits(&mut self, now_ms: u64, new_exits: &[ExitObserved], is_expected: bool) {
-        for ExitObserved { exit, .. } in new_exits {
-            let is_in_shutdown = exit.is_crash_in_shutdown();
-            if is_in_shutdown || (exit.cause == ExitCause::ByItself && !is_expected) {
-                self.exit.get_or_insert_with(|| Exit {
-                    at_ms: now_ms,
-                    how: exit.status.clone(),
-                    is_in_shutdown,
-                    process: Some(exit.clone()),
-                });
-            }
-        }
-    }
-
-    fn see(
-        &mut self,
-        log: &mut Log,
-        seen: &NodeObserved,
-        new_exits: &[ExitObserved],
-        suspension: Suspension,
-    ) {
-        let Suspension { is_ended, stays_ended, .. } = suspension;
-        self.see_return(log, seen);
-        let restarted = self.has_restarted(seen);
-        let went = self.up && !seen.up;
-        let is_asked_by_others = seen.is_kept_down || self.is_restarted_manually(seen);
-        self.restarts_by_hand = Some(seen.restarts_by_hand);
-        let is_asked = is_ended || is_asked_by_others;
-        if is_asked || restarted || !seen.up || suspension.is_partly_ended {
-            self.interrupted_at_ms = Some(log.now_ms);
-        }
-        if is_asked && self.ended.is_none() {
-            self.ended = Some(Ended::Asked);
-        }
-        let is_expected = matches!(self.ended, Some(Ended::Asked | Ended::AsAsked));
-        if is_expected && (restarted || !seen.up) {
-            self.ended = Some(Ended::AsAsked);
-        }
-        // The exit of a node that was down is known already.
-        if self.up && (restarted || went) && !is_ended {
-            // The faults of this run are then not all that happened to the chain.
-            self.exited_at_ms = Some(log.now_ms);
-        }
-        if self.was_up && went && is_expected {
-            log.note(TimelineKind::NodeDown, format!("{} is down due to a fault", self.name));
-        } else if self.was_up && (restarted || went) && !is_expected {
-            let how = match seen.ending {
-                _ if restarted => "exited and was restarted without a fault",
-                Some(_) => "exited without a fault",
-                None => "is no longer seen running",
-            };
-            log.note(TimelineKind::NodeDown, format!("{} {how}", self.name));
-        } else if self.was_up && !self.up && seen.up {
-            log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
-        }
-        self.see_exits(log.now_ms, new_exits, is_expected && !suspension.is_signalled);
-        let ending =
-            seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
-        if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {
-            self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, how.to_owned()));
-        }
-        if let Some(how) = &seen.crash_in_shutdown {
-            self.exit
-                .get_or_insert_with(|| Exit { is_in_shutdown: true, ..Exit::new(log.now_ms, how.clone()) });
-        }
-        if let Some(exit) = &mut self.exit {
-            exit.find_process(&seen.exits);
-        }
-        if seen.up && !stays_ended && !is_asked_by_others && self.ended != Some(Ended::Asked) {
-            self.ended = None;
-        }
-        self.stays_down_since_ms = seen.stays_down.then(|| self.stays_down_since_ms.unwrap_or(log.now_ms));
-        self.up = seen.up;
-        self.was_up |= seen.up;
-        if seen.up {
-            // A new operator counts some restarts only when their agent has reported.
-            self.restarts = self.restarts.max(Some(seen.restarts));
-        }
-        self.following = seen.following;
-        if !seen.following {
-            self.outran_stream = seen.outruns_stream;
-        }
     }
 
     /// Tracks the node's block stream, and returns a gap in it that has just ended.
