@@ -27,6 +27,7 @@
 //! * `attacks.rs` counts the actions of attackers.
 
 mod actions;
+mod adapters;
 mod attacks;
 mod audit;
 pub mod changes;
@@ -63,8 +64,9 @@ mod standing;
 pub mod table;
 mod validators;
 
+pub use adapters::{family, for_backend, network};
 pub use load::{LoadProgress, LoadSlot};
 pub use netsplit_observe::now_ms as unix_ms;
 pub use run_view::RunView;
-pub use session::{Phase, Session, State, family, for_backend, network};
+pub use session::{Phase, Session, State};
 pub use shutdown::Shutdown;

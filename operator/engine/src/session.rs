@@ -11,15 +11,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_backend::{Backend, NodeArtifacts, NodeFile, NodeState, NodeStatus, ProcessFault, Sidecar};
-use netsplit_chain_api::{Chain, ChainClient, Complaint, Connector, Extras, Network, Process, Start};
-use netsplit_links::Family;
+use netsplit_backend::{Backend, NodeState, NodeStatus, ProcessFault};
+use netsplit_chain_api::{Chain, ChainClient, Complaint, Extras, Process};
 use netsplit_observe::{NodeView, Observer, ObserverConfig, ProcessState, Watch};
 use netsplit_plan::{
     TestnetPlan,
     experiment::{ConductObserved, Observed, State as Run},
 };
-use netsplit_spec::{IpFamily, Role, Testnet as Spec};
+use netsplit_spec::{Role, Testnet as Spec};
 use parking_lot::Mutex as SyncMutex;
 use tokio::{
     sync::{Mutex, MutexGuard, RwLock, broadcast, watch},
@@ -28,6 +27,7 @@ use tokio::{
 
 use crate::{
     RunView,
+    adapters::network,
     faults::FaultTable,
     genesis::Startup,
     identities::Identities,
@@ -458,66 +458,5 @@ impl Session {
 
     pub(crate) async fn set_experiment(&self, name: &str) {
         name.clone_into(&mut self.state.write().await.experiment);
-    }
-}
-
-/// Returns a `Network` that connects to the ports of the backend's nodes.
-pub fn network(backend: &Arc<dyn Backend>) -> Network {
-    let backend = Arc::clone(backend);
-    Arc::new(move |node, port| connector(&backend, node, port))
-}
-
-fn connector(backend: &Arc<dyn Backend>, node: &str, port: u16) -> Connector {
-    let (backend, node) = (Arc::clone(backend), node.to_owned());
-    Arc::new(move || {
-        let (backend, node) = (Arc::clone(&backend), node.clone());
-        Box::pin(async move {
-            let stream = backend.connect(&node, port).await.map_err(std::io::Error::other)?;
-            Ok(Box::new(stream) as Box<dyn netsplit_chain_api::Io>)
-        })
-    })
-}
-
-/// Converts the spec's IP family to that of the links crate.
-pub fn family(family: IpFamily) -> Family {
-    match family {
-        IpFamily::V4 => Family::V4,
-        IpFamily::V6 => Family::V6,
-    }
-}
-
-/// Converts a node's files and command from the chain's type to the backend's type.
-pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
-    let file = |file: netsplit_chain_api::ArtifactFile| NodeFile {
-        path: file.path,
-        contents: file.bytes.to_vec(),
-        mode: file.mode,
-    };
-    let direct = NodeArtifacts {
-        node: node.node,
-        files: node.files.into_iter().map(file).collect(),
-        command: node.command,
-        environment: node.environment,
-        admin_socket: node.admin_socket,
-        is_launched: false,
-    };
-    let sidecar = |netsplit_chain_api::Sidecar { name, command, port, image, init }| Sidecar {
-        name,
-        command,
-        port,
-        image,
-        init,
-    };
-    let sidecars = node.sidecars.into_iter().map(sidecar).collect();
-    match node.start {
-        Start::Direct => direct.beside(sidecars),
-        Start::Launched { init, patches, grace } => {
-            let patch = |patch: netsplit_chain_api::FilePatch| netsplit_backend::Patch {
-                edits: patch.encoded_edits(),
-                path: patch.path.to_string_lossy().into_owned(),
-                place: patch.place,
-            };
-            direct.launched(init, patches.into_iter().map(patch).collect(), sidecars, grace)
-        }
     }
 }
