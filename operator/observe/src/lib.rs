@@ -16,10 +16,11 @@ mod observer;
 mod offset;
 mod ring;
 pub mod timeline;
+mod view;
 
 pub use chain::{ChainBlock, ChainView};
 pub use clock::{now_ms, use_virtual_time};
 pub use host::{HostCursor, HostSampler};
-pub use node::{NodeView, ReportedTime};
 pub use observer::{EventCursor, Observer, ObserverConfig, ProcessState, Watch};
 pub use timeline::{NodeEvent, NodeEventKind};
+pub use view::{NodeView, ReportedTime};

@@ -15,9 +15,10 @@ use crate::chain::{ChainLog, ChainView};
 use crate::clock;
 use crate::follower::{follow, poll};
 use crate::host::{self, HostCursor, HostSampler};
-use crate::node::{Final, HeldChain, Node, NodeCursor, NodeView};
+use crate::node::{Final, HeldChain, Node, NodeCursor};
 use crate::ring::{Cursor, Ring};
 use crate::timeline::NodeEvent;
+use crate::view::NodeView;
 
 /// The observer's configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
