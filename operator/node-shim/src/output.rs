@@ -74,6 +74,14 @@ impl Tail {
                 self.earlier_panic = Some((Instant::now(), shortened(text)));
             }
         }
+        // A Go error that quotes JSON has its cause on its last line, which the stack trace follows.
+        if line.starts_with(b"goroutine ")
+            && let Some((_, message)) = self.earlier_panic.as_mut().filter(|(_, text)| text.ends_with('{'))
+            && let Some(last) = self.lines.back().filter(|last| last.trim_ascii().starts_with(b"}"))
+        {
+            message.push_str("...");
+            message.push_str(&shortened(printable(last.trim_ascii())));
+        }
         if self.lines.len() == LAST_LINES {
             self.lines.pop_front();
         }
@@ -159,6 +167,15 @@ fn shortened(mut text: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_that_quotes_json_keeps_its_cause() {
+        let mut tail = Tail::default();
+        tail.push(
+            b"panic: cannot run '{\n\t  \"fee\": 0\n\t}': no funds\n\ngoroutine 1 [running]:\nmain.main()\n",
+        );
+        assert_eq!(tail.summary().recent_panic.unwrap(), "panic: cannot run '{...}': no funds");
+    }
 
     fn panic_in(before: &str, during: &str) -> Option<String> {
         let mut tail = Tail::default();
