@@ -35,7 +35,11 @@ impl fmt::Debug for Extras {
 pub trait LifecycleHooks: Send + Sync {
     /// Runs the hooks for as long as the future is polled. `processes` has an entry for each node, and
     /// `is_new` is true if the chain has no block yet.
-    async fn run(self: Arc<Self>, processes: watch::Receiver<Vec<Option<Process>>>, is_new: bool);
+    fn run(
+        self: Arc<Self>,
+        processes: watch::Receiver<Vec<Option<Process>>>,
+        is_new: bool,
+    ) -> BoxFuture<'static, ()>;
 
     /// Checks that a node reports its height, which is all that it has to do before the genesis time.
     async fn probe(&self, node: usize) -> Result<(), ClientError>;

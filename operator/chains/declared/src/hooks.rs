@@ -13,7 +13,11 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
+use futures::{
+    StreamExt as _,
+    future::{BoxFuture, join_all},
+    stream::FuturesUnordered,
+};
 use minijinja::Value;
 use netsplit_chain_api::{
     ArtifactsError, ClientError, Complaint, LifecycleHooks, NodeHost, Process, extras::until_genesis,
@@ -185,7 +189,6 @@ impl Hooks {
     /// Runs `prepare` on the first node of the Testnet's Chain, and returns that node's height afterwards.
     async fn prepare(&self, processes: &Processes, prepare: &Expression) -> u64 {
         let Some(&node) = self.chain.members.first() else { return 0 };
-        *self.chain.prepared_height.lock() = None;
         until_genesis(&self.chain.plan).await;
         while self.started(processes, node).is_none() || !self.set_up(processes, node, Some(prepare)).await {
             sleep(RETRY_INTERVAL).await;
@@ -273,16 +276,22 @@ fn turn_order(seed: u64, round: u64, validators: &[usize]) -> Vec<usize> {
 
 #[async_trait]
 impl LifecycleHooks for Hooks {
-    async fn run(self: Arc<Self>, processes: Processes, is_new: bool) {
+    fn run(self: Arc<Self>, processes: Processes, is_new: bool) -> BoxFuture<'static, ()> {
+        // The load may start before the future is first polled.
+        if is_new && self.chain.expressions.prepare.is_some() {
+            *self.chain.prepared_height.lock() = None;
+        }
         let has_hooks = |node: &Arc<Node>| {
             let all = &node.chain.expressions;
             [&all.after_start, &all.prepare, &all.connect, &all.produce].iter().any(|hook| hook.is_some())
         };
-        if !self.nodes.iter().any(has_hooks) {
-            return;
-        }
-        let nodes = join_all((0..self.nodes.len()).map(|node| self.supervise_node(&processes, node)));
-        tokio::join!(nodes, self.prepare_and_produce(&processes, is_new));
+        Box::pin(async move {
+            if !self.nodes.iter().any(has_hooks) {
+                return;
+            }
+            let nodes = join_all((0..self.nodes.len()).map(|node| self.supervise_node(&processes, node)));
+            tokio::join!(nodes, self.prepare_and_produce(&processes, is_new));
+        })
     }
 
     async fn probe(&self, node: usize) -> Result<(), ClientError> {

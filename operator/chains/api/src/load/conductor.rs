@@ -155,14 +155,16 @@ fn start_lanes(
 }
 
 async fn prepare(source: &LoadSource) {
-    if let LoadSource::Sequenced { nodes, .. } = source {
-        // A transfer that is due before the first block could only fail. A node that is down must not keep the
-        // load from the others.
-        let mut starting: FuturesUnordered<_> = nodes.iter().map(|node| node.until_started()).collect();
-        starting.next().await;
-        if timeout(READY_LIMIT, starting.count()).await.is_err() {
-            tracing::warn!("starting the load although some nodes have no block");
-        }
+    let mut starting: FuturesUnordered<_> = match source {
+        LoadSource::Sequenced { nodes, .. } => nodes.iter().map(|node| node.until_started()).collect(),
+        LoadSource::Sent { senders, .. } => senders.iter().map(|node| node.until_prepared()).collect(),
+        LoadSource::Signed { .. } => FuturesUnordered::new(),
+    };
+    // A transfer that is due before the first blocks could only fail. A node that is down must not keep the
+    // load from the others.
+    starting.next().await;
+    if timeout(READY_LIMIT, starting.count()).await.is_err() {
+        tracing::warn!("starting the load although some nodes lack the first blocks");
     }
     let LoadSource::Signed { wallet, nodes: clients } = source else { return };
     for client in clients.iter().cycle() {

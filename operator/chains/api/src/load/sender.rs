@@ -30,6 +30,9 @@ const BACKOFF: Duration = Duration::from_millis(200);
 /// A node that creates a transaction on request.
 #[async_trait]
 pub trait Sender: Send + Sync {
+    /// Waits until the node has the blocks that set up a new chain, which may fund its transactions.
+    async fn until_prepared(&self) {}
+
     /// Creates a transaction and returns the id that it will have in a block. The transaction may have been
     /// created even if this returns an error.
     async fn send(&self, account: usize) -> Result<Id, ClientError>;

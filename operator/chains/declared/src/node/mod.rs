@@ -49,6 +49,8 @@ const REQUEST_COPIES: usize = 3;
 /// blocks would be seen too late.
 const READ_LIMIT: Duration = Duration::from_secs(2);
 const SEND_LIMIT: Duration = Duration::from_secs(5);
+/// The interval at which a load checks whether it can begin.
+const START_POLL: Duration = Duration::from_millis(100);
 /// Larger answers are parsed on a thread that may block.
 const SMALL_ANSWER: usize = 128 << 10;
 /// The maximum number of characters that are shown of a request, an answer or a value.
@@ -154,8 +156,8 @@ impl Node {
         Self { rpc, ..self }
     }
 
-    /// Makes the node read `block.results`. Only the load needs them, and a node may prune them before its
-    /// blocks.
+    /// Makes streams read `block.results`. Only the load needs them at once, and a node may prune them before
+    /// its blocks.
     pub fn with_results(self) -> Self {
         Self { reads_results: true, ..self }
     }
@@ -343,6 +345,18 @@ pub(crate) fn unique() -> Value {
 
 #[async_trait]
 impl Sender for Node {
+    async fn until_prepared(&self) {
+        loop {
+            let prepared = *self.chain.prepared_height.lock();
+            match prepared {
+                Some(0) => return,
+                // A node that does not answer is not awaited, so that the load reports its errors.
+                Some(height) if !self.heights().await.is_ok_and(|heights| heights.newest < height) => return,
+                _ => tokio::time::sleep(START_POLL).await,
+            }
+        }
+    }
+
     async fn send(&self, account: usize) -> Result<Id, ClientError> {
         let expression = self.chain.expressions.send.as_ref().expect("a chain without `send` has no senders");
         let own = [("unique", unique()), ("account", account.into())];

@@ -1,19 +1,15 @@
 //! Lets the signed load use a node, whichever format the Chain's `transfers` have.
 
-use std::time::Duration;
-
 use async_trait::async_trait;
 use minijinja::Value;
 use netsplit_chain_api::{
-    ClientError, Id, SignedTransfer,
+    ClientError, Id, Sender as _, SignedTransfer,
     load::{AccountState, Admission, SequencedNode},
 };
 use netsplit_signing::cosmos::AccountInfo;
 
-use super::{Node, SEND_LIMIT, With, cosmos, ethereum};
+use super::{Node, SEND_LIMIT, START_POLL, With, cosmos, ethereum};
 use crate::{language::Expression, transfers::Wallet};
-
-const START_POLL: Duration = Duration::from_millis(100);
 
 impl Node {
     fn wallet(&self) -> &Wallet {
@@ -28,6 +24,7 @@ impl SequencedNode for Node {
     }
 
     async fn until_started(&self) {
+        self.until_prepared().await;
         // An EVM chain has its accounts from the genesis on, and may make no block without a transaction.
         let needs_block = matches!(self.wallet(), Wallet::Cosmos(_));
         while !self.heights().await.is_ok_and(|heights| heights.last_final > 0 || !needs_block) {
