@@ -364,7 +364,8 @@ pub(crate) fn not_started(program: &str, error: &io::Error) -> LaunchError {
     if is_not_found && find(program).is_file() {
         return format!("cannot start `{program}`: its interpreter or its dynamic loader is missing").into();
     }
-    LaunchError { message: format!("cannot start `{program}`: {error}"), is_program_missing: is_not_found }
+    let code = if is_not_found { LaunchError::NOT_FOUND } else { LaunchError::NOT_STARTED };
+    LaunchError { message: format!("cannot start `{program}`: {error}"), code }
 }
 
 pub(crate) fn remove(path: &Path) -> io::Result<()> {

@@ -5,13 +5,22 @@
 pub struct LaunchError {
     /// The message for the user.
     pub message: String,
-    /// Whether a program does not exist, which has an exit code of its own in a pod.
-    pub is_program_missing: bool,
+    /// The launcher's exit code in a pod.
+    pub code: u8,
+}
+
+impl LaunchError {
+    /// The exit code for a patch that does not fit its file, and would fail again at every start.
+    pub const WRONG_PATCH: u8 = 125;
+    /// The exit code of a shell for a program that cannot be started.
+    pub const NOT_STARTED: u8 = 126;
+    /// The exit code of a shell for a program that does not exist.
+    pub const NOT_FOUND: u8 = 127;
 }
 
 impl From<String> for LaunchError {
     fn from(message: String) -> Self {
-        Self { message, is_program_missing: false }
+        Self { message, code: Self::NOT_STARTED }
     }
 }
 

@@ -47,10 +47,6 @@ struct Failure {
 impl Failure {
     const USAGE: u8 = 2;
     const SYSTEM: u8 = 1;
-    /// The exit code of a shell for a program that cannot be started.
-    const NOT_STARTED: u8 = 126;
-    /// The exit code of a shell for a program that does not exist.
-    const NOT_FOUND: u8 = 127;
 
     fn new(code: u8, why: impl Into<String>) -> Self {
         Self { code, why: why.into() }
@@ -78,10 +74,7 @@ fn say(what: impl fmt::Display) {
 
 /// Runs the node until it exits by itself, and returns its exit code.
 fn run() -> Result<u8, Failure> {
-    let not_started = |error: LaunchError| {
-        let code = if error.is_program_missing { Failure::NOT_FOUND } else { Failure::NOT_STARTED };
-        Failure::new(code, error.message)
-    };
+    let not_started = |error: LaunchError| Failure::new(error.code, error.message);
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
         [flag] if flag == netsplit_node_shim::setup::EXIT_FLAG => return Ok(0),
         [flag, file] if flag == LAUNCH || flag == RUN => {

@@ -11,8 +11,10 @@ use std::{
 
 use crate::frame;
 
-/// A function that applies encoded edits to the contents of a file. The error is a message for the user.
-pub type Patcher = fn(edits: &[u8], file: &[u8]) -> Result<Vec<u8>, String>;
+/// A patched file, or a message for the user about why the edits do not fit the file.
+pub type Patched = Result<Vec<u8>, String>;
+/// A function that applies encoded edits to the contents of a file. After an I/O error, it may succeed later.
+pub type Patcher = fn(edits: &[u8], file: &[u8]) -> io::Result<Patched>;
 
 /// The patcher's socket, in the folder that contains the launcher's program.
 pub const SOCKET: &str = "patcher.sock";
@@ -29,11 +31,11 @@ const DATA: u8 = b'd';
 const ERROR: u8 = b'e';
 
 /// The [`Patcher`] of a launcher in a pod.
-pub fn ask(edits: &[u8], file: &[u8]) -> Result<Vec<u8>, String> {
+pub fn ask(edits: &[u8], file: &[u8]) -> io::Result<Patched> {
     std::env::current_exe()
         .and_then(|program| connect(&program.with_file_name(SOCKET)))
         .and_then(|patcher| exchange(patcher, edits, file))
-        .map_err(|error| format!("the pod's container `patcher` does not answer: {error}"))?
+        .map_err(|error| io::Error::other(format!("the pod's container `patcher` does not answer: {error}")))
 }
 
 fn connect(socket: &Path) -> io::Result<UnixStream> {
@@ -46,7 +48,7 @@ fn connect(socket: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(socket)
 }
 
-fn exchange(mut patcher: UnixStream, edits: &[u8], file: &[u8]) -> io::Result<Result<Vec<u8>, String>> {
+fn exchange(mut patcher: UnixStream, edits: &[u8], file: &[u8]) -> io::Result<Patched> {
     patcher.set_read_timeout(Some(ANSWER_LIMIT))?;
     patcher.set_write_timeout(Some(ANSWER_LIMIT))?;
     patcher.write_all(&frame::encode(DATA, edits))?;
@@ -56,10 +58,10 @@ fn exchange(mut patcher: UnixStream, edits: &[u8], file: &[u8]) -> io::Result<Re
 }
 
 /// Answers the request of one connection.
-pub fn answer(mut launcher: UnixStream, patcher: Patcher) -> io::Result<()> {
+pub fn answer(mut launcher: UnixStream, apply: fn(&[u8], &[u8]) -> Patched) -> io::Result<()> {
     let (_, edits) = frame::read(&launcher, MAX_MESSAGE_BYTES)?;
     let (_, file) = frame::read(&launcher, MAX_MESSAGE_BYTES)?;
-    launcher.write_all(&match patcher(&edits, &file) {
+    launcher.write_all(&match apply(&edits, &file) {
         Ok(patched) => frame::encode(DATA, &patched),
         Err(why) => frame::encode(ERROR, why.as_bytes()),
     })
@@ -74,8 +76,11 @@ mod tests {
     fn the_launcher_gets_the_patched_file_or_the_error() {
         for edits in ["+a", "wrong"] {
             let (ours, theirs) = UnixStream::pair().unwrap();
-            let patcher = thread::spawn(move || answer(theirs, append));
-            assert_eq!(exchange(ours, edits.as_bytes(), b"file").unwrap(), append(edits.as_bytes(), b"file"));
+            let patcher = thread::spawn(move || answer(theirs, |edits, file| append(edits, file).unwrap()));
+            assert_eq!(
+                exchange(ours, edits.as_bytes(), b"file").unwrap(),
+                append(edits.as_bytes(), b"file").unwrap()
+            );
             patcher.join().unwrap().unwrap();
         }
     }

@@ -14,6 +14,7 @@ use std::{
 
 use crate::{
     launch::{Patch, is_private, write_atomically},
+    launch_error::LaunchError,
     patcher::{MAX_FILE_BYTES, Patcher},
     records,
 };
@@ -70,7 +71,7 @@ impl<'a> PatchedFiles<'a> {
     }
 
     /// Patches each file whose patches have changed, and restores those that no longer have any.
-    pub fn update(&mut self, patches: &[Patch], patcher: Patcher) -> Result<(), String> {
+    pub fn update(&mut self, patches: &[Patch], patcher: Patcher) -> Result<(), LaunchError> {
         let paths: BTreeSet<String> =
             patches.iter().map(|patch| &patch.path).chain(self.files.keys()).cloned().collect();
         for path in paths {
@@ -80,11 +81,13 @@ impl<'a> PatchedFiles<'a> {
         Ok(())
     }
 
-    fn update_file(&mut self, path: &str, patches: &[&Patch], patcher: Patcher) -> Result<(), String> {
-        let failed = |error: io::Error| match patches.first() {
+    fn update_file(&mut self, path: &str, patches: &[&Patch], patcher: Patcher) -> Result<(), LaunchError> {
+        let describe = |error: io::Error| match patches.first() {
             Some(patch) => patch.error(error),
             None => format!("cannot undo the patches of {path}: {error}"),
         };
+        let failed = |error| LaunchError::from(describe(error));
+        let wrong = |message| LaunchError { message, code: LaunchError::WRONG_PATCH };
         let edits: Vec<u8> = patches.iter().flat_map(|patch| &patch.edits).copied().collect();
         let target = self.folder.join(path);
         if patches.is_empty() && !target.exists() {
@@ -93,17 +96,18 @@ impl<'a> PatchedFiles<'a> {
         if !patches.is_empty() && self.files.get(path).is_some_and(|file| file.edits == edits) {
             return Ok(());
         }
-        let (current, mode) = read_target(&target).map_err(failed)?;
+        let (current, mode) = read_target(&target).map_err(describe).map_err(wrong)?;
         let unpatched = || PatchedFile { original: current.clone(), ..PatchedFile::default() };
         let file = self.files.entry(path.to_owned()).or_insert_with(unpatched);
         let mut result = file.original.clone();
         for patch in patches {
-            result = patcher(&patch.edits, &result).map_err(|why| patch.error(why))?;
+            let answer = patcher(&patch.edits, &result).map_err(|error| patch.error(error))?;
+            result = answer.map_err(|why| wrong(patch.error(why)))?;
         }
         // Going back to the original could make a validator forget what it has signed.
         if is_private(mode) && ![&file.original, &file.result, &result].contains(&&current) {
             let why = "the node has changed this private file: restore its patches, or start a new testnet";
-            return Err(failed(io::Error::other(why)));
+            return Err(wrong(describe(io::Error::other(why))));
         }
         file.edits.clear();
         self.save().and_then(|()| write_atomically(self.folder, &target, mode, &result)).map_err(failed)?;
@@ -132,15 +136,22 @@ pub(crate) mod tests {
     use tempfile::{TempDir, tempdir};
 
     use super::*;
-    use crate::launch::{File, Launch, forget};
+    use crate::{
+        launch::{File, Launch, forget},
+        patcher::Patched,
+    };
 
     /// A patcher that appends its edits, so that a repeated patch shows.
-    pub fn append(edits: &[u8], file: &[u8]) -> Result<Vec<u8>, String> {
-        if edits.starts_with(b"+") { Ok([file, edits].concat()) } else { Err("no such key".to_owned()) }
+    pub fn append(edits: &[u8], file: &[u8]) -> io::Result<Patched> {
+        match edits {
+            b"unanswered" => Err(ErrorKind::TimedOut.into()),
+            [b'+', ..] => Ok(Ok([file, edits].concat())),
+            _ => Ok(Err("no such key".to_owned())),
+        }
     }
 
     /// Prepares a node whose file `given` has this text, and returns the patched file.
-    fn start(folder: &TempDir, given: &str, path: &str, edits: &[&str]) -> Result<String, String> {
+    fn start(folder: &TempDir, given: &str, path: &str, edits: &[&str]) -> Result<String, LaunchError> {
         let patch =
             |edits: &&str| Patch { place: (*edits).into(), path: path.into(), edits: (*edits).into() };
         let init = "umask 022; printf init >>made; umask 077; printf key >private";
@@ -151,7 +162,7 @@ pub(crate) mod tests {
             ..Launch::default()
         };
         let launch = Launch::decode(&launch.encode()).unwrap();
-        launch.prepare(folder.path(), append).map_err(|error| error.message)?;
+        launch.prepare(folder.path(), append)?;
         Ok(fs::read_to_string(folder.path().join(path)).unwrap())
     }
 
@@ -181,10 +192,19 @@ pub(crate) mod tests {
         let folder = tempdir().unwrap();
         for _ in 0..2 {
             let error = start(&folder, "", "made", &["+a", "second"]).unwrap_err();
-            assert_eq!(error, "second: cannot patch made: no such key");
+            assert_eq!(error.message, "second: cannot patch made: no such key");
         }
-        assert!(start(&folder, "", "absent", &["+a"]).unwrap_err().ends_with("does not exist after `init`"));
+        let error = start(&folder, "", "absent", &["+a"]).unwrap_err();
+        assert!(error.message.ends_with("does not exist after `init`"));
         assert_eq!(start(&folder, "", "made", &["+a"]).unwrap(), "init+a");
+    }
+
+    #[test]
+    fn a_wrong_patch_has_another_exit_code_than_a_patcher_that_does_not_answer() {
+        let folder = tempdir().unwrap();
+        let code = |path, edits| start(&folder, "", path, &[edits]).unwrap_err().code;
+        assert_eq!([code("made", "wrong"), code("absent", "+a")], [LaunchError::WRONG_PATCH; 2]);
+        assert_eq!(code("made", "unanswered"), LaunchError::NOT_STARTED);
     }
 
     #[test]
@@ -205,7 +225,7 @@ pub(crate) mod tests {
         let start = |edits| start(&folder, "", "private", &[edits]);
         assert_eq!([start("+a").unwrap(), start("+b").unwrap()], ["key+a", "key+b"]);
         fs::write(folder.path().join("private"), "signed").unwrap();
-        assert!(start("+c").unwrap_err().contains("the node has changed this private file"));
+        assert!(start("+c").unwrap_err().message.contains("the node has changed this private file"));
         assert_eq!(start("+b").unwrap(), "signed");
     }
 }

@@ -13,6 +13,7 @@ use std::{
 
 use netsplit_node_shim::{
     launch::{Launch, is_program},
+    launch_error::LaunchError,
     processes, subreaper,
     upgrade::{self, Upgrade},
 };
@@ -61,7 +62,7 @@ fn find(name: &OsStr) -> Result<PathBuf, Failure> {
         let (name, search) = (name.display(), search.display());
         let why =
             format!("the image has no program {name}: put it at /{name} or into a folder of PATH ({search})");
-        Failure::new(Failure::NOT_FOUND, why)
+        Failure::new(LaunchError::NOT_FOUND, why)
     })
 }
 
@@ -157,7 +158,7 @@ impl Program {
         // `Node::reap` reaps it with its orphans.
         let child = command.spawn().map_err(|error| {
             let why = format!("cannot start {}: {error}", command.get_program().display());
-            Failure::new(Failure::NOT_STARTED, why)
+            Failure::new(LaunchError::NOT_STARTED, why)
         })?;
         let pid = Pid::from_raw(child.id().cast_signed());
         Ok(Started { pid, upgrade: upgrade.id, shutdown_limit: launch.shutdown_limit() })

@@ -33,6 +33,19 @@ fn files_are_patched_once_after_a_kill_and_a_join() {
 }
 
 #[test]
+fn a_wrong_patch_ends_the_run_at_the_first_exit() {
+    let Some(place) = Namespaced::new("wrong-patch") else { return };
+    let lab = place.lab();
+    let wrong = testnet(&image(&place)).edited(r#""add":{"by.-":"group"}"#, r#""set":{"bye":1}"#);
+    let experiment = document("Experiment", &json!({"testnet": "inside", "expect": [{"agreement": {}}]}));
+    let ended = lab.run(&["run", &lab.write("wrong.yaml", &(wrong + &experiment))]);
+    assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
+    for text in ["b-0 cannot start (code 125)", "group `b`: patches[0]: cannot patch made.json: `bye`"] {
+        assert!(ended.stdout.contains(text), "{ended:#?}");
+    }
+}
+
+#[test]
 fn without_agents_a_replaced_pod_is_patched_and_a_script_is_refused() {
     let Some(place) = Namespaced::new("no-agents") else { return };
     let lab = place.lab();

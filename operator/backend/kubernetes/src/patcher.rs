@@ -5,7 +5,8 @@
 
 use std::{convert::Infallible, io, path::Path};
 
-use netsplit_node_shim::{frame, patcher};
+use k8s_openapi::api::core::v1::ContainerStateTerminated;
+use netsplit_node_shim::{frame, launch_error::LaunchError, patcher};
 
 /// The hidden subcommand of `netsplit` that must call [`serve`].
 pub const COMMAND: &str = "__patcher";
@@ -19,4 +20,9 @@ pub fn serve(folder: &Path) -> io::Result<Infallible> {
             tracing::warn!(%error, "cannot answer the node's launcher");
         }
     }
+}
+
+/// Returns whether a node's container has exited because of a patch that would fail again at every start.
+pub fn is_wrong_patch(exit: &ContainerStateTerminated) -> bool {
+    exit.exit_code == i32::from(LaunchError::WRONG_PATCH)
 }

@@ -135,7 +135,9 @@ pub fn run_subreaper(arguments: &[String]) -> Result<(), LocalError> {
 /// current directory is used.
 pub fn run_launcher(command: &[String]) -> Result<u8, LocalError> {
     let ended = if command.is_empty() {
-        launch::run(netsplit_backend::LAUNCH_FILE.as_ref(), netsplit_patch::apply_encoded)
+        launch::run(netsplit_backend::LAUNCH_FILE.as_ref(), |edits, file| {
+            Ok(netsplit_patch::apply_encoded(edits, file))
+        })
     } else {
         launch::run_command(command)
     };

@@ -40,7 +40,7 @@ impl Message {
                 (b's', format!("{output} {}", String::from_utf8_lossy(&launch.encode())))
             }
             Self::Started { shim, process } => (b'S', format!("{shim} {process}")),
-            Self::NotStarted(error) => (b'N', format!("{} {}", error.is_program_missing, error.message)),
+            Self::NotStarted(error) => (b'N', format!("{} {}", error.code, error.message)),
             Self::Trace(pid) => (b't', pid.to_string()),
             Self::Traced(is_traced) => (b'T', is_traced.to_string()),
             Self::Wake => (b'W', String::new()),
@@ -67,10 +67,7 @@ impl Message {
         Some(match kind {
             b's' => Self::Start { output: first.to_owned(), launch: Launch::decode(rest.as_bytes())?.into() },
             b'S' => Self::Started { shim: pid(first)?, process: pid(rest)? },
-            b'N' => Self::NotStarted(LaunchError {
-                is_program_missing: first.parse().ok()?,
-                message: rest.to_owned(),
-            }),
+            b'N' => Self::NotStarted(LaunchError { code: first.parse().ok()?, message: rest.to_owned() }),
             b't' => Self::Trace(pid(text)?),
             b'T' => Self::Traced(text.parse().ok()?),
             b'W' => Self::Wake,

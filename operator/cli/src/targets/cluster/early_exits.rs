@@ -1,12 +1,12 @@
 //! Reports nodes that exit while their testnet starts. Kubernetes restarts them, and a sound node may exit
-//! until the names of its peers resolve, so the start fails only if the exits continue.
+//! until the names of its peers resolve, so the start fails only if the exits continue or a patch is wrong.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use anyhow::Result;
 use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::ResourceExt as _;
-use netsplit_backend_kubernetes::{last_exit, node_container};
+use netsplit_backend_kubernetes::{last_exit, node_container, patcher::is_wrong_patch};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_report::logs::{Log, summarize};
 use tokio::time::Instant;
@@ -43,7 +43,7 @@ struct Exits {
 
 impl Exits {
     fn is_persistent(&self) -> bool {
-        self.is_down && self.last_at >= self.since + GIVE_UP_AFTER
+        is_wrong_patch(&self.last) || (self.is_down && self.last_at >= self.since + GIVE_UP_AFTER)
     }
 
     fn cause(&self) -> String {
@@ -75,15 +75,19 @@ impl EarlyExits {
             exits.lines = Some(last_lines(cluster, &pod_name(&state.name, node), exits.is_down).await);
         }
         let (cause, lines) = (exits.cause(), exits.lines.as_deref().unwrap_or_default());
-        let problem = if exits.is_persistent() {
+        if exits.is_persistent() {
             "failed".clone_into(&mut state.state);
+        }
+        let problem = if is_wrong_patch(&exits.last) {
+            format!("{node} cannot start ({cause}){lines}")
+        } else if exits.is_persistent() {
             let seconds = (exits.last_at - exits.since).as_secs();
             format!("{node} has exited ({cause}) at every start for {seconds} s{lines}")
         } else {
             format!("{node} exited ({cause}), and Kubernetes restarts it{lines}")
         };
         // The problem of a pod that has not started may be the cause of the exit.
-        let is_only_problem = have_all_started || state.problem.is_empty();
+        let is_only_problem = have_all_started || exits.is_persistent() || state.problem.is_empty();
         state.problem = if is_only_problem { problem } else { format!("{}\n{problem}", state.problem) };
         Ok(state)
     }
@@ -182,6 +186,15 @@ mod tests {
         let last = after(1, exits, mock::pod(5, false), 1).await;
         assert_eq!(last.state, "failed");
         assert!(last.problem.ends_with("at every start for 81 s. It logged:\n  no such option"), "{last:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wrong_patch_ends_the_start_at_once() {
+        let mut pod = json!(mock::pod(1, true));
+        pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["exitCode"] = json!(125);
+        let state = after(0, &mut EarlyExits::default(), serde_json::from_value(pod).unwrap(), 2).await;
+        assert_eq!(state.state, "failed");
+        assert_eq!(state.problem, "v-0 cannot start (code 125). It logged:\n  no such option");
     }
 
     #[tokio::test(start_paused = true)]
