@@ -57,13 +57,13 @@ pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),
-        Start::Launched { init, patches, grace } => {
+        Start::Launched { init, patches, grace, has_ceremony } => {
             let patch = |patch: netsplit_chain_api::FilePatch| netsplit_backend::Patch {
                 edits: patch.encoded_edits(),
                 path: patch.path.to_string_lossy().into_owned(),
                 place: patch.place,
             };
-            direct.launched(init, patches.into_iter().map(patch).collect(), sidecars, grace)
+            direct.launched(init, patches.into_iter().map(patch).collect(), sidecars, grace, has_ceremony)
         }
     }
 }

@@ -48,6 +48,8 @@ const READY_SIDECARS: &str = ".netsplit/ready-sidecars";
 const WIPE_MARKER: &str = ".netsplit/forget";
 /// The folder with a copy of each file as the launch file last specified it.
 const SPECIFIED_FILES: &str = ".netsplit/given";
+/// The marker file that exists once the whole result of a ceremony has been written.
+const RESULT_WRITTEN: &str = ".netsplit/result-written";
 const VOLUME_HINT: &str =
     ". In a pod, use a storage class that applies `fsGroup`, or set the Chain's `user` to the volume's owner";
 
@@ -234,9 +236,11 @@ impl Launch {
             eprintln!("netsplit: this node starts without its data");
         }
         let is_new = !folder.join("data").exists();
+        let has_result = folder.join(RESULT_WRITTEN).exists();
+        let wanted = self.files.iter().filter(|file| !has_result || folder.join(&file.path).exists());
         let (folders, files): (Vec<&File>, Vec<&File>) =
-            self.files.iter().partition(|file| file.mode & nix::libc::S_IFDIR != 0);
-        for below in folders {
+            wanted.partition(|file| file.mode & nix::libc::S_IFDIR != 0);
+        for below in folders.into_iter().filter(|_| !has_result) {
             let created = fs::DirBuilder::new()
                 .recursive(true)
                 .mode(below.mode & 0o777)
@@ -310,6 +314,14 @@ impl Launch {
 }
 
 impl File {
+    /// Returns the marker that follows the files of a ceremony's result. They are the node's first data, such as
+    /// a database, so once the marker is written, a file that the node deletes does not come back.
+    ///
+    /// It is an ordinary file, because the launcher in a pod of an earlier release rejects unknown records.
+    pub fn end_of_result() -> Self {
+        Self { path: RESULT_WRITTEN.to_owned(), mode: 0o600, contents: Vec::new() }
+    }
+
     /// Returns whether the file in the node's folder stays as it is. Changes that `init` or the node has made
     /// to it are kept until the launch file specifies different contents. A private file is never overwritten,
     /// because it is a key or the record of what the node has signed.
@@ -385,7 +397,7 @@ fn wipe(folder: &Path) -> io::Result<()> {
             remove(&entry.path())?;
         }
     }
-    [READY, READY_SIDECARS, SPECIFIED_FILES, patches::RECORD, WIPE_MARKER]
+    [READY, READY_SIDECARS, SPECIFIED_FILES, RESULT_WRITTEN, patches::RECORD, WIPE_MARKER]
         .into_iter()
         .try_for_each(|record| remove(&folder.join(record)))
 }

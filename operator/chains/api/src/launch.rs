@@ -187,6 +187,8 @@ pub enum Start {
         patches: Vec<crate::FilePatch>,
         /// The time that each process gets between SIGTERM and SIGKILL, or `None` for the default.
         grace: Option<Duration>,
+        /// Whether a ceremony's result replaces the files. Those that the node deletes then stay deleted.
+        has_ceremony: bool,
     },
 }
 

@@ -173,6 +173,7 @@ impl Declared {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
                     patches: patches::after_init(chain, plan, node, templates, &scope)?,
                     grace: chain.grace_period,
+                    has_ceremony: plan.declaration.as_ref().is_some_and(|chain| chain.setup.is_some()),
                 },
                 command: templates.command("command", &chain.command, &scope)?,
                 environment: environment(&chain.env, templates, &scope)?,

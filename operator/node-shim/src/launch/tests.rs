@@ -89,3 +89,26 @@ fn an_empty_folder_is_created_with_its_mode() {
     Launch { files, ..Launch::default() }.prepare(folder.path(), append).unwrap();
     assert_eq!(fs::metadata(folder.path().join("data")).unwrap().mode(), 0o40700);
 }
+
+#[test]
+fn what_a_node_deletes_of_a_ceremonys_result_returns_only_with_new_data() {
+    for has_ceremony in [true, false] {
+        let folder = tempfile::tempdir().unwrap();
+        let folder = folder.path();
+        let mut launch = launch("1", "true");
+        launch.files.push(File { path: "empty".to_owned(), mode: 0o40700, contents: Vec::new() });
+        launch.files.extend(has_ceremony.then(File::end_of_result));
+        let paths = ["config/a b", "data/signed", "empty"].map(|path| folder.join(path));
+        let start = || {
+            launch.prepare(folder, append).unwrap();
+            paths.each_ref().map(|path| path.exists())
+        };
+        assert_eq!(start(), [true; 3]);
+        for path in &paths {
+            remove(path).unwrap();
+        }
+        assert_eq!(start(), [!has_ceremony; 3]);
+        forget(folder).unwrap();
+        assert_eq!(start(), [true; 3]);
+    }
+}

@@ -53,6 +53,7 @@ impl NodeArtifacts {
         patches: Vec<launch::Patch>,
         sidecars: Vec<launch::Sidecar>,
         grace: Option<Duration>,
+        has_ceremony: bool,
     ) -> Self {
         let file = |file: NodeFile| launch::File {
             path: file.path.to_string_lossy().into_owned(),
@@ -61,7 +62,8 @@ impl NodeArtifacts {
         };
         let mut environment = self.environment;
         environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
-        let files = self.files.into_iter().map(file).collect();
+        let marker = has_ceremony.then(launch::File::end_of_result);
+        let files = self.files.into_iter().map(file).chain(marker).collect();
         let launch = launch::Launch {
             files,
             environment,

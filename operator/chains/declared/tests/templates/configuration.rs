@@ -146,7 +146,10 @@ fn with_init_all_patches_are_left_to_the_launcher() {
     for setup in ["", ", setup: {commands: [node]}"] {
         let chain = "init: [node init], patches: [{file: a.json, set: {a: 1}}]".to_owned() + setup;
         let (nodes, ceremony) = render(&chain, "", "patches: [{file: b.toml, set: {b: 2}}]").unwrap();
-        let netsplit_chain_api::Start::Launched { patches, .. } = &nodes[3].start else { unreachable!() };
+        let netsplit_chain_api::Start::Launched { patches, has_ceremony, .. } = &nodes[3].start else {
+            unreachable!()
+        };
+        assert_eq!(*has_ceremony, ceremony.is_some());
         let paths: Vec<_> = patches.iter().map(|patch| patch.path.to_str().unwrap()).collect();
         assert_eq!(paths, ["a.json", "b.toml"]);
         assert!(ceremony.iter().flat_map(|ceremony| &ceremony.patches).all(Vec::is_empty));
