@@ -7,6 +7,7 @@ use netsplit_backend_local::{Check, CheckStatus, LocalConfig};
 use netsplit_builtin::Netsplit;
 use netsplit_chain_api::{ArtifactsError, Chain, Program};
 use netsplit_declared::Declared;
+use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Declaration, Document, Testnet, bundled};
 use netsplit_supervisor::programs::find_and_try;
@@ -31,6 +32,29 @@ pub fn programs(testnet: &Testnet) -> Result<Vec<Program>, ArtifactsError> {
 /// Validates the chain of a new testnet with [`Chain::validate`].
 pub fn validate(testnet: &Testnet) -> Result<(), ArtifactsError> {
     of(&plan_testnet(testnet))?.validate()
+}
+
+/// Works like [`changes::between`], but a restart is not enough for changes that reach the chain's ceremony,
+/// because that never runs again.
+pub fn differences(current: &Testnet, wanted: &Testnet) -> Result<Vec<Difference>> {
+    let mut differences = changes::between(current, wanted);
+    if differences.iter().map(|difference| difference.takes).max() == Some(Takes::Restart)
+        && current.declared().is_some_and(|chain| chain.setup.is_some())
+        && ceremony_fingerprint(current)? != ceremony_fingerprint(&wanted.clone().inheriting(current))?
+    {
+        for difference in differences.iter_mut().filter(|difference| difference.takes == Takes::Restart) {
+            difference.takes = Takes::Genesis;
+        }
+    }
+    Ok(differences)
+}
+
+fn ceremony_fingerprint(testnet: &Testnet) -> Result<Option<String>> {
+    let job = Declared::new(&plan_testnet(testnet), None).and_then(|chain| chain.sample_ceremony());
+    let Some(mut job) = job.map_err(|error| Usage(error.to_string()))? else { return Ok(None) };
+    // One machine stores the result without these patches. On Kubernetes, the operator compares them.
+    job.ceremony.patches.clear();
+    Ok(Some(job.fingerprint()?))
 }
 
 /// Returns a testnet of four validators, for checking a Chain whose file defines no testnet.
@@ -80,4 +104,39 @@ pub fn checks(config: &LocalConfig) -> Result<Vec<Check>> {
 
 fn fine(program: &Program, detail: String) -> Check {
     Check { name: program.name.clone(), status: CheckStatus::Ok, detail, fix: String::new() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn testnet(group: &str, topology: &str) -> Testnet {
+        let text = format!(
+            "{{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: {{\
+             chain: {{name: cometbft-testnet}}, blockTime: 1s, topology: {topology}, \
+             nodes: [{{name: v, count: 4, {group}}}]}}}}"
+        );
+        let Document::Testnet(testnet) = netsplit_spec::parse(&text, "t.yaml").unwrap().remove(0) else {
+            panic!("it is a testnet")
+        };
+        Testnet { declaration: Some(bundled::find("cometbft-testnet").unwrap().declaration()), ..testnet }
+    }
+
+    #[test]
+    fn what_a_ceremony_has_read_takes_a_new_chain() {
+        let peers = "files: {a: '{{ node.dials | length }}'}";
+        let words = "files: {a: 'it dials its neighbours'}";
+        let patch = "patches: [{file: a.json, set: {a: '{{ node.dials | length }}'}}]";
+        for (before, after, topology, expected) in [
+            ("", "files: {a: b}", "mesh", Takes::Genesis),
+            ("", patch, "mesh", Takes::Genesis),
+            ("", "args: [a], env: {A: b}, program: other", "mesh", Takes::Restart),
+            (peers, peers, "ring", Takes::Genesis),
+            (words, words, "ring", Takes::Restart),
+            (patch, patch, "ring", Takes::Restart),
+        ] {
+            let found = differences(&testnet(before, "mesh"), &testnet(after, topology)).unwrap();
+            assert_eq!(found[0].takes, expected, "{after}");
+        }
+    }
 }

@@ -42,6 +42,8 @@ pub fn list<'a>(differences: impl IntoIterator<Item = &'a Difference>) -> String
 
 /// Returns the fields in which the wanted testnet differs from the current one. The testnets' names are not
 /// compared. Nor is what the wanted testnet [inherits](Testnet::inheriting).
+///
+/// This renders no templates, so a [`Takes::Restart`] may still change the input of a ceremony.
 pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
     let mut old = fields(current);
     let mut new = fields(&wanted.clone().inheriting(current));
@@ -69,11 +71,7 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
             field: field.clone(),
             current: old.get(field).map(|value| text(field, value)),
             wanted: new.get(field).map(|value| text(field, value)),
-            takes: if is_input_of_setup(field, current) || replaces_chain(field) {
-                Takes::Genesis
-            } else {
-                takes(field, validates)
-            },
+            takes: if replaces_chain(field) { Takes::Genesis } else { takes(field, validates) },
         })
         .collect();
     let (before, after) = (order(current, wanted), order(wanted, current));
@@ -98,26 +96,6 @@ pub fn between(current: &Testnet, wanted: &Testnet) -> Vec<Difference> {
 fn order<'a>(of: &'a Testnet, other: &Testnet) -> Vec<&'a str> {
     let names = of.nodes.iter().map(|group| group.name.as_str());
     names.filter(|name| other.nodes.iter().any(|group| group.name == *name)).collect()
-}
-
-/// Returns whether a field, which otherwise needs only a restart, has gone into a ceremony. The ceremony's
-/// result replaces the nodes' files, and it never runs again.
-fn is_input_of_setup(field: &str, testnet: &Testnet) -> bool {
-    let Some(chain) = testnet.declared().filter(|chain| chain.setup.is_some()) else { return false };
-    match field.split('.').collect::<Vec<_>>()[..] {
-        ["nodes", _, "files", ..] => true,
-        ["topology", ..] => {
-            let of_groups: Vec<_> = testnet
-                .nodes
-                .iter()
-                .map(|group| &group.software.files)
-                .chain(testnet.group_declarations.iter().map(|other| &other.files))
-                .collect();
-            let templates = serde_json::json!([chain.setup, chain.files, of_groups]).to_string();
-            templates.contains("dials") || templates.contains("neighbours")
-        }
-        _ => false,
-    }
 }
 
 fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
@@ -326,27 +304,6 @@ mod tests {
         assert_eq!(between(&earlier, &etcd(|_| ())), []);
         assert_eq!(between(&earlier, &edited)[0].takes, Takes::Genesis);
         assert_eq!(between(&edited, &etcd(|_| ()))[0].takes, Takes::Genesis);
-    }
-
-    #[test]
-    fn what_a_ceremony_has_read_takes_a_new_chain() {
-        let with = |group: &str, topology: &str| Testnet {
-            declaration: Some(netsplit_spec::bundled::find("cometbft-testnet").unwrap().declaration()),
-            ..testnet(&format!(
-                "chain: {{name: cometbft-testnet}}, blockTime: 1s, topology: {topology}, \
-                 nodes: [{{name: v, count: 4, {group}}}]"
-            ))
-        };
-        let peers = "files: {a: '{{ node.dials | length }}'}";
-        for (before, after, topology, expected) in [
-            ("", "files: {a: b}", "mesh", Takes::Genesis),
-            ("", "patches: [{file: a.json, set: {a: 1}}]", "mesh", Takes::Genesis),
-            ("", "args: [a]", "mesh", Takes::Restart),
-            ("", "", "ring", Takes::Restart),
-            (peers, peers, "ring", Takes::Genesis),
-        ] {
-            assert_eq!(between(&with(before, "mesh"), &with(after, topology))[0].takes, expected, "{after}");
-        }
     }
 
     #[test]

@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
 
 use netsplit_chain_api::{
-    Additions, ArtifactFile, ArtifactsError, Ceremony, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
-    Program, Protocol, Sidecar, Start,
+    Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyJob, Launch, NodeArtifacts, NodeHost, Pods,
+    Port, Ports, Program, Protocol, Sidecar, Start,
     launch::{NamedPort, hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -105,6 +105,14 @@ impl Launch for Declared {
 }
 
 impl Declared {
+    /// Renders the ceremony with sample addresses, so that those of two testnets can be compared.
+    pub fn sample_ceremony(&self) -> Result<Option<CeremonyJob>, ArtifactsError> {
+        let plan = &self.0.plan;
+        let hosts = sample_hosts(plan);
+        let Some(ceremony) = self.ceremony(plan, &hosts)? else { return Ok(None) };
+        Ok(Some(CeremonyJob::new(ceremony, &self.build(plan, &hosts)?)))
+    }
+
     /// Renders all templates with sample addresses, more strictly than starting a testnet does.
     pub(crate) fn validate_templates(&self) -> Result<(), ArtifactsError> {
         let chain = &self.0.declaration;

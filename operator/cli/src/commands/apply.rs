@@ -14,7 +14,7 @@ use crate::{
 /// Applies a file to a running testnet, prints the differences, and returns whether there were any. If they
 /// cannot be applied while the testnet runs, the error names the command to use instead.
 pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bool> {
-    let differences = changes::between(&found.handle.current_spec().await?, wanted);
+    let differences = crate::chains::differences(&found.handle.current_spec().await?, wanted)?;
     if differences.is_empty() {
         return Ok(false);
     }

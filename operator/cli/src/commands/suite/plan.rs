@@ -156,7 +156,7 @@ impl Job {
                 notes: Vec::new(),
             });
         };
-        let differences = changes::between(&current, &given.testnet);
+        let differences = crate::chains::differences(&current, &given.testnet)?;
         let obstacles: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
         if !obstacles.is_empty() {
             return Err(Usage(format!(

@@ -148,7 +148,7 @@ pub fn kept_spec(dir: &TestnetDir) -> Result<Testnet> {
 
 /// Checks that the stopped chain can resume with the `wanted` spec, and prints the differences if it can.
 fn ensure_same_chain(dir: &TestnetDir, kept: &Testnet, wanted: &Testnet) -> Result<()> {
-    let differences = changes::between(kept, wanted);
+    let differences = crate::chains::differences(kept, wanted)?;
     let others: Vec<_> = differences.iter().filter(|one| one.takes == Takes::Genesis).collect();
     if !others.is_empty() {
         return Err(Usage(format!(
