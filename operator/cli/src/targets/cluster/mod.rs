@@ -294,13 +294,13 @@ async fn state_of(
     }
 }
 
-/// Fails if the testnet only lacks the result of its `setup`. Its nodes still have their data, and the result
-/// can be restored.
+/// Fails if the testnet only lacks the result of its `setup`, or its genesis time. Its nodes still have their
+/// data, and both can be restored.
 async fn ensure_replaceable(cluster: &Cluster, name: &str) -> Result<()> {
     let object = cluster.testnets().get_opt(name).await;
     let object = object.map_err(|error| cluster.explain(error, "cannot read the testnet"))?;
     let conditions = object.and_then(|object| object.status).unwrap_or_default().conditions;
-    match conditions.iter().find(|condition| condition.reason == "SetupLost") {
+    match conditions.iter().find(|condition| matches!(&*condition.reason, "SetupLost" | "GenesisLost")) {
         Some(lost) => bail!("testnet `{name}` exists, but {}", lost.message),
         None => Ok(()),
     }
@@ -311,4 +311,30 @@ fn has_another_chain(running: &Testnet, wanted: &Testnet) -> bool {
     running
         .chain_copies()
         .any(|old| wanted.chain_copies().any(|new| old.name == new.name && old.digest() != new.digest()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_testnet_is_replaced_unless_it_can_be_restored() {
+        let refusal = async |reason: &str| {
+            let condition = json!({
+                "type": "Ready", "status": "False", "reason": reason, "message": "restore it",
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            });
+            let object = json!({
+                "apiVersion": netsplit_spec::API_VERSION, "kind": "Testnet", "metadata": { "name": "net" },
+                "spec": {}, "status": { "conditions": [condition] },
+            });
+            let cluster = mock::cluster(move |_, _, _| mock::ok(&object));
+            ensure_replaceable(&cluster, "net").await.err().map(|error| error.to_string())
+        };
+        assert_eq!(refusal("SetupLost").await.unwrap(), "testnet `net` exists, but restore it");
+        assert!(refusal("GenesisLost").await.is_some());
+        assert_eq!(refusal("SetupFailed").await, None);
+    }
 }
