@@ -71,6 +71,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(crate::genesis::LateNodes),
         Box::new(crate::reconnect::Reconnections(session.reconnections.subscribe())),
         Box::new(FailingHooks::default()),
+        Box::new(crate::kubelet_waits::KubeletWaits::default()),
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
@@ -101,7 +102,7 @@ impl Collector for FailingHooks {
         for ((hook, node), error) in hooks.persistent_failures() {
             if error.at_ms >= state.started_ms() && self.0.insert((hook, node)) {
                 let name = &snapshot.session.plan.nodes[node].name;
-                observed.failing_hooks.push(format!("`{hook}` keeps failing on {name}: {}", error.text));
+                observed.notes.push(format!("`{hook}` keeps failing on {name}: {}", error.text));
             }
         }
     }

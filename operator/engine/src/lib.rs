@@ -47,6 +47,7 @@ pub mod histogram;
 mod honest_peer;
 pub mod http;
 mod identities;
+mod kubelet_waits;
 pub mod lease;
 pub mod links;
 mod load;

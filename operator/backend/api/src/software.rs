@@ -67,6 +67,9 @@ pub struct Runs {
     /// Whether the pod's agent has yet to report the exits, so that earlier ones may be missing from `exits`.
     #[serde(skip)]
     pub are_exits_unknown: bool,
+    /// Whether the node's container has exited, so that only the kubelet can start the node again.
+    #[serde(skip)]
+    pub awaits_kubelet: bool,
     /// The resident memory of the node's processes in bytes, if the pod's agent reports it.
     #[serde(skip)]
     pub resident_bytes: Option<u64>,

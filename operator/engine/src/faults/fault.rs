@@ -46,6 +46,8 @@ pub struct Fault {
     /// Whether the nodes of an upgrade are running again, but have yet to report the versions that can prove
     /// it.
     pub(super) awaits_versions: bool,
+    /// The nodes of an upgrade whose containers have exited, each with the time at which that was first seen.
+    pub(crate) awaits_kubelet: BTreeMap<String, Instant>,
     /// How each node crashed, if it did so when this fault asked it to shut down.
     pub(super) crashes: BTreeMap<String, String>,
     pub since_ms: u64,
@@ -88,6 +90,7 @@ impl Fault {
             ran: BTreeMap::new(),
             versions: BTreeMap::new(),
             awaits_versions: false,
+            awaits_kubelet: BTreeMap::new(),
             crashes: BTreeMap::new(),
             since_ms,
             until: lasts.map(|lasts| (Instant::now() + lasts, since_ms + lasts.as_millis() as u64)),

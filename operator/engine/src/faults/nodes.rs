@@ -73,6 +73,7 @@ pub(super) fn judge_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[
     let wanted = processes::suspensions(&entries.active);
     for fault in entries.active.iter_mut().chain(&mut entries.healed).filter(|fault| !fault.is_open()) {
         upgrades::take(fault, nodes, views);
+        crate::kubelet_waits::update(fault, nodes);
         processes::take(fault, nodes, &wanted);
     }
     let mut expired = Vec::new();

@@ -38,7 +38,7 @@ impl State {
                 self.note_heal_request(n);
             }
         }
-        for text in &observed.failing_hooks {
+        for text in &observed.notes {
             log.note(TimelineKind::Note, text);
         }
         for text in &observed.reconnections {

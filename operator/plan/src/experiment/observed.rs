@@ -22,9 +22,9 @@ pub struct Observed {
     /// One sentence for each heal since the last step after which the Chain's `connect` is repeated.
     #[serde(default)]
     pub reconnections: Vec<String>,
-    /// One sentence for each hook of the Chain that keeps failing, and was not reported before.
+    /// New sentences for the timeline, which do not affect the verdict.
     #[serde(default)]
-    pub failing_hooks: Vec<String>,
+    pub notes: Vec<String>,
     /// A sentence that describes a link which has no fault, but differs from the testnet's `links`.
     #[serde(default)]
     pub link_problem: Option<String>,

@@ -241,7 +241,7 @@ impl Pods {
 
 /// Returns the image of the node's container, and its digest as the kubelet reports it.
 fn runs(pod: &Pod) -> Runs {
-    runs_in(pod, NODE_CONTAINER)
+    Runs { awaits_kubelet: matches!(state(pod), NodeState::Exited { .. }), ..runs_in(pod, NODE_CONTAINER) }
 }
 
 pub(super) fn runs_in(pod: &Pod, container: &str) -> Runs {
