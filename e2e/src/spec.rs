@@ -2,7 +2,16 @@
 
 use std::fmt::Write as _;
 
+use serde_json::Value;
+
 use crate::generous::GENEROUS;
+
+/// Returns one YAML document with its separator, so that documents can be concatenated.
+pub fn document(kind: &str, name: &str, spec: &Value) -> String {
+    format!(
+        "---\napiVersion: netsplit.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n"
+    )
+}
 
 /// A testnet, by default of four validators with a block time of 200 ms.
 #[derive(Clone, Debug)]

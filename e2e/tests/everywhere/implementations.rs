@@ -2,15 +2,10 @@
 
 use std::time::SystemTime;
 
-use netsplit_e2e::{Edit as _, exit};
+use netsplit_e2e::{Edit as _, document, exit};
 use serde_json::{Value, json};
 
 use super::Place;
-
-fn document(kind: &str, name: &str, spec: &Value) -> String {
-    json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec })
-        .to_string()
-}
 
 /// Runs the scenario with this interpreter, which on a cluster is in `image`.
 pub fn implementations_are_compared_and_a_failure_names_them(place: &dyn Place, perl: &str, image: &str) {
@@ -42,12 +37,12 @@ pub fn implementations_are_compared_and_a_failure_names_them(place: &dyn Place, 
             &json!({ "chain": { "name": "one" }, "blockTime": "1s", "nodes": nodes }),
         ),
     ];
-    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &documents.join("\n---\n")), "--detach"]);
+    lab.ok(&["up", "-f", &lab.write("mixed.yaml", &documents.concat()), "--detach"]);
 
     let experiment = |name: &str, settle: &str, faults: Value, other: Value| {
         let expect = [json!({ "validity": {} }), other];
         let spec = json!({ "testnet": "mixed", "baseline": "1s", "settle": settle, "faults": faults, "expect": expect });
-        lab.write("experiment.json", &document("Experiment", name, &spec))
+        lab.write("experiment.yaml", &document("Experiment", name, &spec))
     };
     let split = json!([{ "at": "1s", "for": "2s", "partition": [["a"], ["b"]] }]);
     lab.passes(&experiment("same", "0s", split, json!({ "agreement": {} })));

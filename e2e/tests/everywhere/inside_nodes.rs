@@ -10,9 +10,7 @@ const INIT: &str = r#"open(my $file, '>', 'made.json') or die $!; print $file '{
 const SHOW: &str = r"open(my $file, '<', 'made.json') or die $!; print map { s/\s//gr } <$file>;";
 
 pub fn document(kind: &str, spec: &Value) -> String {
-    format!(
-        "---\napiVersion: netsplit.dev/v1alpha1\nkind: {kind}\nmetadata: {{name: inside}}\nspec: {spec}\n"
-    )
+    netsplit_e2e::document(kind, "inside", spec)
 }
 
 /// Returns a Chain and its testnet, which has the validator `a-0` and the full node `b-0`.

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use netsplit_e2e::until;
+use netsplit_e2e::{document, until};
 use serde_json::{Value, json};
 
 use super::Place;
@@ -14,11 +14,6 @@ pub struct Lifecycle<'a> {
     pub image: &'a str,
 }
 
-fn document(kind: &str, spec: &Value) -> String {
-    let object = json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": "life" }, "spec": spec });
-    format!("---\n{object}\n")
-}
-
 fn testnet() -> Value {
     json!({ "chain": { "name": "life" }, "blockTime": "1s", "nodes": [{ "name": "a" }, { "name": "b" }] })
 }
@@ -26,6 +21,7 @@ fn testnet() -> Value {
 fn experiment(faults: &Value, expect: &Value) -> String {
     document(
         "Experiment",
+        "life",
         &json!({ "testnet": "life", "baseline": "1s", "settle": "0s", "faults": faults, "expect": expect }),
     )
 }
@@ -43,7 +39,7 @@ impl Lifecycle<'_> {
 
     fn up(&self, chain: &Value, testnet: &Value) {
         let lab = self.place.lab();
-        let both = document("Chain", chain) + &document("Testnet", testnet);
+        let both = document("Chain", "life", chain) + &document("Testnet", "life", testnet);
         lab.ok(&["up", "-f", &lab.write("life.yaml", &both), "--detach"]);
     }
 
@@ -91,8 +87,8 @@ impl Lifecycle<'_> {
         let mut chain = self.chain("{{ genesisTime }} {{ 'late' if node.index == 1 }}");
         chain["start"] = json!({ "within": "1s" });
         let all = [
-            document("Chain", &chain),
-            document("Testnet", &testnet()),
+            document("Chain", "life", &chain),
+            document("Testnet", "life", &testnet()),
             experiment(&json!([]), &json!([{ "agreement": {} }])),
         ];
         let (_, outcome) = lab.experiment(&lab.write("late.yaml", &all.concat()));

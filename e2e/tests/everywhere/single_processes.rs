@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use netsplit_e2e::{exit, until};
+use netsplit_e2e::{document, exit, until};
 use serde_json::{Value, json};
 
 use super::Place;
@@ -16,7 +16,6 @@ pub fn a_sidecar_is_upgraded_and_restarted_alone(
     mut testnet: Value,
 ) {
     let lab = place.lab();
-    let document = |kind: &str, spec: Value| json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": "two" }, "spec": spec });
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
     let command = |port: u16| format!("{perl} process.pl {port} {now}");
     let version = "get('/version', port='app')";
@@ -34,12 +33,12 @@ pub fn a_sidecar_is_upgraded_and_restarted_alone(
     testnet["chain"] = json!({ "name": "two" });
     testnet["blockTime"] = json!("1s");
     testnet["nodes"] = json!([{ "name": "v" }]);
-    let both = format!("{}\n---\n{}\n", document("Chain", chain), document("Testnet", testnet));
+    let both = document("Chain", "two", &chain) + &document("Testnet", "two", &testnet);
     lab.ok(&["up", "-f", &lab.write("two.yaml", &both), "--detach"]);
     let experiment = |fault: Value, line: &str| {
         let expect = json!([{ "log": { "seen": line, "within": "1m", "after": "it" } }]);
         let spec = json!({ "testnet": "two", "settle": "0s", "faults": [fault], "expect": expect });
-        lab.write("experiment.json", &document("Experiment", spec).to_string())
+        lab.write("experiment.yaml", &document("Experiment", "two", &spec))
     };
 
     let to = json!({ "program": perl, "image": images[1], "args": ["faulty"] });

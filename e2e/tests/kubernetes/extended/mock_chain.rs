@@ -25,8 +25,7 @@ pub fn testnet(count: u32) -> Value {
 
 /// Returns a document with the name `mock`.
 pub fn document(kind: &str, spec: &Value) -> String {
-    json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": "mock" }, "spec": spec })
-        .to_string()
+    netsplit_e2e::document(kind, "mock", spec)
 }
 
 /// Tells the first node what should go wrong.
