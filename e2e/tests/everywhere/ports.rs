@@ -2,14 +2,13 @@
 
 use std::time::SystemTime;
 
-use serde_json::{Value, json};
+use netsplit_e2e::document;
+use serde_json::json;
 
 use super::Place;
 
-/// Runs the scenario with this interpreter, which on a cluster is in `image`. The testnet `ports` keeps running.
-pub fn calls_checks_and_scripts_know_a_named_port(place: &dyn Place, perl: &str, image: &str) {
-    let lab = place.lab();
-    let document = |kind: &str, spec: Value| json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": "ports" }, "spec": spec });
+/// Returns the Chain and the Testnet `ports`.
+pub fn testnet(perl: &str, image: &str) -> String {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
     let beacon = json!({ "port": 9596, "rpcPath": "/rpc", "metricsPath": "/stats", "process": "side" });
     let chain = json!({
@@ -25,8 +24,13 @@ pub fn calls_checks_and_scripts_know_a_named_port(place: &dyn Place, perl: &str,
     });
     let testnet =
         json!({ "chain": { "name": "ports" }, "blockTime": "1s", "nodes": [{ "name": "v", "count": 2 }] });
-    let both = format!("{}\n---\n{}\n", document("Chain", chain), document("Testnet", testnet));
-    lab.ok(&["up", "-f", &lab.write("ports.yaml", &both), "--detach"]);
+    document("Chain", "ports", &chain) + &document("Testnet", "ports", &testnet)
+}
+
+/// Runs the scenario with this interpreter, which on a cluster is in `image`. The testnet `ports` keeps running.
+pub fn calls_checks_and_scripts_know_a_named_port(place: &dyn Place, perl: &str, image: &str) {
+    let lab = place.lab();
+    lab.ok(&["up", "-f", &lab.write("ports.yaml", &testnet(perl, image)), "--detach"]);
 
     let holds = |expression: &str| json!({ "query": { "holds": expression, "within": "1m" } });
     let script = format!("{perl} -e 'exit !$ENV{{NETSPLIT_PORT_BEACON_V_1}}'");
@@ -37,10 +41,11 @@ pub fn calls_checks_and_scripts_know_a_named_port(place: &dyn Place, perl: &str,
         "expect": [
             holds("rpcAt('beacon', 'a') is startingwith('9596 POST /rpc ')"),
             holds("'Basic' in get('/a').result and 'Basic' not in get('/a', port='beacon').result"),
+            holds("'host: localhost:9596 ' in get('/a', port='beacon').result | lower"),
             holds("metric('port', port='beacon') == 9596"),
             { "metric": { "series": "port", "port": "beacon", "atLeast": 9596, "atMost": 9596 } },
             { "script": { "run": script, "image": image } },
         ],
     });
-    lab.passes(&lab.write("experiment.json", &document("Experiment", experiment).to_string()));
+    lab.passes(&lab.write("experiment.yaml", &document("Experiment", "ports", &experiment)));
 }

@@ -13,6 +13,6 @@ while (accept(my $client, $server)) {
     read($client, my $request, $1) if $header =~ /content-length: (\d+)/i;
     my (undef, $path) = split ' ', $header;
     my $body = $path eq '/' ? time - $genesis_time : $path eq '/stats' ? "port $port\n" : qq({"result": "$port $header"});
-    print $client "HTTP/1.0 200 OK\r\nContent-Length: ", length $body, "\r\n\r\n$body";
+    print $client "HTTP/1.0 200 OK\r\nContent-Type: text/plain\r\nContent-Length: ", length $body, "\r\n\r\n$body";
     close $client;
 }

@@ -1,6 +1,6 @@
 //! Named ports, HTTPS, and `chain check` with two Chains that differ in their ports.
 
-use netsplit_e2e::{Lab, http_get};
+use netsplit_e2e::{Lab, document, http_get};
 use serde_json::{Value, json};
 
 use crate::{
@@ -26,9 +26,6 @@ fn a_named_port_is_called_forwarded_and_scraped() {
 #[test]
 fn chain_check_sends_transactions_to_an_idle_chain_over_http_and_https() {
     let lab = Lab::new();
-    let document = |kind: &str, name: &str, spec: Value| {
-        json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec }).to_string()
-    };
     let chain = |port: u16, arguments: &str| {
         json!({
             "ports": { "api": port },
@@ -40,18 +37,22 @@ fn chain_check_sends_transactions_to_an_idle_chain_over_http_and_https() {
         })
     };
     let mut secure = chain(8443, "tls.crt tls.key");
-    secure["tls"] = json!({ "certificate": "tls.crt", "key": "tls.key" });
+    secure["tls"] = json!({ "certificate": "tls.crt", "key": "tls.key", "ports": ["api", "side"] });
+    secure["ports"]["named"] = json!({ "side": { "port": 9443 } });
+    secure["sidecars"] =
+        json!([{ "name": "side", "port": 9443, "command": chain(9443, "tls.crt tls.key")["command"] }]);
+    secure["send"] = "get('/send/' ~ unique, port='side').sent".into();
     let nodes = json!([{ "name": "plain" }, { "name": "secure", "chain": { "name": "secure" } }]);
     let documents = [
-        document("Chain", "plain", chain(8080, "")),
-        document("Chain", "secure", secure),
+        document("Chain", "plain", &chain(8080, "")),
+        document("Chain", "secure", &secure),
         document(
             "Testnet",
             "idle",
-            json!({ "chain": { "name": "plain" }, "blockTime": "200ms", "nodes": nodes }),
+            &json!({ "chain": { "name": "plain" }, "blockTime": "200ms", "nodes": nodes }),
         ),
     ];
-    let checked = lab.json(&["chain", "check", &lab.write("idle.yaml", &documents.join("\n---\n"))]);
+    let checked = lab.json(&["chain", "check", &lab.write("idle.yaml", &documents.concat())]);
     assert!(checked["notes"].to_string().contains("so the check sent transactions"), "{checked}");
     for field in ["height", "block.id", "send"] {
         let values = checked["values"].as_array().unwrap().iter();

@@ -90,6 +90,7 @@ fn the_chart_passes_lint_and_refuses_invalid_values() {
     // A PodMonitor selects pods by these labels; another scenario checks that nodes have them.
     for text in [
         "kind: PodMonitor",
+        "port: named-7",
         "matchLabels: {app.kubernetes.io/name: netsplit-node}",
         "--image-pull-secret=two",
     ] {

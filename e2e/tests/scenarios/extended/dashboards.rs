@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use crate::{
-    everywhere::{Place as _, page},
+    everywhere::{Place as _, page, ports},
     here::Here,
 };
 
@@ -62,6 +62,24 @@ fn every_panel_has_data_of_an_experiment() {
     assert_eq!(series(prometheus, "netsplit_fault_info[5m]"), 1, "the data is kept with the testnet's");
     kill(lab.processes_of(Kind::Supervisor)[0].pid, Signal::SIGKILL);
     lab.wait_until_empty(PATIENCE);
+}
+
+#[test]
+fn prometheus_scrapes_a_named_port_with_the_label_of_its_process() {
+    let place = Here::new();
+    let lab = place.lab();
+    lab.ok(&[
+        "up",
+        "-f",
+        &lab.write("ports.yaml", &ports::testnet("perl", "unused")),
+        "--detach",
+        "--observe",
+    ]);
+    let addresses = page::addresses(&place);
+    until("both sidecars are scraped", PATIENCE, || {
+        series(text(&addresses["prometheus"]), "port%7Bprocess=%22side%22%7D==9596") == 2
+    });
+    lab.ok(&["down"]);
 }
 
 #[test]
