@@ -36,7 +36,7 @@ fn mount_copy(folder: &Path) -> io::Result<()> {
     };
     let home = folder.to_str().filter(|home| !home.contains([':', '\n']));
     let home = home.ok_or_else(|| io::Error::other("that file cannot hold the path of the node's folder"))?;
-    // For a user who is not listed, programs have only `HOME`.
+    // For an unlisted user ID, programs have only `HOME`.
     let Some(changed) = with_home(&String::from_utf8_lossy(&users), getuid().as_raw(), home) else {
         return Ok(());
     };

@@ -9,7 +9,7 @@ spec:
   tls: {certificate: rpc.cert, key: rpc.key}
   ports: {peer: [18444/tcp], api: 18443}
   finality: {depth: 12}
-  # btcd always creates .btcd in the home folder that /etc/passwd names. It uses HOME only for a user who is not listed there.
+  # btcd always creates .btcd in the home folder that /etc/passwd names. It uses HOME only for a user ID that is not listed there.
   env: {NETSPLIT_ISOLATE_HOME: "1"}
   user: 61000
   unsupported:

@@ -92,7 +92,7 @@ spec:
       port: 9596
       version: get('/eth/v1/node/version', port='beacon').data.version
       # Without `--genesisTime`, `lodestar dev` erases its database at each start. Version 1.5.1 opens its discovery port
-      # despite `--discv5 false`, but it has no boot nodes, and so contacts nobody.
+      # despite `--discv5 false`, but it has no boot nodes, and so contacts no other node.
       command: >-
         lodestar dev --paramsFile genesis/config.yaml --dataDir data/beacon --genesisTime {{ genesisTime }}
         {% if parameters.generator %} --genesisStateFile genesis/genesis.ssz

@@ -145,7 +145,7 @@ pub struct Images {
 /// The settings for a user's own image, which was not built for netsplit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnImage {
-    /// The user of the Testnet's Chain, who runs its ceremony. Each group has its own.
+    /// The user ID of the Testnet's Chain, under which its ceremony runs. Each group has its own.
     pub user: Option<u32>,
     pub metrics_path: Option<String>,
 }

@@ -57,7 +57,7 @@ pub(super) fn sides_so_far(conflict: &Conflict, record: &Record<'_>) -> Option<S
     let dissents = |node: &usize| node == second || dissenters.contains(node);
     let reporting = record.honest().filter(|(_, node)| node.has_reported(*height)).map(|(index, _)| index);
     let (others, agreeing): (Vec<usize>, Vec<usize>) = reporting.partition(dissents);
-    // Only streams that are compared block by block show who is on which side.
+    // Only streams that are compared block by block show the side of each node.
     (*is_next && first != second && others.len() + agreeing.len() > 2).then(|| {
         format!(
             "so far {} against {}",

@@ -1,7 +1,7 @@
 //! Carries a ceremony's result from its pod to the operator.
 //!
-//! The pod sends one message to whoever connects: a length, a nonce, and the result under XChaCha20-Poly1305.
-//! Only the pod and the operator have the key, so nobody else can read the result or supply another one.
+//! The pod sends one message on each connection: a length, a nonce, and the result under XChaCha20-Poly1305.
+//! Only the pod and the operator have the key, so no other pod can read the result or supply another one.
 
 use std::{io, net::SocketAddr, time::Duration};
 

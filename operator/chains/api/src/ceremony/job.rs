@@ -52,10 +52,10 @@ pub enum CeremonyError {
     #[error("`setup` has left nothing in {} for {node}: see `setup.folder`", folder.display())]
     Empty { node: String, folder: PathBuf },
     #[error(
-        "`setup` has left more than {} MiB for {whom}: keep the files that a node does not need outside its folder",
+        "`setup` has left more than {} MiB for {nodes}: keep the files that a node does not need outside its folder",
         limit >> 20
     )]
-    TooLarge { whom: String, limit: usize },
+    TooLarge { nodes: String, limit: usize },
     #[error("the data of `setup` cannot be encoded or decoded")]
     Encoding(#[from] postcard::Error),
 }
@@ -107,7 +107,7 @@ impl CeremonyJob {
     pub fn result(&self, root: &Path, max_bytes: usize) -> Result<Vec<Vec<ArtifactFile>>, CeremonyError> {
         let Ceremony { folders, patches, .. } = &self.ceremony;
         let too_large =
-            || CeremonyError::TooLarge { whom: "all nodes together".to_owned(), limit: max_bytes };
+            || CeremonyError::TooLarge { nodes: "all nodes together".to_owned(), limit: max_bytes };
         let mut room = max_bytes;
         let mut result = Vec::new();
         for (((node, _), folder), patches) in self.nodes.iter().zip(folders).zip(patches) {
@@ -117,7 +117,7 @@ impl CeremonyJob {
             read.map_err(|error| match error.kind() {
                 ErrorKind::FileTooLarge if room < MAX_NODE_BYTES => too_large(),
                 ErrorKind::FileTooLarge => {
-                    CeremonyError::TooLarge { whom: node.clone(), limit: MAX_NODE_BYTES }
+                    CeremonyError::TooLarge { nodes: node.clone(), limit: MAX_NODE_BYTES }
                 }
                 _ => cannot(format!("give {} to {node}", folder.display()))(error),
             })?;
