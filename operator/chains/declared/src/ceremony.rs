@@ -14,7 +14,7 @@ use crate::{
     images::optional_text,
     language::Templates,
     launch::environment,
-    patches,
+    patches::{self, After},
     variables::{Scope, Variables},
 };
 
@@ -55,8 +55,9 @@ pub(crate) fn render(
     let of_node = |node: &PlannedNode| {
         let own = declared.chain_of(node.index);
         let scope = renderer.variables.for_chain(&own.variables).scope(Some(node.index), &[]);
-        templates
-            .of_chain(&own.declaration, || patches::of_node(&own.declaration, plan, node, templates, &scope))
+        templates.of_chain(&own.declaration, || {
+            patches::of_node(After::Setup, &own.declaration, plan, node, templates, &scope)
+        })
     };
     let patches = plan.nodes.iter().map(of_node).collect::<Result<_, _>>()?;
     Ok(Some(Ceremony { folders, steps, patches }))

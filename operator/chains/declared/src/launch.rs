@@ -17,7 +17,7 @@ use crate::{
     Declared, ceremony,
     images::optional_text,
     language::Templates,
-    patches,
+    patches::{self, After},
     tls::Certificate,
     variables::{Scope, Variables},
 };
@@ -179,7 +179,7 @@ impl Declared {
                 files: chain.files.iter().map(file).chain(tls.map(Ok)).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
-                    patches: patches::after_init(chain, plan, node, templates, &scope)?,
+                    patches: patches::of_node(After::Init, chain, plan, node, templates, &scope)?,
                     grace: chain.grace_period,
                     has_ceremony: plan.declaration.as_ref().is_some_and(|chain| chain.setup.is_some()),
                 },
@@ -191,10 +191,8 @@ impl Declared {
             let added =
                 templates.of_group(&plan.name, &node.group, || additions(&node.software, templates, &scope));
             let mut artifacts = usual.with(added?);
-            if chain.setup.is_none() {
-                for patch in patches::of_node(chain, plan, node, templates, &scope)? {
-                    templates.patch(&patch, &mut artifacts.files, &scope)?;
-                }
+            for patch in patches::of_node(After::Files, chain, plan, node, templates, &scope)? {
+                templates.patch(&patch, &mut artifacts.files, &scope)?;
             }
             Ok(artifacts)
         };

@@ -10,37 +10,36 @@ use serde_json::Value as Json;
 
 use crate::{ceremony, language::Templates, variables::Scope};
 
-/// Returns the patches that are applied before a node gets its files. There are none if the Chain has `init`,
-/// which may create or overwrite any file.
+/// The last thing that creates a node's files. It may overwrite any file, so patches are applied after it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum After {
+    Files,
+    Setup,
+    Init,
+}
+
+impl After {
+    fn of(chain: &Declaration) -> Self {
+        match (chain.init.is_empty(), &chain.setup) {
+            (false, _) => Self::Init,
+            (true, Some(_)) => Self::Setup,
+            (true, None) => Self::Files,
+        }
+    }
+}
+
+/// Returns the patches that are due at this stage: the Chain's, followed by those of the node's group.
 pub(crate) fn of_node(
+    stage: After,
     chain: &Declaration,
     plan: &TestnetPlan,
     node: &PlannedNode,
     templates: &Templates<'_>,
     scope: &Scope,
 ) -> Result<Vec<FilePatch>, ArtifactsError> {
-    if chain.init.is_empty() { all(chain, plan, node, templates, scope) } else { Ok(Vec::new()) }
-}
-
-/// Returns the patches that the node's launcher applies.
-pub(crate) fn after_init(
-    chain: &Declaration,
-    plan: &TestnetPlan,
-    node: &PlannedNode,
-    templates: &Templates<'_>,
-    scope: &Scope,
-) -> Result<Vec<FilePatch>, ArtifactsError> {
-    if chain.init.is_empty() { Ok(Vec::new()) } else { all(chain, plan, node, templates, scope) }
-}
-
-/// Returns the Chain's patches for one node, followed by those of the node's group.
-fn all(
-    chain: &Declaration,
-    plan: &TestnetPlan,
-    node: &PlannedNode,
-    templates: &Templates<'_>,
-    scope: &Scope,
-) -> Result<Vec<FilePatch>, ArtifactsError> {
+    if stage != After::of(chain) {
+        return Ok(Vec::new());
+    }
     let render_all = |patches: &[Patch], place_of: &dyn Fn(&str) -> String| {
         let one = |(n, patch)| {
             let field = format!("patches[{n}]");
