@@ -64,13 +64,12 @@ fn the_commands_of_the_cosmos_guide_end_as_it_says() {
 }
 
 #[test]
-fn a_wrong_address_prefix_names_the_parameter_to_set() {
+fn a_wrong_address_prefix_names_the_parameter() {
     let lab = lab();
-    std::os::unix::fs::symlink(wasmd(), lab.work().join("renamed")).unwrap();
-    let spec = read("examples/cosmos.yaml").edited("binary: wasmd", "binary: ./renamed");
-    let ended = lab.run(&["run", &lab.write("renamed.yaml", &spec)]);
+    let spec = read("examples/cosmos.yaml").edited("binary: wasmd", "binary: wasmd, addressPrefix: osmo");
+    let ended = lab.run(&["run", &lab.write("wrong.yaml", &spec)]);
     assert_ne!(ended.code, Some(exit::PASSED));
-    for part in ["set `chain.parameters.addressPrefix`", "expected 'wasm'"] {
+    for part in ["remove `chain.parameters.addressPrefix`", "expected 'wasm'"] {
         assert!(ended.stderr.contains(part), "{ended:#?}");
     }
 }
@@ -140,7 +139,7 @@ spec:
   chain:
     name: cosmos
     parameters:
-      {binary: absent, addressPrefix: other, denom: ucoin, chainId: other-7, fee: 2000, genesis: {from: genesis.json}}
+      {binary: absent, denom: ucoin, chainId: other-7, fee: 2000, genesis: {from: genesis.json}}
   blockTime: 500ms
   nodes:
     - {name: full, role: full, program: otherd}
@@ -158,6 +157,8 @@ spec:
         lab.ok(&[&otherd, words, &["--output", "json"]].concat()).parse().unwrap()
     };
     assert_eq!(ask("full-0", &["query", "staking", "params"])["params"]["max_entries"], 9);
+    let slashing = ask("full-0", &["query", "slashing", "params"]);
+    assert_eq!(slashing["params"]["min_signed_per_window"], "0.000000000000000000", "downtime must not jail");
     for (node, power) in [("full-0", "0"), ("large-0", "5000"), ("small-0", "1000")] {
         assert_eq!(ask(node, &["status"])["validator_info"]["voting_power"], power, "{node}");
     }

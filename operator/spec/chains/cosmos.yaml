@@ -9,7 +9,7 @@ spec:
   parameters:
     binary: {type: string, example: wasmd, about: "the node's program, as a name on the PATH or a path"}
     denom: {type: string, example: stake, about: "the denomination of stakes, transfers and fees"}
-    addressPrefix: {type: string, default: "", about: "the prefix of addresses, if it is not the program's name without the final d"}
+    addressPrefix: {type: string, default: "", about: "the prefix of addresses, which by default is read from the genesis and from a node"}
     chainId: {type: string, default: "", about: "the chain's ID, if it is not the testnet's name"}
     genesis: {type: string, default: "", about: "a genesis without validators to start from, usually as {from: FILE}"}
     tokensPerStake: {type: integer, default: 1000000000, about: "the tokens that a validator bonds for each unit of its stake"}
@@ -71,10 +71,12 @@ spec:
           [{% for one in loadAccounts %}
           {"address": "{{ one.address }}", "coins": [{"denom": "{{ parameters.denom }}", "amount": "{{ one.balance }}"}]}{{ ',' if not loop.last }}
           {%- endfor %}]
+      - if: not parameters.addressPrefix
+        bech32: {file: shared/accounts.json, prefixFrom: shared/config/genesis.json, key: app_state.bank.balances.0.address}
       - run: "{{ parameters.binary }} genesis bulk-add-genesis-account shared/accounts.json --home shared"
         hint: >-
-          if your chain's addresses do not look like {{ loadAccounts[0].address }}, set `chain.parameters.addressPrefix`
-          in the Testnet to their part before the 1, such as `cosmos` or `osmo`
+          {% if parameters.addressPrefix %}if your chain's addresses do not look like {{ loadAccounts[0].address }},
+          remove `chain.parameters.addressPrefix` from the Testnet{% endif %}
       - "{{ parameters.binary }} genesis collect-gentxs --home shared"
       - {in: nodes, copy: ../shared/config/genesis.json, to: config/genesis.json}
   patches:
@@ -131,7 +133,7 @@ spec:
   transfers:
     cosmos:
       chainId: "{{ parameters.chainId or testnet }}"
-      addressPrefix: "{{ parameters.addressPrefix or (parameters.binary | split('/') | last)[:-1] }}"
+      addressPrefix: "{{ parameters.addressPrefix }}"
       denom: "{{ parameters.denom }}"
       gas: "{{ parameters.gas }}"
       fee: "{{ parameters.fee }}"

@@ -33,8 +33,13 @@ pub static ALL: [Bundled; 9] = bundled!(
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
 /// chain, add its old digest here, so that the files of existing testnets still fit them.
-const EARLIER_DIGESTS: [(&str, &str); 4] =
-    [("cosmos", "eb83c73b"), ("etcd", "606d29ff"), ("clique", "d8dd2887"), ("litecoin", "b51306d0")];
+const EARLIER_DIGESTS: [(&str, &str); 5] = [
+    ("cosmos", "eb83c73b"),
+    ("cosmos", "f4a5c2f3"),
+    ("etcd", "606d29ff"),
+    ("clique", "d8dd2887"),
+    ("litecoin", "b51306d0"),
+];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
     ALL.iter().find(|one| one.name == name)

@@ -11,7 +11,7 @@ use crate::read::declaration::source;
 #[serde(rename_all = "camelCase")]
 pub struct Setup {
     /// The steps, which run in the folder that contains the folders of all nodes. A step is a command,
-    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write` and `patch`.
+    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write`, `patch` and `bech32`.
     #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
     pub commands: Vec<SetupCommand>,
     /// A template for the name of a node's folder. The default is the node's name.
@@ -54,7 +54,7 @@ impl SetupCommand {
     }
 }
 
-/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write` and `patch`.
+/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write`, `patch` and `bech32`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct SetupStep {
@@ -86,6 +86,9 @@ pub struct SetupStep {
     /// Changes to a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub patch: Option<Patch>,
+    /// Changes the prefix of the Bech32 addresses in a file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bech32: Option<Bech32Step>,
     /// Repeats the step in the folder of each of these nodes.
     #[serde(rename = "in", skip_serializing_if = "Option::is_none")]
     #[field(name = "in", form = words("set of nodes", &StepFolders::ALL, StepFolders::as_str))]
@@ -94,6 +97,21 @@ pub struct SetupStep {
     #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
     #[field(name = "if", form = source())]
     pub condition: Option<String>,
+}
+
+/// Gives addresses the prefix of one that the chain's program has written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
+pub struct Bech32Step {
+    /// A template for the path of the file whose addresses are changed.
+    #[field(need = "file: accounts.json", form = source())]
+    pub file: String,
+    /// A template for the path of a JSON file that has an address with the right prefix.
+    #[field(need = "prefixFrom: config/genesis.json", form = source())]
+    pub prefix_from: String,
+    /// The path of that address in the JSON file, written as in a patch.
+    #[field(need = "key: app_state.bank.balances.0.address", form = source())]
+    pub key: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,9 +24,10 @@ pub struct CosmosTransfers {
     /// A template for the chain ID of the genesis.
     #[field(need = "chainId: \"{{ testnet }}\"", form = source())]
     pub chain_id: String,
-    /// A template for the Bech32 prefix of account addresses.
-    #[field(need = "addressPrefix: cosmos", form = source())]
-    pub address_prefix: String,
+    /// A template for the Bech32 prefix of account addresses. If it is absent or empty, netsplit asks a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub address_prefix: Option<String>,
     /// A template for the denomination of the amount and of the fee.
     #[field(need = "denom: stake", form = source())]
     pub denom: String,

@@ -1,5 +1,6 @@
 //! A rendered setup ceremony. It is plain data, so whatever runs it needs neither templates nor a shell.
 
+mod addresses;
 mod encoding;
 mod job;
 #[cfg(test)]
@@ -7,6 +8,7 @@ mod tests;
 
 use std::path::PathBuf;
 
+use netsplit_patch::KeyPath;
 use serde::{Deserialize, Serialize};
 
 pub use self::job::{CeremonyError, CeremonyJob, CommandRunner};
@@ -34,6 +36,12 @@ pub enum CeremonyStep {
     },
     Write(ArtifactFile),
     Patch(FilePatch),
+    /// Gives each Bech32 address in `file` the prefix of the one at `key` in the JSON file `prefix_from`.
+    Bech32 {
+        file: PathBuf,
+        prefix_from: PathBuf,
+        key: KeyPath,
+    },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use netsplit_chain_api::{
     launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Declaration, Setup, SetupStep, StepFolders};
+use netsplit_spec::{Bech32Step, Declaration, Setup, SetupStep, StepFolders};
 
 use crate::{
     Declared,
@@ -159,7 +159,15 @@ impl Renderer<'_> {
                 let place = self.chain.place_of(&at("patch"));
                 CeremonyStep::Patch(patches::render(place, &at("patch"), patch, folder, templates, &scope)?)
             }
-            _ => return Err(templates.error_at(field, "needs one of `run`, `copy`, `write` and `patch`")),
+            SetupStep { bech32: Some(Bech32Step { file, prefix_from, key }), .. } => CeremonyStep::Bech32 {
+                file: path("bech32.file", file)?,
+                prefix_from: path("bech32.prefixFrom", prefix_from)?,
+                key: patches::key_path(&at("bech32.key"), key, templates)?,
+            },
+            _ => {
+                let problem = "needs one of `run`, `copy`, `write`, `patch` and `bech32`";
+                return Err(templates.error_at(field, problem));
+            }
         }))
     }
 

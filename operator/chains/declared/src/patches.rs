@@ -75,12 +75,7 @@ pub(crate) fn render(
             return Err(templates.error_at(field, problem));
         }
     };
-    let keys = |field: &str, text: &str| {
-        if text.contains("{{") {
-            return Err(templates.error_at(field, "a path is not a template: write the keys themselves"));
-        }
-        text.parse::<KeyPath>().map_err(|error| templates.error_at(field, error.to_string()))
-    };
+    let keys = |field: &str, text: &str| key_path(field, text, templates);
     let mut edits = Vec::new();
     for (n, key) in patch.remove.iter().enumerate() {
         edits.push(Edit::Remove(keys(&format!("{field}.remove[{n}]"), key)?));
@@ -97,6 +92,17 @@ pub(crate) fn render(
         return Err(templates.error_at(field, "changes nothing: write `set`, `add` or `remove`"));
     }
     Ok(FilePatch { place, path, format, edits })
+}
+
+pub(crate) fn key_path(
+    field: &str,
+    text: &str,
+    templates: &Templates<'_>,
+) -> Result<KeyPath, ArtifactsError> {
+    if text.contains("{{") {
+        return Err(templates.error_at(field, "a path is not a template: write the keys themselves"));
+    }
+    text.parse::<KeyPath>().map_err(|error| templates.error_at(field, error.to_string()))
 }
 
 /// Renders the strings in a value. The result is JSON text, which keeps numbers beyond 64 bits exact.

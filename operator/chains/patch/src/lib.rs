@@ -97,14 +97,24 @@ pub enum Error {
 
 /// Returns the contents of a file after these edits.
 pub fn apply(format: Format, file: &[u8], edits: &[Edit]) -> Result<String, Error> {
-    let text =
-        str::from_utf8(file).map_err(|error| Error::Syntax { format: "UTF-8", why: error.to_string() })?;
+    let text = utf8(file)?;
     match format {
         Format::Json => Ok(json::write(&edited(json::read(text)?, edits, json::read)?)),
         Format::Toml => toml::write(edited(toml::read(text)?, edits, toml::from_json)?),
         // Every JSON scalar is also a YAML scalar.
         Format::Yaml => Ok(yaml::write(&edited(yaml::read(text)?, edits, json::read)?)),
     }
+}
+
+/// Returns one value of a JSON file, as JSON text.
+pub fn json_value(file: &[u8], path: &KeyPath) -> Result<String, Error> {
+    let mut tree = json::read(utf8(file)?)?;
+    let value = tree.find(&path.0).map_err(|why| Error::NotFound { path: path.clone(), why })?;
+    Ok(json::write(value))
+}
+
+fn utf8(file: &[u8]) -> Result<&str, Error> {
+    str::from_utf8(file).map_err(|error| Error::Syntax { format: "UTF-8", why: error.to_string() })
 }
 
 /// Encodes edits for [`apply_encoded`], which may run in another process.

@@ -181,10 +181,16 @@ impl HasForm for SetupCommand {
 
 fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep> {
     let step = SetupStep::form().whole().read(report, node, path)?;
-    let actions = [step.run.is_some(), step.copy.is_some(), step.write.is_some(), step.patch.is_some()];
+    let actions = [
+        step.run.is_some(),
+        step.copy.is_some(),
+        step.write.is_some(),
+        step.patch.is_some(),
+        step.bech32.is_some(),
+    ];
     let why = match (step.copy.is_some() || step.write.is_some(), &step.to) {
         _ if actions.into_iter().filter(|is_given| *is_given).count() != 1 => {
-            "needs exactly one of `run`, `each`, `copy`, `write` and `patch`"
+            "needs exactly one of `run`, `each`, `copy`, `write`, `patch` and `bech32`"
         }
         (true, None) => "needs a destination: write for example `to: config/genesis.json`",
         (false, Some(_)) => "only `copy` and `write` have a `to`: remove it",

@@ -38,6 +38,9 @@ impl CeremonyJob {
                 CeremonyStep::Copy { from, to } => postcard::to_io(&("copy", from, to), hasher),
                 CeremonyStep::Write(file) => postcard::to_io(&("write", file), hasher),
                 CeremonyStep::Patch(patch) => add_patch(patch, hasher),
+                CeremonyStep::Bech32 { file, prefix_from, key } => {
+                    postcard::to_io(&("bech32", file, prefix_from, key), hasher)
+                }
             }?;
         }
         for patches in &self.ceremony.patches {

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::{Ceremony, CeremonyCommand, CeremonyStep};
+use super::{Ceremony, CeremonyCommand, CeremonyStep, addresses};
 use crate::{ArtifactFile, ArtifactsError, NodeArtifacts};
 
 const COMMAND_LIMIT: Duration = Duration::from_mins(5);
@@ -79,6 +79,12 @@ impl CeremonyJob {
                     .map_err(cannot(format!("copy {} to {}", from.display(), to.display())))?,
                 CeremonyStep::Write(file) => {
                     write(root, file).map_err(cannot(format!("write {}", file.path.display())))?;
+                }
+                CeremonyStep::Bech32 { file, prefix_from, key } => {
+                    let prefix = addresses::read_prefix(&root.join(prefix_from), key)
+                        .map_err(cannot(format!("read an address from {}", prefix_from.display())))?;
+                    addresses::set_prefix(&root.join(file), prefix)
+                        .map_err(cannot(format!("change the addresses in {}", file.display())))?;
                 }
                 CeremonyStep::Patch(patch) => {
                     let file = root.join(&patch.path);

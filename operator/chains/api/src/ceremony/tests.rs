@@ -78,6 +78,31 @@ async fn a_command_that_fails_or_hangs_is_named_with_its_hint() {
     }
 }
 
+#[tokio::test]
+async fn addresses_get_the_prefix_of_one_in_another_file() {
+    let address = |prefix, byte| {
+        bech32::encode::<bech32::Bech32>(bech32::Hrp::parse(prefix).unwrap(), &[byte; 20]).unwrap()
+    };
+    let list = |prefix| format!("[\"{}\", cosmos1typo, 1000]\né{}", address(prefix, 1), address(prefix, 2));
+    let genesis = format!(r#"{{"a": ["{}", "{}", "secret"]}}"#, address("other", 3), address("my_1", 3));
+    let root = tempfile::tempdir().unwrap();
+    let run = async |key: &str| {
+        let mut job = job("node", "x");
+        job.ceremony.steps = vec![
+            CeremonyStep::Write(file("list", list("cosmos").as_bytes())),
+            CeremonyStep::Write(file("g", genesis.as_bytes())),
+            CeremonyStep::Bech32 { file: "list".into(), prefix_from: "g".into(), key: key.parse().unwrap() },
+        ];
+        job.run(root.path(), &mut Mock).await
+    };
+    run("a.1").await.unwrap();
+    assert_eq!(std::fs::read_to_string(root.path().join("list")).unwrap(), list("my_1"));
+    for key in ["a.2", "b"] {
+        let error = format!("{:?}", run(key).await.unwrap_err());
+        assert!(error.contains("read an address from g") && !error.contains("secret"), "{error}");
+    }
+}
+
 #[test]
 fn what_clusters_store_is_the_same_in_every_release_and_for_every_program() {
     let result = CeremonyJob::encode_result(&[vec![file("k", b"A")]]).unwrap();

@@ -6,7 +6,7 @@ use netsplit_chain_api::{
     ClientError, Refusal, RefusalKind, SignedTransfer,
     load::{AccountState, Admission},
 };
-use netsplit_signing::cosmos::{ACCOUNT_QUERY, AccountInfo};
+use netsplit_signing::cosmos::{ACCOUNT_QUERY, AccountInfo, PREFIX_QUERY, Prefix};
 
 use super::{Node, SEND_LIMIT, With, sequenced::broadcast, shorten, values};
 use crate::transfers::cosmos::Wallet;
@@ -74,16 +74,36 @@ impl Response {
     }
 }
 
+async fn query(node: &Node, wallet: &Wallet, path: &str, request: Vec<u8>) -> Result<Response, ClientError> {
+    let own = [("path", path.into()), ("data", hex::encode(request).into())];
+    let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
+    Ok(node.read(&wallet.read_account, with, Response::of).await?.0)
+}
+
+async fn read_prefix(node: &Node, wallet: &Wallet) -> Result<Prefix, ClientError> {
+    let response = query(node, wallet, PREFIX_QUERY, Prefix::query()).await?;
+    STANDARD.decode(&response.value).ok().and_then(|bytes| Prefix::of_answer(&bytes)).ok_or_else(|| {
+        let why = match response.code {
+            0 => "the answer is not a Bech32 address; set `addressPrefix`".to_owned(),
+            NO_BLOCK_YET => response.error(),
+            _ => format!("{}; set `addressPrefix`", response.error()),
+        };
+        node.inconsistent(wallet.read_account.field, format!("the prefix of addresses: {why}"))
+    })
+}
+
 pub(super) async fn account(
     node: &Node,
     wallet: &Wallet,
     account: usize,
 ) -> Result<AccountState, ClientError> {
     let expression = &wallet.read_account;
+    if wallet.prefix.get().is_none() {
+        let prefix = read_prefix(node, wallet).await?;
+        wallet.prefix.get_or_init(|| prefix);
+    }
     let account = wallet.account(account);
-    let own = [("path", ACCOUNT_QUERY.into()), ("data", hex::encode(account.query()).into())];
-    let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
-    let (response, _) = node.read(expression, with, Response::of).await?;
+    let response = query(node, wallet, ACCOUNT_QUERY, account.query()).await?;
     let unusable =
         |why: String| node.inconsistent(expression.field, format!("account {}: {why}", account.address()));
     if response.code == NO_BLOCK_YET {

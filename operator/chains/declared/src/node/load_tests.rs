@@ -123,6 +123,23 @@ async fn the_code_of_a_successful_call_decides_whether_a_transfer_is_accepted() 
 }
 
 #[tokio::test]
+async fn a_node_is_asked_for_a_prefix_that_the_chain_does_not_declare() {
+    use base64::{Engine as _, engine::general_purpose::STANDARD};
+    let spec = SPEC.replace("addressPrefix: wasm, ", "");
+    let unknown = json!({ "response": { "code": 6, "log": "unknown query path" } });
+    let error = node(&spec, unknown).account(0).await.unwrap_err().with_causes();
+    assert!(error.contains("unknown query path; set `addressPrefix`"), "{error}");
+
+    let value = STANDARD.encode("\n+wasm1jmsav45wuj7ns8hhs5j8hraxck3r8s8qr22sqq");
+    let asked = node(&spec, json!({ "response": { "code": 0, "value": value } }));
+    // The query for the account gets the same answer.
+    asked.account(0).await.unwrap_err();
+    let state = AccountState { number: 1, sequence: 5 };
+    assert_eq!(asked.sign(0, state).id, node(SPEC, Json::Null).sign(0, state).id);
+    assert!(asked.chain.load_accounts().to_string().contains("cosmos1jmsav45"));
+}
+
+#[tokio::test]
 async fn an_account_that_the_genesis_lacks_is_not_the_fault_of_the_chain() {
     let answer = json!({ "response": { "code": 22, "log": "key not found", "value": null } });
     let error = node(SPEC, answer).account(0).await.unwrap_err();

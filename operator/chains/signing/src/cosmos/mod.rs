@@ -13,6 +13,9 @@ use crate::secp256k1::{Key, Signature};
 pub const AMOUNT: u64 = 1;
 /// The path of the ABCI query that [`Account::query`] encodes.
 pub const ACCOUNT_QUERY: &str = "/cosmos.auth.v1beta1.Query/Account";
+/// The path of the ABCI query that [`Prefix::query`] encodes. The query `Bech32Prefix` is less reliable,
+/// because it returns a separate setting instead of using the application's address codec.
+pub const PREFIX_QUERY: &str = "/cosmos.auth.v1beta1.Query/AddressBytesToString";
 const BASE_ACCOUNT: &str = "/cosmos.auth.v1beta1.BaseAccount";
 
 /// The part of an address before the separator `1`.
@@ -20,9 +23,23 @@ const BASE_ACCOUNT: &str = "/cosmos.auth.v1beta1.BaseAccount";
 pub struct Prefix(Hrp);
 
 impl Prefix {
+    /// The default of the SDK.
+    pub const COSMOS: Self = Self(Hrp::parse_unchecked("cosmos"));
+
     /// Returns `None` unless the text is a Bech32 prefix in lower case.
     pub fn new(text: &str) -> Option<Self> {
         Hrp::parse(text).ok().filter(|_| !text.contains(char::is_uppercase)).map(Self)
+    }
+
+    /// Encodes a request to spell out an arbitrary address.
+    pub fn query() -> Vec<u8> {
+        wire::AddressBytesToStringRequest { bytes: vec![1; 20] }.encode_to_vec()
+    }
+
+    /// Decodes the answer to [`Self::query`]. Returns `None` unless it is a Bech32 address.
+    pub fn of_answer(answer: &[u8]) -> Option<Self> {
+        let address = wire::AddressBytesToStringResponse::decode(answer).ok()?.address;
+        bech32::decode(&address).ok().map(|(prefix, _)| Self(prefix))
     }
 }
 
@@ -30,7 +47,6 @@ impl Prefix {
 #[derive(Debug)]
 pub struct Settings {
     pub chain_id: String,
-    pub prefix: Prefix,
     /// The denomination of both the amount and the fee.
     pub denom: String,
     pub gas: u64,

@@ -18,9 +18,7 @@ fn account(byte: u8) -> Account {
 }
 
 fn transfer(fee: u64, info: AccountInfo) -> Transaction {
-    let prefix = Prefix::new("wasm").unwrap();
-    let settings =
-        Settings { chain_id: "ours".to_owned(), prefix, denom: "stake".to_owned(), gas: 200_000, fee };
+    let settings = Settings { chain_id: "ours".to_owned(), denom: "stake".to_owned(), gas: 200_000, fee };
     account(1).transfer(&settings, account(2).address(), info)
 }
 

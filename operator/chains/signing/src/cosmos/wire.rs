@@ -130,3 +130,15 @@ pub(super) struct BaseAccount {
     #[prost(uint64, tag = "4")]
     pub sequence: u64,
 }
+
+#[derive(Message)]
+pub(super) struct AddressBytesToStringRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub bytes: Vec<u8>,
+}
+
+#[derive(Message)]
+pub(super) struct AddressBytesToStringResponse {
+    #[prost(string, tag = "1")]
+    pub address: String,
+}
