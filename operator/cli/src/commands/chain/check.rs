@@ -39,6 +39,9 @@ const BLOCKS: usize = 3;
 /// The time, in addition to one block time, that is allowed for `afterStart`, `connect` and the response to
 /// `produce`.
 const HOOKS: Duration = Duration::from_secs(1);
+/// The number of times that the hooks are tried if there is a `produce`. The testnet keeps calling it too, and a
+/// node may refuse a second call while it works on the first, as btcd does.
+const PRODUCE_ATTEMPTS: u32 = 3;
 /// The number of log lines to show for a node that does not start.
 const LOG_LINES: usize = 15;
 const LOG_BYTES: u64 = 16 << 10;
@@ -285,9 +288,16 @@ impl Trial<'_> {
         let (_kept, processes) = watch::channel(state.nodes.iter().map(process).collect());
         // The validators take turns, so it can take a whole round to reach the `produce` of each Chain.
         let turns = if self.plan.is_mixed() { self.plan.validators().count() as u32 } else { 1 };
-        // The future returns immediately if the chain has no lifecycle calls, and otherwise runs until the
-        // timeout.
-        timeout(self.plan.block_time * turns + HOOKS, Arc::clone(&hooks).run(processes, false)).await.ok();
+        let limit = self.plan.block_time * turns + HOOKS;
+        let attempts = if transactions::has_produce(&self.plan) { PRODUCE_ATTEMPTS } else { 1 };
+        for _ in 0..attempts {
+            // The future returns immediately if the chain has no lifecycle calls, and otherwise runs until the
+            // timeout.
+            timeout(limit, Arc::clone(&hooks).run(processes.clone(), false)).await.ok();
+            if hooks.complaints().is_empty() {
+                break;
+            }
+        }
         self.found.problems.extend(hooks.complaints().into_iter().map(|complaint| complaint.text));
         Ok(())
     }

@@ -26,6 +26,10 @@ const MIN_IDLE: Duration = Duration::from_secs(3);
 /// The transactions per second that an idle chain gets.
 const RATE: u32 = 4;
 
+pub(super) fn has_produce(plan: &TestnetPlan) -> bool {
+    plan.nodes.iter().filter_map(|node| plan.declaration_of(node)).any(|chain| chain.produce.is_some())
+}
+
 /// Waits until the chain is idle, and then starts a load. Returns `None` if the chain has no load, or if
 /// netsplit asks it for blocks anyway.
 pub(super) async fn load_when_idle(
@@ -36,9 +40,7 @@ pub(super) async fn load_when_idle(
 ) -> Result<Option<LoadGenerator>> {
     // These calls are not traced, because they fail until the nodes have started.
     let chain = Declared::new(plan, None)?;
-    let is_asked =
-        plan.nodes.iter().filter_map(|node| plan.declaration_of(node)).any(|it| it.produce.is_some());
-    if is_asked || chain.senders()?.is_empty() {
+    if has_produce(plan) || chain.senders()?.is_empty() {
         return Ok(None);
     }
     let found = loop {
