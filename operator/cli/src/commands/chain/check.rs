@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::{sync::watch, time::timeout};
 
-use super::{listeners, network, transactions};
+use super::{listeners, metrics, network, transactions};
 use crate::{
     chains,
     cli::ChainCheckArgs,
@@ -213,6 +213,12 @@ impl Trial<'_> {
         }
         self.note_ports(&state);
         start::spinning("reading blocks", self.compare_blocks(&clients)).await;
+        let scrapes = metrics::unserved(&self.chain, &self.plan, &network);
+        for port in start::spinning("reading metrics", scrapes).await {
+            let list =
+                if port.is_served_elsewhere { &mut self.found.notes } else { &mut self.found.problems };
+            list.push(port.message);
+        }
         Ok(Some(network))
     }
 
@@ -327,7 +333,7 @@ impl Trial<'_> {
         Ok(())
     }
 
-    /// Records the undeclared ports of the first node of each Chain.
+    /// Records the undeclared ports, and the closed named ports, of the first node of each Chain.
     fn note_ports(&mut self, state: &State) {
         let mut seen = HashSet::new();
         for (planned, node) in self.plan.nodes.iter().zip(&state.nodes) {
@@ -338,7 +344,17 @@ impl Trial<'_> {
             let is_declared =
                 |port| ports.is_called(port) || ports.peer.iter().any(|peer| peer.number == port);
             let mut others = listeners::of(node.pid);
-            others.retain(|open| !open.ip().is_loopback() && !is_declared(open.port()));
+            others.retain(|open| !open.ip().is_loopback());
+            // A port with metrics is scraped instead.
+            for port in ports.named.iter().filter(|port| port.metrics_path.is_none()) {
+                if !others.iter().any(|open| open.port() == port.number) {
+                    self.found.notes.push(format!(
+                        "{} does not listen on its port `{}` ({}), or only on the loopback interface",
+                        node.name, port.name, port.number
+                    ));
+                }
+            }
+            others.retain(|open| !is_declared(open.port()));
             for open in others {
                 self.found.notes.push(format!(
                     "{} also listens on {open}, which `ports` does not name: add it to `ports.peer` if nodes use it",

@@ -2,6 +2,7 @@
 
 mod check;
 mod listeners;
+mod metrics;
 mod network;
 mod transactions;
 
