@@ -3,10 +3,11 @@
 my ($node, $genesis_time, $is_new) = @ARGV;
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
-my $has_halted;
+my ($has_halted, $has_resumed);
 
 sub height {
     my $height = time - $genesis_time;
+    print "resumed\n" if $is_new and not $has_resumed++;
     return $height if $is_new or not open(my $file, '<', 'data/plan');
     my $halt = <$file>;
     return $height if $height < $halt;

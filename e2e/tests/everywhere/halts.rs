@@ -24,7 +24,7 @@ pub fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(place: &dyn Pla
     lab.ok(&["up", "-f", &lab.write("halts.yaml", &both), "--detach"]);
 
     let height = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() - now + 15;
-    let halt = json!({ "height": height, "log": format!("needed at {height}") });
+    let halt = json!({ "height": height, "log": format!("needed at {height}"), "resumeLog": "^resumed" });
     let schedule = format!("{perl} -e 'open(PLAN, q(>data/plan)) or die; print PLAN {height}'");
     let experiment = json!({
         "testnet": "halts",

@@ -29,6 +29,7 @@ impl LogTrigger {
 
 /// The halt at which each node of an `upgrade` gets its new version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
 pub struct Halt {
     /// The first height that only the new version may finalize.
     #[field(need = "height: 100", form = at_least(2))]
@@ -36,6 +37,11 @@ pub struct Halt {
     /// A regular expression for the line that a node logs when it halts.
     #[field(need = "log: UPGRADE .* NEEDED", form = bounded_source())]
     pub log: String,
+    /// A regular expression for the line that the new version logs when it executes the block at `height`.
+    /// If the old version exits at its halt, the run cannot pass without this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = bounded_source())]
+    pub resume_log: Option<String>,
 }
 
 impl Halt {
@@ -53,7 +59,7 @@ mod tests {
 
     #[test]
     fn a_pattern_names_the_height_only_if_every_match_has_it() {
-        let names = |log: &str| Halt { height: 40, log: log.to_owned() }.names_height();
+        let names = |log: &str| Halt { height: 40, log: log.to_owned(), resume_log: None }.names_height();
         assert_eq!(["at height: 40:", "height=40$", r"block #40\b"].map(names), [true; 3]);
         assert_eq!(["UPGRADE v40", "at 400", "hash .{40}", "panic|at 40"].map(names), [false; 4]);
     }

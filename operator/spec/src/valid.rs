@@ -127,13 +127,21 @@ pub enum Trigger {
     Log { earliest_ms: u64, within_ms: u64 },
     /// The fault upgrades one node, once that node has stopped just below `height` and has logged
     /// [its line](ValidFault::line).
-    Halt { height: u64, line_names_height: bool },
+    Halt {
+        height: u64,
+        line_names_height: bool,
+        #[serde(default)]
+        has_resume_log: bool,
+    },
 }
 
 /// A pattern, and the nodes whose logs are searched for it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AwaitedLine {
     pub pattern: String,
+    /// For a halt, the pattern of the line that the new version has to log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume_pattern: Option<String>,
     pub of: Vec<NodeIndex>,
 }
 

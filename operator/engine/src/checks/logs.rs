@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use netsplit_backend::{INCOMPLETE_LOG, LogSink, REMINDER, REPEATING_LOG, TAIL_RESTARTS};
-use netsplit_plan::experiment::{Checked, LogLine, LogRead};
+use netsplit_plan::experiment::{Checked, LogLine, LogRead, Observed};
 use netsplit_spec::{FaultKind, MAIN_PROCESS, NodeIndex, ValidExperiment, checks::ValidCheck};
 use parking_lot::Mutex;
 use regex::Regex;
@@ -87,13 +87,17 @@ enum Reader {
     Check(usize),
     /// The trigger of the fault with this index.
     Fault(usize),
+    /// The `halt.resumeLog` of the fault with this index.
+    Resume(usize),
 }
 
 struct Pattern {
     reader: Reader,
     regex: Regex,
-    /// The only process whose lines count, if the line has to come from its new version.
-    process: Option<String>,
+    /// The only processes whose lines count, if the line has to come from a new version.
+    processes: Option<HashSet<String>>,
+    /// The processes that have logged a matching line.
+    matched_by: HashSet<String>,
     first: Option<LogLine>,
     last: Option<LogLine>,
     /// The hashes of the lines that have matched, including those at the beginning of the log, before the
@@ -114,13 +118,13 @@ impl Logs {
             let can_date_lines = after.is_none() && matches!(reader, Reader::Check(_));
             let regex = Regex::new(pattern).context("a `log` pattern is not a valid regular expression")?;
             for node in of {
-                let process = match after.map(|fault| &valid.faults[fault].kind) {
+                let processes = match after.map(|fault| &valid.faults[fault].kind) {
                     Some(FaultKind::Upgrade { upgrade, process, .. }) if upgrade.contains(node) => {
-                        process.clone()
+                        process.clone().map(|only| HashSet::from([only]))
                     }
                     _ => None,
                 };
-                let pattern = Pattern { process, can_date_lines, ..Pattern::new(reader, regex.clone()) };
+                let pattern = Pattern { processes, can_date_lines, ..Pattern::new(reader, regex.clone()) };
                 nodes.entry(*node).or_default().0.lock().patterns.push(pattern);
             }
             anyhow::Ok(())
@@ -132,6 +136,9 @@ impl Logs {
         for (index, fault) in valid.faults.iter().enumerate() {
             let Some(line) = &fault.line else { continue };
             add(Reader::Fault(index), &line.pattern, &line.of, None)?;
+            if let Some(pattern) = &line.resume_pattern {
+                add(Reader::Resume(index), pattern, &line.of, None)?;
+            }
         }
         let flush_request = watch::Sender::new(0);
         let mut tasks = JoinSet::new();
@@ -179,10 +186,14 @@ impl Logs {
         self.reads(Reader::Check(check), flush_id).into_iter().map(Checked::Log).collect()
     }
 
-    /// Returns the current state of the logs in which faults wait for a line, by the index of the fault.
-    pub fn read_triggers(&self, valid: &ValidExperiment) -> BTreeMap<usize, Vec<LogRead>> {
-        let waiting = valid.faults.iter().enumerate().filter(|(_, fault)| fault.line.is_some());
-        waiting.map(|(index, _)| (index, self.reads(Reader::Fault(index), None))).collect()
+    /// Adds the current state of the logs in which faults wait for a line.
+    pub fn read_for_faults(&self, valid: &ValidExperiment, observed: &mut Observed) {
+        for (index, _) in valid.faults.iter().enumerate().filter(|(_, fault)| fault.line.is_some()) {
+            observed.trigger_logs.insert(index, self.reads(Reader::Fault(index), None));
+            if let Some(read) = self.reads(Reader::Resume(index), None).pop() {
+                observed.resume_logs.insert(index, read);
+            }
+        }
     }
 
     fn reads(&self, reader: Reader, flush_id: Option<u64>) -> Vec<LogRead> {
@@ -317,8 +328,14 @@ impl Scan {
     fn match_lines(&mut self, text: &[u8]) {
         let text = plain(text);
         let lines = self.take_lines(&text);
-        for pattern in &mut self.patterns {
-            pattern.match_lines(&lines, self.replay);
+        for index in 0..self.patterns.len() {
+            // Only a process that has halted can show that it has resumed.
+            if let Reader::Resume(fault) = self.patterns[index].reader {
+                let halt = self.patterns.iter().find(|pattern| pattern.reader == Reader::Fault(fault));
+                let halted = halt.map(|halt| halt.matched_by.clone()).unwrap_or_default();
+                self.patterns[index].processes = Some(halted);
+            }
+            self.patterns[index].match_lines(&lines, self.replay);
         }
     }
 }
@@ -328,7 +345,8 @@ impl Pattern {
         Self {
             reader,
             regex,
-            process: None,
+            processes: None,
+            matched_by: HashSet::new(),
             first: None,
             last: None,
             known_lines: HashSet::new(),
@@ -341,7 +359,9 @@ impl Pattern {
         let timed = |line: &str| LogLine { at_ms: unix_ms(), text: shown(line.as_bytes()) };
         let mut last = None;
         for &(process, line) in lines {
-            if self.process.as_ref().is_some_and(|only| only != process) || !self.regex.is_match(line) {
+            if self.processes.as_ref().is_some_and(|only| !only.contains(process))
+                || !self.regex.is_match(line)
+            {
                 continue;
             }
             let is_unknown = self.remember(line);
@@ -352,6 +372,7 @@ impl Pattern {
             };
             if is_new {
                 self.first.get_or_insert_with(|| timed(line));
+                self.matched_by.insert(process.to_owned());
                 last = Some(line);
             } else {
                 self.has_doubtful_line = true;

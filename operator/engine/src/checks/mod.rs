@@ -113,7 +113,7 @@ impl Collector for Checks {
         let due = state.due_checks();
         let is_running = state.phase().is_after_baseline();
         observed.is_preparing |= self.logs.are_opening();
-        observed.trigger_logs = self.logs.read_triggers(snapshot.valid);
+        self.logs.read_for_faults(snapshot.valid, observed);
         for (index, check) in of(snapshot.valid) {
             let is_due = due.contains(&index);
             if matches!(check, ValidCheck::Log(_)) {

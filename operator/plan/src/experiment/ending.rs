@@ -271,6 +271,7 @@ impl State {
         if !self.has_no_expectations() {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
+        needs.push(Need::Halts);
         let end = match record.evidence(&needs) {
             _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),
             _ if !invalid.is_empty() => End::Invalid(invalid),

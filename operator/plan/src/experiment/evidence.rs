@@ -24,6 +24,8 @@ pub(crate) enum Need {
     Heal(usize),
     /// If this fault is an upgrade, each of its new processes has answered.
     Answers(usize),
+    /// The block at each expected halt was the work of the new version.
+    Halts,
     /// The block stream of each honest node that may run is connected, so it has reported all that it has.
     Streams,
     /// No time without an operator was longer than this. Sampled values cannot be read after the fact.
@@ -63,6 +65,10 @@ impl Record<'_> {
                 );
                 Problem::new(Reason::HealNotProven, text)
             }),
+            Need::Halts => self
+                .faults
+                .iter()
+                .find_map(|fault| fault.halt.as_ref()?.unproven_resume(&fault.plan.id, self.nodes)),
             Need::Streams => self.unwatched().map(|node| self.not_watched(&[node], self.lately())),
             Need::Driven { longest_gap_ms } => {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;

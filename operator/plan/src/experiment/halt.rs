@@ -3,9 +3,12 @@
 //! Only a node that has shown both may exit. Its exit, its last block and its last lines reach the run in any
 //! order, so an exit near the halt is set aside until the other two have had time to arrive.
 
+mod resume;
+
 use netsplit_spec::{NodeIndex, Trigger};
 use serde::{Deserialize, Serialize};
 
+use self::resume::Resume;
 use super::{
     LogRead, Observed, Outcome, Phase, Problem, Reason, State, TimelineKind,
     ending::End,
@@ -51,15 +54,25 @@ pub(super) struct Halt {
     shown_since_ms: Option<u64>,
     /// The node's first exit near the halt.
     exit: Option<Exit>,
+    /// This is set if the halt has a `resumeLog`.
+    #[serde(default)]
+    resume: Option<Resume>,
+}
+
+/// Returns why lines of this log may have been lost, as of this step.
+fn log_doubt(record: &Record<'_>, read: Option<&LogRead>) -> Option<String> {
+    let takeover = || record.gaps.of_run(record.step()).map(|_| "another operator took over".to_owned());
+    read.and_then(|read| read.lost.clone()).or_else(takeover)
 }
 
 impl Halt {
     pub fn of(fault: &PlannedFault) -> Option<Self> {
-        let Trigger::Halt { height, line_names_height } = fault.trigger? else { return None };
+        let Trigger::Halt { height, line_names_height, has_resume_log } = fault.trigger? else { return None };
         Some(Self {
             node: *fault.effect.kind().nodes().first()?,
             height,
             line_names_height,
+            resume: has_resume_log.then(Resume::default),
             ..Self::default()
         })
     }
@@ -142,9 +155,7 @@ impl Halt {
         self.has_crashed |= restart_ms > self.early_until_ms && !was_logged;
         self.line_at_ms = self.line_at_ms.max(line_ms);
         if self.log_doubt.is_none() {
-            let takeover =
-                || record.gaps.of_run(record.step()).map(|_| "another operator took over".to_owned());
-            self.log_doubt = read.and_then(|read| read.lost.clone()).or_else(takeover);
+            self.log_doubt = log_doubt(record, read);
         }
         let read_ms = self.read_until_ms(record);
         if self.shown_height < self.last_old_height() && self.exit.is_none() {
@@ -202,11 +213,12 @@ impl Halt {
 }
 
 impl State {
-    /// Follows the old version of each node that is to halt, and returns the problems that make the run
+    /// Follows both versions of each node that is to halt, and returns the problems that make the run
     /// Invalid. Call it once the nodes have recorded this step, and before their exits are judged.
     pub(super) fn see_halts(&mut self, log: &mut Log, observed: &Observed) -> Vec<Problem> {
         let mut problems = Vec::new();
         for n in 0..self.faults.len() {
+            self.see_resume(log.now_ms, observed, n);
             let fault = &mut self.faults[n];
             let is_old = fault.earliest_release_ms().is_none_or(|release_ms| log.now_ms < release_ms);
             let Some(mut halt) = fault.halt.take_if(|_| is_old && self.phase != Phase::Pending) else {

@@ -135,4 +135,5 @@ pub const LOG_END_MS: u64 = 15_000;
 pub const LOG_CAUSE_MS: u64 = 2_000;
 
 /// After a node's exit near an expected halt, its last log lines and its last block have this long to arrive.
+/// The line of `halt.resumeLog` has the same time after its block.
 pub const HALT_REPORT_MS: u64 = 10_000;

@@ -71,6 +71,9 @@ pub struct Observed {
     /// The logs in which each fault waits for a line, keyed by the fault's index.
     #[serde(default)]
     pub trigger_logs: BTreeMap<usize, Vec<super::LogRead>>,
+    /// The log that is searched for each fault's `halt.resumeLog`, keyed by the fault's index.
+    #[serde(default)]
+    pub resume_logs: BTreeMap<usize, super::LogRead>,
     /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.
     #[serde(default)]
     pub is_preparing: bool,

@@ -200,7 +200,10 @@ impl State {
 
     /// Returns whether the record is as complete as it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
-        if self.faults.iter().any(|fault| fault.awaits_proof) {
+        // More blocks or lines could not change the verdict.
+        let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
+        let awaits_line = !has_failed && self.awaits_resume_line(now_ms);
+        if awaits_line || self.faults.iter().any(|fault| fault.awaits_proof) {
             return false;
         }
         if self.has_no_expectations() {
@@ -217,8 +220,6 @@ impl State {
             return false;
         }
         let record = self.record(now_ms, false);
-        // More blocks could not change the verdict.
-        let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
         let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
             && self.closing.lost_blocks(&record).is_none()
             && !self.awaits_voting_powers();

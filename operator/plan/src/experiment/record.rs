@@ -120,6 +120,15 @@ impl Record<'_> {
         self.faults.iter().any(|fault| fault.suspends(node))
     }
 
+    /// Returns the period in which a line of this node counts as logged after the fault. If the fault upgrades
+    /// the node, only the lines of its new version count.
+    pub fn times_after(&self, fault: usize, node: NodeIndex) -> Option<std::ops::Range<u64>> {
+        let own = &self.faults[fault];
+        let from_ms =
+            if own.upgraded().contains(&node) { own.earliest_release_ms() } else { own.requested_at_ms };
+        Some(from_ms?..self.replaced_at_ms(fault, node).unwrap_or(u64::MAX))
+    }
+
     /// Returns when a later upgrade began to replace the version that `upgrade` installed on the node.
     pub fn replaced_at_ms(&self, upgrade: usize, node: NodeIndex) -> Option<u64> {
         let own = Some(&self.faults[upgrade]).filter(|own| own.upgraded().contains(&node))?;

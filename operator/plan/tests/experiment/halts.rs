@@ -8,10 +8,10 @@ use crate::triggers::log_with_line;
 use crate::upgrades::{ends, run};
 use crate::world::{EPOCH, Run, World};
 
-const HALT: &str = "{name: up, halt: {height: 30, log: halted}, upgrade: [validator], to: {program: new}}";
+const HALT: &str = "{name: up, halt: {height: 30, log: halted, resumeLog: resumed}, upgrade: [validator], to: {program: new}}";
 const RECOVER: &str = "recover: {within: 10s, after: up}";
 
-/// The behaviour of the old version.
+/// The behaviour of the old version, and the line of the new one.
 #[derive(Clone)]
 struct Old {
     /// The time in which the chain makes no block.
@@ -23,6 +23,8 @@ struct Old {
     /// When its container is started again.
     restarts_at: Option<u64>,
     loses_lines: bool,
+    /// When the first validator logs the line of `resumeLog`. The others do so after 18 s.
+    resumes_at: Option<u64>,
 }
 
 const CORRECT: Old = Old {
@@ -31,11 +33,12 @@ const CORRECT: Old = Old {
     exits_at: None,
     restarts_at: None,
     loses_lines: false,
+    resumes_at: Some(18_000),
 };
 
 impl Old {
     fn world(self) -> World {
-        let Self { stops, logs_at, exits_at, restarts_at, loses_lines } = self;
+        let Self { stops, logs_at, exits_at, restarts_at, loses_lines, resumes_at } = self;
         let edit = move |now: u64, observed: &mut Observed| {
             let past = |at: Option<u64>| at.filter(|at| *at <= now);
             observed
@@ -46,6 +49,9 @@ impl Old {
                 restarted_at_ms: past(restarts_at).map(|at| EPOCH + at),
                 ..log_with_line(0, past(logs_at))
             };
+            observed.resume_logs.extend((1..4).map(|node| (node, log_with_line(node, past(Some(18_000))))));
+            let resumed = LogRead { lost: first.lost.clone(), ..log_with_line(0, past(resumes_at)) };
+            observed.resume_logs.insert(0, resumed);
             observed.trigger_logs.insert(0, vec![first]);
             let node = &mut observed.nodes[0];
             node.restarts += u32::from(past(restarts_at).is_some());
@@ -168,4 +174,36 @@ fn a_node_that_stops_answering_has_not_shown_that_it_has_halted() {
     world.lost_node = Some(0);
     let run = run(&mut world, &format!("faults: [{HALT}]\n  expect: [agreement]"));
     ends(&run, Phase::Invalid, &Reason::FaultNotApplied, "neither answers nor exits");
+}
+
+const EXITS: Old = Old { exits_at: Some(10_100), ..CORRECT };
+
+#[test]
+fn only_a_halt_with_an_exit_needs_a_resume_log() {
+    let halt = HALT.replace(", resumeLog: resumed", "");
+    passes(&CORRECT.run_with(&halt, RECOVER));
+    for expect in [RECOVER, ""] {
+        ends(&EXITS.run_with(&halt, expect), Phase::Invalid, &Reason::FaultNotProven, "set `halt.resumeLog`");
+    }
+    let stuck = Old { stops: 9_600..u64::MAX, ..EXITS }.run_with(&halt, RECOVER);
+    ends(&stuck, Phase::Failed, &Reason::NotRecovered, "no new final block");
+}
+
+#[test]
+fn the_resume_line_has_to_come_from_the_new_version() {
+    for (old, why) in [
+        (Old { resumes_at: None, ..EXITS }, "validator-0 has logged no line"),
+        (Old { resumes_at: None, ..CORRECT }, "validator-0 has logged no line"),
+        (Old { resumes_at: Some(10_100), ..EXITS }, "validator-0 has logged no line"),
+        (Old { resumes_at: None, loses_lines: true, ..EXITS }, "its log was rotated"),
+    ] {
+        ends(&old.run(), Phase::Invalid, &Reason::FaultNotProven, why);
+    }
+}
+
+#[test]
+fn a_run_waits_for_a_resume_line_that_is_read_late() {
+    for expect in [RECOVER, ""] {
+        passes(&Old { resumes_at: Some(25_000), ..EXITS }.run_with(HALT, expect));
+    }
 }

@@ -68,7 +68,11 @@ impl Place<'_> {
         let within_ms = log.within.unwrap_or(LogTrigger::DEFAULT_WITHIN).as_millis() as u64;
         Start {
             trigger: Some(Trigger::Log { earliest_ms, within_ms }),
-            line: self.logging_nodes(report, log).map(|of| AwaitedLine { pattern: log.seen.clone(), of }),
+            line: self.logging_nodes(report, log).map(|of| AwaitedLine {
+                pattern: log.seen.clone(),
+                resume_pattern: None,
+                of,
+            }),
             estimate: self.draft.experiment.baseline(),
         }
     }
@@ -123,6 +127,9 @@ impl Place<'_> {
             report.problem(&self.field("halt.height"), message);
         }
         log_pattern(report, &self.field("halt.log"), &halt.log);
+        if let Some(pattern) = &halt.resume_log {
+            log_pattern(report, &self.field("halt.resumeLog"), pattern);
+        }
         let fault = &self.draft.faults[self.fault];
         let unused = [("at", fault.at > Some(Duration::ZERO)), ("inTurn", fault.in_turn().is_some())];
         for (name, _) in unused.into_iter().filter(|(_, is_given)| *is_given) {
@@ -132,9 +139,17 @@ impl Place<'_> {
             );
         }
         Start {
-            trigger: Some(Trigger::Halt { height, line_names_height: halt.names_height() }),
+            trigger: Some(Trigger::Halt {
+                height,
+                line_names_height: halt.names_height(),
+                has_resume_log: halt.resume_log.is_some(),
+            }),
             // Each occurrence fills in its own node.
-            line: Some(AwaitedLine { pattern: halt.log.clone(), of: Vec::new() }),
+            line: Some(AwaitedLine {
+                pattern: halt.log.clone(),
+                resume_pattern: halt.resume_log.clone(),
+                of: Vec::new(),
+            }),
             estimate: self.time_of(height),
         }
     }

@@ -52,6 +52,7 @@ fn errors_are_named() {
         ("", fault("name: first, at: 1s, for: 1s, kill: [a]}, {after: firs, for: 1s, kill: [b]"), "did you mean `first`"),
         ("", fault("halt: {height: 9, log: x}, for: 1s, kill: [a]"), "only an `upgrade` has `halt`"),
         ("", fault("halt: {height: 9}, upgrade: [a], to: {}"), "halt.log: is missing"),
+        ("", fault("halt: {height: 9, log: x, resumeLog: '('}, upgrade: [a], to: {}"), "halt.resumeLog: "),
         ("", fault("halt: {height: 9, log: x}, upgrade: [a], inTurn: 1s, to: {}"), "inTurn: with `halt`"),
         ("", fault("halt: {height: 9, log: x}, upgrade: ['leader:next'], to: {}"), "halt: needs nodes"),
         ("", "baseline: 5s, expect: [script: {run: x, at: 1s}]".to_owned(), "the minimum is 5s"),

@@ -32,7 +32,7 @@ fn a_line_is_matched_whole_and_as_a_user_sees_it() {
 fn one_process_does_not_speak_for_another() {
     let log = scanned("up", &[b"[sidecar app] starts\n"]);
     assert!(log.0.lock().is_mute());
-    log.0.lock().patterns[0].process = Some("app".to_owned());
+    log.0.lock().patterns[0].processes = Some(HashSet::from(["app".to_owned()]));
     log.text(b"up 1\n[sidecar other] up 2\n[sidecar app] up 3\n");
     assert_eq!(first(&log).as_deref(), Some("up 3"));
     assert!(!log.0.lock().is_mute());
@@ -108,4 +108,15 @@ fn last_words_without_an_end_count_when_the_log_is_read_to_its_end() {
 fn a_line_without_an_end_takes_bounded_memory_and_is_a_loss() {
     let log = scanned("panic", &[&vec![b'x'; MAX_LINE], b"pa", b"nic\n"]);
     assert!(log.0.lock().lost.is_some() && log.0.lock().unfinished.is_empty());
+}
+
+#[test]
+fn only_a_process_that_has_halted_can_resume() {
+    let log = Log::default();
+    for (reader, pattern) in [(Reader::Resume(0), "resumed"), (Reader::Fault(0), "halted")] {
+        log.0.lock().patterns.push(Pattern::new(reader, Regex::new(pattern).unwrap()));
+    }
+    log.text(b"[sidecar app] halted\n");
+    log.text(b"resumed 1\n[sidecar other] resumed 2\n[sidecar app] resumed 3\n");
+    assert_eq!(first(&log).as_deref(), Some("resumed 3"));
 }

@@ -1,7 +1,5 @@
 //! `log`: no line matches a pattern, or a line of each node does in time.
 
-use std::ops::Range;
-
 use netsplit_spec::{
     NodeIndex,
     checks::{Seen, ValidLog},
@@ -64,8 +62,7 @@ impl Log {
     fn see_wanted(&mut self, record: &Record<'_>, seen: Seen, reads: &[&LogRead]) -> Option<Finding> {
         let deadline_ms = self.deadline_ms(record).unwrap_or(u64::MAX);
         let lines = reads.iter().filter_map(|read| {
-            let times =
-                seen.after.map_or(Some(0..u64::MAX), |fault| times_after(record, fault, read.node))?;
+            let times = seen.after.map_or(Some(0..u64::MAX), |fault| record.times_after(fault, read.node))?;
             let counts = |line: &&LogLine| times.contains(&line.at_ms) && line.at_ms <= deadline_ms;
             Some((read.node, read.first.iter().chain(&read.last).find(counts)?))
         });
@@ -86,7 +83,7 @@ impl Log {
         let after = self.seen.and_then(|seen| seen.after);
         for news in news {
             let Checked::Log(read) = news else { continue };
-            let times = after.map_or(Some(0..u64::MAX), |fault| times_after(record, fault, read.node));
+            let times = after.map_or(Some(0..u64::MAX), |fault| record.times_after(fault, read.node));
             let counts = |line: &LogLine| times.as_ref().is_some_and(|times| times.contains(&line.at_ms));
             if read.lost.is_some() || read.first.iter().chain(&read.last).any(counts) {
                 self.silent.retain(|node| *node != read.node);
@@ -144,15 +141,6 @@ impl Log {
             },
         })
     }
-}
-
-/// Returns the period in which a line of this node counts as logged after the fault. If the fault upgrades
-/// the node, only the lines of its new version count.
-fn times_after(record: &Record<'_>, fault: usize, node: NodeIndex) -> Option<Range<u64>> {
-    let own = &record.faults[fault];
-    let from_ms =
-        if own.upgraded().contains(&node) { own.earliest_release_ms() } else { own.requested_at_ms };
-    Some(from_ms?..record.replaced_at_ms(fault, node).unwrap_or(u64::MAX))
 }
 
 fn see_forbidden(record: &Record<'_>, reads: &[&LogRead]) -> Option<Finding> {
