@@ -20,8 +20,8 @@ pub(crate) struct ActionRunner {
     /// The faults to apply in the next change. Each fault appears at most once in this list and `to_heal`.
     to_apply: Vec<PlannedFault>,
     to_heal: Vec<String>,
-    /// The error of each fault that could not be applied at its last attempt.
-    errors: Arc<Mutex<BTreeMap<String, String>>>,
+    /// Each fault that could not be applied at its last attempt, with the error.
+    errors: Arc<Mutex<BTreeMap<String, FaultObserved>>>,
 }
 
 impl ActionRunner {
@@ -67,7 +67,14 @@ impl ActionRunner {
                 Ok(()) => errors.lock().retain(|id, _| !ids.contains(id)),
                 Err(error) => {
                     tracing::error!("cannot apply faults of the experiment: {error:#}");
-                    errors.lock().extend(ids.into_iter().map(|id| (id, format!("{error:#}"))));
+                    let is_withdrawn = faults.is_in_sync().await;
+                    let failed = |id| FaultObserved {
+                        id,
+                        doubt: Some(format!("{error:#}")),
+                        is_withdrawn,
+                        ..FaultObserved::default()
+                    };
+                    errors.lock().extend(ids.into_iter().map(|id| (id.clone(), failed(id))));
                 }
             }
         }));
@@ -75,12 +82,7 @@ impl ActionRunner {
 
     /// Adds the faults that could not be applied, each with its error.
     pub fn add_to(&self, observed: &mut Observed) {
-        let failed = |(id, error): (&String, &String)| FaultObserved {
-            id: id.clone(),
-            doubt: Some(error.clone()),
-            ..FaultObserved::default()
-        };
-        observed.faults.extend(self.errors.lock().iter().map(failed));
+        observed.faults.extend(self.errors.lock().values().cloned());
     }
 
     /// Waits for the change that is in progress, so that nothing is applied after the run has ended.

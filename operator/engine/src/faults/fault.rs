@@ -242,6 +242,7 @@ impl Fault {
             healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || is_over),
             confirmed_open: is_over,
             is_proof_pending: self.awaits_versions || (self.awaits_suspended_node && !is_healed),
+            is_withdrawn: is_healed,
         }
     }
 

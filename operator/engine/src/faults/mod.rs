@@ -81,6 +81,8 @@ struct Entries {
     generation: u64,
     /// The generation that `links` were measured in.
     measured_generation: u64,
+    /// The newest generation that the backend has applied without an error.
+    applied_generation: u64,
 }
 
 #[derive(Debug)]
@@ -185,6 +187,12 @@ impl FaultTable {
         wanted.retain(|wanted| !known().any(|fault| fault.name == wanted.name));
         let new = |Wanted { name, effect, lasts }| Fault::new(owner, &name, effect, Some(lasts));
         self.apply(&mut entries, wanted.into_iter().map(new).collect()).await
+    }
+
+    /// Returns whether the backend has accepted the latest table, so that nothing is left of a failed change.
+    pub(crate) async fn is_in_sync(&self) -> bool {
+        let entries = self.entries.lock().await;
+        entries.applied_generation == entries.generation
     }
 
     /// Adopts the faults that another process applied, in one change. A fault counts as ended if its time is
@@ -380,6 +388,7 @@ impl FaultTable {
         // Send the ends first, so that a new fault does not expire at the end of an earlier one.
         self.send_ends(entries)?;
         self.backend.apply(desired).await?;
+        entries.applied_generation = entries.generation;
         settings::record(entries, &concerned, &settings);
         entries.shaped = self.book().has_base() || !active.is_empty() || !healing.is_empty();
         Ok(())

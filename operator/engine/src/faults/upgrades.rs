@@ -293,6 +293,15 @@ mod tests {
     }
 
     #[test]
+    fn an_upgrade_whose_node_does_not_start_is_withdrawn_but_not_healed() {
+        let (mut fault, id) = released();
+        let seen = see(&mut fault, runs("", id));
+        assert_eq!((seen.is_withdrawn, seen.healed_at_ms), (true, None));
+        fault.healed_at_ms = None;
+        assert!(!fault.observed().is_withdrawn);
+    }
+
+    #[test]
     fn only_a_new_process_that_runs_something_else_proves_an_upgrade() {
         let (released, id) = released();
         let seen = |runs| {

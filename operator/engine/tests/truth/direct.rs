@@ -196,7 +196,7 @@ impl Player {
             violations: has_leaked.then(|| "a probe has crossed".to_owned()).into_iter().collect(),
             healed_at_ms,
             confirmed_open: healed_at_ms.is_some(),
-            is_proof_pending: false,
+            ..FaultObserved::default()
         })
     }
 }

@@ -108,7 +108,7 @@ impl State {
         for fault in &mut self.faults {
             fault.act(log);
         }
-        self.finish(log, watched_ms)
+        self.finish(log, watched_ms, observed)
     }
 
     /// Adds a recent fault from outside the run, such as a manual restart, to the text of each problem. It

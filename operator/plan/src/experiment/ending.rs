@@ -11,7 +11,7 @@ use super::proven_misses::unnoticed_ms;
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
-use super::{ExpectationResult, Outcome, Phase, State, TimelineKind, Verdict};
+use super::{ExpectationResult, Observed, Outcome, Phase, State, TimelineKind, Verdict};
 use crate::expectations::{Judge, fork_context, fork_text, states_context, states_text};
 
 /// The end of a run whose outcome is known, but whose faults are still being healed.
@@ -292,7 +292,7 @@ impl State {
     }
 
     /// Returns the verdict once every fault is healed, or [`PROOF_MS`] have passed.
-    pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64) -> Option<Verdict> {
+    pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64, observed: &Observed) -> Option<Verdict> {
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
         let phase = ending.phase;
@@ -307,7 +307,8 @@ impl State {
         }
         let (mut reasons, mut reason_codes) = (ending.reasons.clone(), ending.reason_codes.clone());
         reason_codes.resize(reasons.len(), Reason::Unspecified);
-        for id in out {
+        let seen = |id: &str| observed.faults.iter().find(|seen| seen.id == id);
+        for id in out.into_iter().filter(|id| seen(id).is_none_or(|seen| !seen.is_withdrawn)) {
             reasons.push(format!("the heal of `{id}` was not confirmed: the fault ends with its lease"));
             reason_codes.push(Reason::FaultNotHealed);
         }

@@ -433,6 +433,7 @@ pub struct SendErrors {
 
 /// The observed state of a fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate observation")]
 pub struct FaultObserved {
     pub id: String,
     /// When its last rule was in place, or when the last node that it shuts down was down.
@@ -454,6 +455,10 @@ pub struct FaultObserved {
     /// proof waits for a node that another fault suspends.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_proof_pending: bool,
+    /// Whether the backend is known not to hold the fault. Without a heal, this applies to a fault that it
+    /// has refused, and to an upgrade whose nodes were released but do not run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_withdrawn: bool,
 }
 
 /// A fault that does not belong to this run.

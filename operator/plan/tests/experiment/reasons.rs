@@ -1,6 +1,6 @@
 //! Tests the reason codes of verdicts and of expectations.
 
-use netsplit_plan::experiment::{HostPressure, Reason};
+use netsplit_plan::experiment::{HostPressure, Observed, Reason};
 
 use crate::world::{Run, World, after, split_brain};
 
@@ -47,4 +47,13 @@ fn what_makes_a_run_invalid_has_a_code() {
 fn an_aborted_run_tells_by_what() {
     let stays_cut = World { abort_at: Some(12_000), heals: false, ..World::default() };
     ends(stays_cut, &NOT_JUDGED, &[Reason::Interrupted, Reason::FaultNotHealed]);
+}
+
+#[test]
+fn a_fault_that_the_backend_does_not_hold_needs_no_heal() {
+    let withdraw = |now: u64, observed: &mut Observed| {
+        observed.faults.iter_mut().for_each(|fault| fault.is_withdrawn = now > 12_000);
+    };
+    let world = World { abort_at: Some(12_000), heals: false, edit: Box::new(withdraw), ..World::default() };
+    ends(world, &NOT_JUDGED, &[Reason::Interrupted]);
 }

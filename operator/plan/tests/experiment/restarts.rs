@@ -138,7 +138,7 @@ fn wild(script: &[(u64, usize, u64, u8)]) {
                 violations: Vec::new(),
                 healed_at_ms: bit(5).then_some(now),
                 confirmed_open: bit(5),
-                is_proof_pending: false,
+                ..FaultObserved::default()
             }];
             let (next, actions) = step(&state, now, &Observed { nodes, faults, ..Observed::default() });
             state = next;

@@ -435,7 +435,7 @@ impl World {
             violations: Vec::new(),
             healed_at_ms: Some(EPOCH - 15_000),
             confirmed_open: true,
-            is_proof_pending: false,
+            ..FaultObserved::default()
         });
         let faults = earlier
             .into_iter()
@@ -452,7 +452,7 @@ impl World {
                 healed_at_ms: fault.healed.map(|at| EPOCH + at),
                 confirmed_open: self.confirms
                     && fault.healed.is_some_and(|at| now > at + self.confirms_after),
-                is_proof_pending: false,
+                ..FaultObserved::default()
             }))
             .collect();
         let abort = self.abort_at.filter(|at| now >= *at).map(|_| "interrupted by the user".to_owned());
