@@ -82,10 +82,13 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         return Some(Ruling::invalid(Reason::NodeNotWatched, why));
     }
     if window.measured() == window.waiting {
-        return missed(
-            Reason::NoTransferFinalized,
-            window.with_unmeasured("no transfer was finalized".to_owned()),
-        );
+        let detail = window.with_unmeasured("no transfer was finalized".to_owned());
+        // A busy host delays transfers, but does not make them fail in their blocks.
+        if window.failed > window.unfinished() {
+            let excuse = record.interference(window.span);
+            return Some(Ruling::failed_unless(excuse, Reason::NoTransferFinalized, detail));
+        }
+        return missed(Reason::NoTransferFinalized, detail);
     }
     let mut seen = Vec::new();
     let mut is_missed = false;

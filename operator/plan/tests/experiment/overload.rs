@@ -261,3 +261,12 @@ fn an_excused_time_without_a_peer_does_not_hide_a_later_eclipse() {
     let verdict = run(world, KILL, "honestPeer: {of: [full-1], within: 2s}").verdict;
     assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoHonestPeer]));
 }
+
+#[test]
+fn an_overload_does_not_excuse_transfers_that_fail_in_their_blocks() {
+    let world = overloaded(0, |now, observed| {
+        observed.load = Some(LoadObserved { offered: now / 50, failed: now / 50, ..LoadObserved::default() });
+    });
+    let verdict = run(world, KILL, "latency: {p50: 1s}").verdict;
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoTransferFinalized]));
+}
