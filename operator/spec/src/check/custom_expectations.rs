@@ -16,6 +16,7 @@ use crate::declaration::Declaration;
 use crate::expectation::Expectation;
 use crate::read::experiment::{Draft, ExpectDraft};
 use crate::report::Report;
+use crate::units::format_duration;
 use crate::valid::NodeIndex;
 
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
@@ -204,7 +205,13 @@ impl Place<'_> {
     }
 
     fn script(&self, report: &mut Report, check: &ScriptCheck) -> Option<ValidCheck> {
-        bounded(report, &self.field("at"), check.at, (self.experiment.experiment.baseline(), LATEST_START));
+        bounded(report, &self.field("at"), check.at, (Duration::ZERO, LATEST_START));
+        let baseline = self.experiment.experiment.baseline();
+        if check.at.is_some_and(|at| at < baseline) {
+            let lasts = format_duration(baseline);
+            let message = format!("is within the baseline of {lasts}: raise it, or lower `baseline`");
+            report.problem(&self.field("at"), message);
+        }
         if let Some(height) = check.height {
             check_height(report, &self.field("height"), height);
         }

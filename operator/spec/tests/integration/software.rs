@@ -55,7 +55,7 @@ fn errors_are_named() {
         ("", fault("halt: {height: 9, log: x, resumeLog: '('}, upgrade: [a], to: {}"), "halt.resumeLog: "),
         ("", fault("halt: {height: 9, log: x}, upgrade: [a], inTurn: 1s, to: {}"), "inTurn: with `halt`"),
         ("", fault("halt: {height: 9, log: x}, upgrade: ['leader:next'], to: {}"), "halt: needs nodes"),
-        ("", "baseline: 5s, expect: [script: {run: x, at: 1s}]".to_owned(), "the minimum is 5s"),
+        ("", "baseline: 5s, expect: [script: {run: x, at: 1s}]".to_owned(), "within the baseline of 5s"),
         ("", "expect: [script: {run: x, at: 9s, height: 3}]".to_owned(), "keep one"),
         ("", "expect: [script: {run: x}, script: {run: y, afterPrevious: 1s}]".to_owned(), "no script to follow"),
         ("", "expect: [script: {run: x, in: [a], image: y}]".to_owned(), "has the node's image"),
