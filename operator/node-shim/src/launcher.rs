@@ -440,6 +440,10 @@ impl Launcher<'_> {
             }
             _ => {}
         }
+        self.add_to_journal(exit);
+    }
+
+    fn add_to_journal(&mut self, exit: Exit) {
         if let Err(error) = self.journal.add(exit) {
             say(&format!("cannot record the exit of a process: {error}"));
         }

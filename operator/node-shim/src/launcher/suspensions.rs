@@ -1,15 +1,21 @@
 //! Applies the faults of single processes while the node runs, and starts the processes that may run.
 
-use std::time::{Duration, Instant};
+use std::{
+    os::unix::process::ExitStatusExt as _,
+    process::ExitStatus,
+    time::{Duration, Instant},
+};
 
 use nix::unistd::Pid;
 
 use super::{Launcher, Phase};
 use crate::{
     ProcessFault,
+    exits::{Cause, Exit},
     kernel::{self, ProcessTable},
     launch_error::LaunchError,
     member::Member,
+    output::Tail,
     processes::{self, Process},
 };
 
@@ -25,13 +31,25 @@ impl Launcher<'_> {
         let upgrades = self.folder.filter(|_| self.has_sidecars());
         // Start nothing while a process is kept down, since those that depend on it would exit again.
         if self.members.iter().all(|member| !member.is_kept_down() || member.starts == 0) {
-            for member in &mut self.members {
-                if !member.start(self.is_tailed, upgrades)? {
+            for index in 0..self.members.len() {
+                let started = self.members[index].start(self.is_tailed, upgrades);
+                if !started.inspect_err(|error| self.record_lost_program(index, error))? {
                     break;
                 }
             }
         }
         Ok(())
+    }
+
+    /// Records an exit for a member that has run before and now lacks its program, as after an upgrade to a
+    /// wrong image. The status of the node alone would not say which process has ended it.
+    fn record_lost_program(&mut self, index: usize, error: &LaunchError) {
+        let member = &self.members[index];
+        if error.code == LaunchError::NOT_FOUND && member.starts > 0 {
+            let status = ExitStatus::from_raw(i32::from(error.code) << 8);
+            let exit = Exit::new(&member.name, status, Cause::ByItself, &Tail::default());
+            self.add_to_journal(Exit { lines: vec![error.message.clone()], ..exit });
+        }
     }
 
     pub(super) fn apply_suspensions(&mut self) -> Result<(), String> {
@@ -64,7 +82,7 @@ impl Launcher<'_> {
         Ok(())
     }
 
-    /// Returns the processes of one member, parents first. The launcher's other orphans may be anybody's.
+    /// Returns the processes of one member, parents first. The launcher's other orphans have no known owner.
     pub(super) fn own_processes(&self, index: usize, table: &ProcessTable) -> Vec<Pid> {
         let member = &self.members[index];
         let children = self.children.iter().filter(|child| child.member == index).map(|child| child.pid);

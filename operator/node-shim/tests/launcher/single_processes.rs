@@ -105,3 +105,17 @@ fn a_process_that_depends_on_it_starts_again_with_it() {
     node.until_states(|[app, main]| app.runs && main.runs);
     assert!(node.stop().1.iter().any(|exit| exit.process == "node" && exit.cause == Cause::Dependency));
 }
+
+#[test]
+fn a_process_whose_new_program_is_missing_is_named_as_the_cause() {
+    let mut node = Node::start(&with_app(&waiting("app", "exit 0")), &["app", "node"]);
+    node.shut_app_down();
+    let own = Upgrade { id: 7, program: Some("no-such-program".to_owned()), ..Upgrade::default() };
+    let all = Upgrade { processes: vec![("app".to_owned(), own)], ..Upgrade::default() };
+    processes::replace(node.folder.path(), upgrade::FILE, &all.encode()).unwrap();
+    node.suspend(&[]);
+    let (status, exits) = node.ended();
+    let cause = exits.iter().find(|exit| exit.cause == Cause::ByItself).unwrap();
+    assert_eq!((cause.process.as_str(), cause.status), ("app", status));
+    assert!(cause.lines[0].contains("no-such-program"), "{cause:?}");
+}
