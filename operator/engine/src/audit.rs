@@ -1,5 +1,7 @@
 //! The audit asks every honest node for its newest final block, with a direct call instead of the block
-//! stream. It also reads each node's older blocks again, once.
+//! stream. It also reads each node's older blocks again, once, and the results of their transactions.
+
+mod results;
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,9 +12,10 @@ use netsplit_plan::{
 };
 use tokio::{
     sync::mpsc,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
+use self::results::Results;
 use crate::Session;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
@@ -31,7 +34,7 @@ impl Auditor {
         let (sender, receiver) = mpsc::channel(1);
         let session = Arc::clone(session);
         tokio::spawn(async move {
-            let mut histories = vec![History::Unread; session.plan.nodes.len()];
+            let mut histories = vec![None; session.plan.nodes.len()];
             loop {
                 let answers = tokio::select! {
                     answers = audit(&session, &mut histories, with_states) => answers,
@@ -54,16 +57,29 @@ impl Auditor {
 
 /// The result of reading a node's older final blocks again.
 #[derive(Clone)]
-enum History {
-    Unread,
-    Read(Option<Replaced>),
+struct History {
+    replaced: Option<Replaced>,
+    results: Results,
 }
 
 /// Audits all honest nodes, and omits those that do not answer. `histories` has one entry for each node.
-async fn audit(session: &Session, histories: &mut [History], with_states: bool) -> Vec<Audited> {
-    let honest = session.plan.nodes.iter().zip(histories).filter(|(node, _)| node.is_honest());
-    let answers = honest.map(|(node, history)| ask(session, node, history, with_states));
+async fn audit(session: &Session, histories: &mut [Option<History>], with_states: bool) -> Vec<Audited> {
+    let nodes = &session.plan.nodes;
+    let deadline = Instant::now() + Duration::from_millis(HISTORY_MS);
+    let reads = nodes.iter().zip(histories.iter_mut()).map(|(node, history)| async move {
+        if node.is_honest() && history.is_none() {
+            *history = read_history(session, node, with_states, deadline).await;
+        }
+    });
+    // This may take long, and heights from before it would be out of date.
+    join_all(reads).await;
+    let answers =
+        nodes.iter().zip(histories).map(|(node, history)| ask(session, node, history.as_mut(), deadline));
     join_all(answers).await.into_iter().flatten().collect()
+}
+
+fn has_results(session: &Session) -> bool {
+    session.plan.declaration.as_ref().is_some_and(|chain| chain.block.results.is_some())
 }
 
 async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(
@@ -78,30 +94,42 @@ async fn with_retries<T, E, F: Future<Output = Result<T, E>>>(
     attempt().await
 }
 
-async fn read_history(session: &Session, node: &PlannedNode, with_states: bool) -> Option<History> {
+async fn read_history(
+    session: &Session,
+    node: &PlannedNode,
+    with_states: bool,
+    deadline: Instant,
+) -> Option<History> {
     let streamed_height = session.observer()?.node(node.index)?.final_height;
     let search = with_retries(|| session.clients[node.index].replaced_block(streamed_height, with_states));
-    let found = timeout(Duration::from_millis(HISTORY_MS), search).await.ok()?;
-    let found = found
+    let found = timeout_at(deadline, search).await.ok()?;
+    let replaced = found
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "cannot read its blocks again"))
         .ok()?;
-    Some(History::Read(found))
+    let mut results = Results::default();
+    if has_results(session) {
+        // `ask` reads whatever this leaves.
+        results.read(session.clients[node.index].as_ref(), streamed_height, deadline).await;
+    }
+    Some(History { replaced, results })
 }
 
 async fn ask(
     session: &Session,
     node: &PlannedNode,
-    history: &mut History,
-    with_states: bool,
+    history: Option<&mut History>,
+    deadline: Instant,
 ) -> Option<Audited> {
-    if matches!(history, History::Unread) {
-        *history = read_history(session, node, with_states).await?;
-    }
-    let History::Read(replaced) = history else { return None };
+    let History { replaced, results } = history?;
     let state = timeout(ANSWER_WITHIN, session.clients[node.index].status()).await.ok()?;
     let state = state
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "no answer to the audit"))
         .ok()?;
+    // The blocks from the time of the faults may become final only during the audit.
+    let client = session.clients[node.index].as_ref();
+    if has_results(session) && !results.read(client, state.final_height, deadline).await {
+        return None;
+    }
     let rival = state.final_id.and_then(|id| session.observer()?.rival_of(state.final_height, id));
     Some(Audited {
         name: node.name.clone(),
@@ -109,6 +137,8 @@ async fn ask(
         final_id: state.final_id.map(|id| id.to_string()),
         streamed_id: rival.map(|id| id.to_string()),
         replaced: replaced.clone(),
+        results: results.shown(),
+        unread_results: results.missing(),
     })
 }
 

@@ -11,4 +11,5 @@ mod ipv6;
 mod ping;
 mod precision;
 mod python;
+mod results;
 mod shutdowns;

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use netsplit_plan::experiment::{Accusation, Replaced};
+use netsplit_plan::experiment::{Accusation, BlockResults, Replaced};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream to a node.
@@ -59,6 +59,12 @@ pub trait ChainClient: Send + Sync {
     /// `with_states` is true. A chain does not need this search if each block id is known to cover all
     /// earlier blocks.
     async fn replaced_block(&self, _up_to: u64, _with_states: bool) -> Result<Option<Replaced>, ClientError> {
+        Ok(None)
+    }
+
+    /// Reads which transactions of a final block have failed. Returns `None` if the block has no
+    /// transactions, or if the chain reports no results.
+    async fn block_results(&self, _height: u64) -> Result<Option<BlockResults>, ClientError> {
         Ok(None)
     }
 }

@@ -10,7 +10,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
             format!("{}{}", fork_text(conflict, record.nodes), fork_context(conflict, record)),
         ));
     }
-    if let Some(problem) = record.final_audit.rewritten.as_ref().filter(|it| it.reason == Reason::Fork) {
+    if let Some(problem) = record.final_audit.mismatch.as_ref().filter(|it| it.reason == Reason::Fork) {
         return Some(Ruling::failed(Reason::Fork, problem.text.clone()));
     }
     if !record.at_end {

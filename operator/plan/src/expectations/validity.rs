@@ -9,14 +9,14 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
         let text = format!("{}{}", states_text(conflict, record.nodes), states_context(conflict, record));
         return Some(Ruling::failed(Reason::StatesDiffer, text));
     }
-    if let Some(problem) =
-        record.final_audit.rewritten.as_ref().filter(|it| it.reason == Reason::StatesDiffer)
+    if let Some(problem) = record.final_audit.mismatch.as_ref().filter(|it| it.reason == Reason::StatesDiffer)
     {
         return Some(Ruling::failed(Reason::StatesDiffer, problem.text.clone()));
     }
     record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
-            let detail = format!("{compared} states compared, to height {}", record.nodes.height);
+            let mut detail = format!("{compared} states compared, to height {}", record.nodes.height);
+            detail.extend(record.final_audit.unread_results.as_ref().map(|unread| format!("; {unread}")));
             Ruling::passed_with(record, &[Need::Blocks], detail, None)
         }
         Err(missing) => Ruling::invalid_because(missing),

@@ -209,7 +209,7 @@ impl State {
             return Some(Problem::new(Reason::Fork, format!("fork: {}", fork_text(fork, &self.nodes))));
         }
         let Some(conflict) = self.validity.as_ref().and_then(Validity::conflict) else {
-            return self.closing.rewritten.clone();
+            return self.closing.mismatch.clone();
         };
         let text = format!("different states: {}", states_text(conflict, &self.nodes));
         Some(Problem::new(Reason::StatesDiffer, text))

@@ -11,6 +11,7 @@ use super::{
     observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
     record::Record,
+    results,
 };
 
 /// The final audit records which blocks the run still needs, and what the nodes have answered.
@@ -32,9 +33,12 @@ pub(crate) struct FinalAudit {
     /// Each node's final height in the newest audit, if it has answered. The list is empty before the first
     /// audit.
     audited: Vec<Option<u64>>,
-    /// The first final block that has kept its id, while another of its fields has changed.
+    /// The first final block that has one id, but whose other fields have changed or differ between nodes.
+    #[serde(rename = "rewritten", default, skip_serializing_if = "Option::is_none")]
+    pub mismatch: Option<Problem>,
+    /// A remark on the results that the newest audit could not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rewritten: Option<Problem>,
+    pub unread_results: Option<String>,
 }
 
 impl FinalAudit {
@@ -92,13 +96,15 @@ impl FinalAudit {
             if let Some(replaced) = answer.and_then(|answer| answer.replaced.as_ref()) {
                 match rewrite(&node.name, replaced) {
                     None => agreement.audit(index, replaced.height, &replaced.is, Some(&replaced.was)),
-                    Some(problem) => self.rewritten = self.rewritten.take().or(Some(problem)),
+                    Some(problem) => self.mismatch = self.mismatch.take().or(Some(problem)),
                 }
             }
             if is_auditing {
                 self.audited.push(answer.map(|answer| answer.final_height));
             }
         }
+        self.mismatch = self.mismatch.take().or_else(|| results::difference(audit, nodes));
+        self.unread_results = results::unread(audit);
     }
 
     pub fn is_audited(&self) -> bool {

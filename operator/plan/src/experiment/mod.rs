@@ -63,6 +63,7 @@ mod reach;
 pub(crate) mod read_lag;
 mod reason;
 pub(crate) mod record;
+mod results;
 mod send_errors;
 pub(crate) mod span;
 mod triggers;
@@ -85,6 +86,7 @@ pub use observed::{
     OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use reason::{Problem, Reason};
+pub use results::BlockResults;
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 pub use voting_power::{PowerObserved, Voter};
 

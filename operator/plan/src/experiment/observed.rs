@@ -288,6 +288,12 @@ pub struct Audited {
     /// The lowest of the node's older final blocks that has changed.
     #[serde(default)]
     pub replaced: Option<Replaced>,
+    /// The results of the node's newest final blocks that have transactions.
+    #[serde(default)]
+    pub results: Vec<super::BlockResults>,
+    /// The number of blocks whose results the node has not shown.
+    #[serde(default)]
+    pub unread_results: usize,
 }
 
 /// The two values that one node has reported for a field of its final block at one height.

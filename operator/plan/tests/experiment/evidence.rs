@@ -1,8 +1,8 @@
 //! What a run needs in order to pass, and what its verdict says when it does not.
 
 use netsplit_plan::experiment::{
-    Accepted, BlockField, Branches, ConductObserved, Fall, FinalBlock, HostPressure, Observed, Outcome,
-    Phase, Reason, Replaced, Verdict,
+    Accepted, Audited, BlockField, BlockResults, Branches, ConductObserved, Fall, FinalBlock, HostPressure,
+    Observed, Outcome, Phase, Reason, Replaced, Verdict,
 };
 
 use crate::world::{EPOCH, Run, STEP, World, experiment, experiment_with, split_brain};
@@ -54,6 +54,42 @@ fn replacing(field: BlockField) -> World {
         }
     };
     World { edit: Box::new(replace), ..World::default() }
+}
+
+/// One transaction of block 3 has failed on each node. `edit` changes the first node's answer to the audit.
+fn with_results(edit: fn(&mut Audited)) -> World {
+    let add = move |_, observed: &mut Observed| {
+        for answer in observed.audit.iter_mut().flatten() {
+            answer.results = vec![BlockResults {
+                height: 3,
+                id: [3; 32],
+                transactions: 5,
+                failed: 1,
+                failed_digest: [1; 32],
+            }];
+        }
+        observed.audit.iter_mut().flatten().take(1).for_each(edit);
+    };
+    World { edit: Box::new(add), ..World::default() }
+}
+
+#[test]
+fn other_results_for_the_same_block_fail_the_run() {
+    let world = || with_results(|answer| answer.results[0].failed_digest = [0; 32]);
+    let text = "block 3 have failed: 1 of 5 on validator-0; 1 of 5 on validator-1";
+    ends(&verdict(world(), "expect: [agreement]"), Phase::Failed, &Reason::StatesDiffer, text);
+    assert_eq!(verdict(world(), "expect: [validity]").expectations[0].outcome, Outcome::Failed);
+}
+
+#[test]
+fn results_that_a_node_does_not_show_are_only_mentioned() {
+    let world = with_results(|answer| {
+        answer.results.clear();
+        answer.unread_results = 1;
+    });
+    let verdict = verdict(world, "expect: [validity]");
+    assert_eq!(verdict.phase, Phase::Passed);
+    assert!(verdict.expectations[0].detail.ends_with("could not be read: 1 on validator-0"), "{verdict:?}");
 }
 
 #[test]

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 
 use minijinja::Value;
-use netsplit_chain_api::{BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt};
+use netsplit_chain_api::{
+    BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt,
+};
+use netsplit_plan::experiment::BlockResults;
 
-use super::{Node, With, history::Transactions, values};
+use super::{Evaluated, Node, With, history::Transactions, values};
 
 /// The maximum number of blocks above the final one that are read.
 const MAX_UNFINAL: u64 = 256;
@@ -31,6 +34,18 @@ pub(super) struct Block {
     pub is_without_evidence: bool,
 }
 
+/// The inputs of the expressions that read the fields of one block.
+pub(super) struct Fetched {
+    own: Vec<(&'static str, Value)>,
+    source: Option<Evaluated>,
+}
+
+impl Fetched {
+    pub fn with(&self) -> With<'_> {
+        With { own: &self.own, source: self.source.as_ref(), ..With::default() }
+    }
+}
+
 impl Node {
     pub async fn heights(&self) -> Result<Heights, ClientError> {
         let expressions = &self.chain.expressions;
@@ -50,17 +65,22 @@ impl Node {
         Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 
+    /// Evaluates `block.get`, if the Chain has it.
+    pub(super) async fn fetch(&self, height: u64) -> Result<Fetched, ClientError> {
+        let mut fetched = Fetched { own: vec![("height", Value::from(height))], source: None };
+        if let Some(get) = &self.chain.expressions.get {
+            let ((), got) = self.read(get, fetched.with(), values::present).await?;
+            fetched.own.push(("it", got.value.clone()));
+            fetched.source = Some(got);
+        }
+        Ok(fetched)
+    }
+
     /// Reads the block that the node currently has at this height.
     pub(super) async fn block(&self, height: u64, query: BlocksQuery) -> Result<Block, ClientError> {
         let expressions = &self.chain.expressions;
-        let mut own = vec![("height", Value::from(height))];
-        let mut source = None;
-        if let Some(get) = &expressions.get {
-            let ((), got) = self.read(get, With { own: &own, ..With::default() }, values::present).await?;
-            own.push(("it", got.value.clone()));
-            source = Some(got);
-        }
-        let with = With { own: &own, source: source.as_ref(), ..With::default() };
+        let fetched = self.fetch(height).await?;
+        let with = fetched.with();
         let mut seen = BlockSeen {
             height,
             id: self.read(&expressions.id, with, values::id).await?.0,
@@ -85,8 +105,8 @@ impl Node {
             listed = Some(Transactions::of(&ids));
             seen.transaction_ids = if query.transaction_ids { ids } else { Vec::new() };
         }
-        seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
         if self.reads_results && query.transaction_ids {
+            seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
             self.check_base_fee(height).await?;
         }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
@@ -106,9 +126,33 @@ impl Node {
         Ok(Block { seen, parent, transactions: listed, is_without_evidence })
     }
 
+    /// See [`ChainClient::block_results`](netsplit_chain_api::ChainClient::block_results).
+    pub(super) async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {
+        let expressions = &self.chain.expressions;
+        let (Some(list), Some(_)) = (&expressions.transactions, &expressions.results) else {
+            return Ok(None);
+        };
+        let fetched = self.fetch(height).await?;
+        let (ids, _) = self.read(list, fetched.with(), values::ids).await?;
+        if ids.is_empty() {
+            return Ok(None);
+        }
+        let (id, _) = self.read(&expressions.id, fetched.with(), values::id).await?;
+        let indexes = self.failed(ids.len(), fetched.with()).await?;
+        let mut failed: Vec<Id> = indexes.into_iter().map(|index| ids[index as usize]).collect();
+        failed.sort_unstable();
+        Ok(Some(BlockResults {
+            height,
+            id: id.0,
+            transactions: ids.len(),
+            failed: failed.len(),
+            failed_digest: Transactions::of(&failed).digest.0,
+        }))
+    }
+
     /// Returns the indexes of the failed transactions in a block that has `count` transactions.
     async fn failed(&self, count: usize, with: With<'_>) -> Result<Vec<u32>, ClientError> {
-        let expression = self.chain.expressions.results.as_ref().filter(|_| self.reads_results && count > 0);
+        let expression = self.chain.expressions.results.as_ref().filter(|_| count > 0);
         let Some(expression) = expression else { return Ok(Vec::new()) };
         let (results, _) = self.read(expression, with, values::results).await?;
         if results.len() != count {

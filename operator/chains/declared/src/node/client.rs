@@ -15,7 +15,7 @@ use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Complaint, HeightStream, NodeState, PeerState,
     StartAt,
 };
-use netsplit_plan::experiment::Replaced;
+use netsplit_plan::experiment::{BlockResults, Replaced};
 use netsplit_spec::declaration::FinalityRule;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -237,5 +237,10 @@ impl ChainClient for Client {
 
     async fn replaced_block(&self, up_to: u64, with_states: bool) -> Result<Option<Replaced>, ClientError> {
         history::replaced_block(&self.0, up_to, with_states).await
+    }
+
+    async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {
+        let is_empty = self.0.memory.lock().blocks.get(&height).is_some_and(|block| block.count == Some(0));
+        if is_empty { Ok(None) } else { self.0.node.block_results(height).await }
     }
 }

@@ -19,7 +19,7 @@ const AT_ONCE: usize = 4;
 pub(super) struct Fields {
     pub id: Option<Id>,
     parent: Option<Id>,
-    count: Option<u64>,
+    pub count: Option<u64>,
     transactions: Option<Transactions>,
     state: Option<Arc<str>>,
     /// The length of the list of evidence. It is kept only if it was 0, because any other evidence has been
@@ -31,7 +31,7 @@ pub(super) struct Fields {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Transactions {
     count: usize,
-    digest: Id,
+    pub digest: Id,
 }
 
 impl Transactions {
@@ -114,13 +114,8 @@ impl Node {
     /// still return the rest.
     async fn fields_again(&self, height: u64, was: &Fields, with_state: bool) -> Result<Fields, ClientError> {
         let expressions = &self.chain.expressions;
-        let mut own = vec![("height", Value::from(height))];
-        if let Some(get) = &expressions.get {
-            let got = self.read(get, With { own: &own, ..With::default() }, values::present).await;
-            let Some(((), got)) = unless_pruned(got)? else { return Ok(Fields::default()) };
-            own.push(("it", got.value));
-        }
-        let with = With { own: &own, ..With::default() };
+        let Some(fetched) = unless_pruned(self.fetch(height).await)? else { return Ok(Fields::default()) };
+        let with = fetched.with();
         let list = expressions.transactions.as_ref().filter(|_| was.transactions.is_some());
         let state = expressions.state.as_ref().filter(|_| with_state && was.state.is_some());
         let evidence = was.evidence.and(self.chain.misbehaviour.as_ref()).map(|it| &it.evidence);

@@ -1,11 +1,12 @@
 //! Tests `transfers`, `block.results` and `votingPower` against a node with fixed answers.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use netsplit_chain_api::{
-    BlocksQuery, ChainClient as _, ClientError, Connector, Network, NodeState, RefusalKind, StartAt,
+    BlocksQuery, ChainClient as _, ClientError, Connector, Network, NodeState, RefusalKind,
+    StartAt,
     load::{AccountState, Admission, SequencedNode as _},
 };
 use netsplit_spec::Document;
@@ -166,6 +167,32 @@ async fn a_missing_result_is_an_unusable_answer_and_no_success() {
         let mut blocks = Client::of_final_blocks(Arc::clone(&node)).blocks(QUERY).await.unwrap();
         assert_eq!(blocks.next().await.unwrap().unwrap_err().call(), "block.results");
         assert!(node.chain.unusable.lock().as_ref().is_some_and(|complaint| complaint.is_unusable));
+    }
+}
+
+#[tokio::test]
+async fn results_are_equal_if_the_same_transactions_have_failed() {
+    let read = async |ids: [&str; 3], results: Json| {
+        let node = Arc::new(node(SPEC, json!({ "height": 1, "ids": ids, "results": results })));
+        let read = Client::of_final_blocks(Arc::clone(&node)).block_results(1).await;
+        assert!(node.chain.unusable.lock().is_none());
+        read
+    };
+    let ours = read(["a", "b", "c"], json!([5, 5, 0])).await.unwrap();
+    assert_eq!(ours, read(["c", "b", "a"], json!([0, 7, 8])).await.unwrap());
+    assert_ne!(ours, read(["a", "b", "c"], json!([5, 0, 5])).await.unwrap());
+    for incomplete in [json!(null), json!([]), json!([5]), json!([5, 5, null])] {
+        assert!(read(["a", "b", "c"], incomplete).await.is_err());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_load_waits_for_the_blocks_of_prepare() {
+    let node = node(SPEC, json!({ "height": 100 }));
+    for (prepared, begins) in [(None, false), (Some(101), false), (Some(100), true)] {
+        *node.chain.prepared_height.lock() = prepared;
+        let waited = tokio::time::timeout(Duration::from_secs(1), node.until_started()).await;
+        assert_eq!(waited.is_ok(), begins, "{prepared:?}");
     }
 }
 

@@ -1,0 +1,51 @@
+//! Nodes whose transactions have different results, and a chain without a first block, on the small test node.
+
+use netsplit_e2e::{Edit as _, Lab, exit};
+
+use crate::chains::read;
+
+/// The expressions make up the transactions and their results. `n-1` keeps no results.
+const SPEC: &str = r#"
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: results}
+spec:
+  files: {flawed.py: {from: flawed.py}}
+  command: >-
+    python3 flawed.py --bind {{ node.bind }} --defect=none
+    {% if node.index > 0 %} --leader {{ nodes[0].host | at(26600) }} {% endif %}
+  height: get('/height/0')
+  block:
+    id: get('/block/' ~ height).hash
+    transactions: "['a' ~ height, 'b' ~ height]"
+    results: none if node.index == 1 else [0, 5]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: results}
+spec: {chain: {name: results}, blockTime: 100ms, nodes: [{name: n, count: 3}]}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: watch}
+spec: {testnet: results, baseline: 1s, settle: 1s, expect: [{agreement: {}}]}
+"#;
+
+fn ends(spec: &str, expected: i32, said: &str) {
+    let lab = Lab::new();
+    lab.write("flawed.py", &read("e2e/chains/flawed.py"));
+    let (code, outcome) = lab.experiment(&lab.write("results.yaml", spec));
+    assert!(code == expected && outcome.words().contains(said), "{}", outcome.words());
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn a_node_without_results_passes() {
+    ends(SPEC, exit::PASSED, "blocks compared");
+}
+
+#[test]
+fn another_result_in_a_single_block_fails_the_run() {
+    let spec = SPEC.edited("[0, 5]", "[node.index if height == 3 else 0, 5]");
+    ends(&spec, exit::FAILED, "block 3 have failed: 1 of 2 on n-0; 2 of 2 on n-2");
+}

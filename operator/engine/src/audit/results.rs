@@ -1,0 +1,113 @@
+//! Reads the results of a node's final blocks, each of them once.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt as _, stream};
+use netsplit_chain_api::{ChainClient, ClientError};
+use netsplit_plan::experiment::BlockResults;
+use tokio::time::{Instant, timeout_at};
+
+use super::with_retries;
+
+/// The number of a node's newest final blocks whose results are read.
+const BLOCKS: u64 = 4_096;
+/// The number of blocks that are requested concurrently.
+const AT_ONCE: usize = 4;
+
+#[derive(Clone)]
+enum Answer {
+    Shown(BlockResults),
+    NoTransactions,
+    /// The node has pruned the results, does not keep any, or has not indexed them yet.
+    Missing,
+}
+
+/// One node's answers so far.
+#[derive(Clone, Default)]
+pub(super) struct Results {
+    answers: BTreeMap<u64, Answer>,
+}
+
+impl Results {
+    /// Reads the blocks that have no answer yet, until `deadline` or until the node stops answering. Returns
+    /// whether all of them have an answer now.
+    pub async fn read(&mut self, client: &dyn ChainClient, final_height: u64, deadline: Instant) -> bool {
+        let heights = final_height.saturating_sub(BLOCKS) + 1..=final_height;
+        self.answers.retain(|height, _| heights.contains(height));
+        // The oldest blocks come first, because they are pruned first, and the newest may not be indexed yet.
+        let wanted: Vec<u64> = heights.clone().filter(|height| !self.answers.contains_key(height)).collect();
+        let read = |height: u64| async move { (height, with_retries(|| ask(client, height)).await) };
+        let mut answers = stream::iter(wanted).map(read).buffered(AT_ONCE);
+        while let Ok(Some((height, Ok(answer)))) = timeout_at(deadline, answers.next()).await {
+            self.answers.insert(height, answer);
+        }
+        self.answers.len() == heights.count()
+    }
+
+    pub fn shown(&self) -> Vec<BlockResults> {
+        let shown = |answer: &Answer| match answer {
+            Answer::Shown(results) => Some(results.clone()),
+            Answer::NoTransactions | Answer::Missing => None,
+        };
+        self.answers.values().filter_map(shown).collect()
+    }
+
+    pub fn missing(&self) -> usize {
+        self.answers.values().filter(|answer| matches!(answer, Answer::Missing)).count()
+    }
+}
+
+async fn ask(client: &dyn ChainClient, height: u64) -> Result<Answer, ClientError> {
+    let read = client.block_results(height).await;
+    match read.inspect_err(|error| tracing::trace!(height, %error, "cannot read the results of a block")) {
+        Ok(results) => Ok(results.map_or(Answer::NoTransactions, Answer::Shown)),
+        Err(error @ ClientError::Unreachable { .. }) => Err(error),
+        Err(_) => Ok(Answer::Missing),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use netsplit_chain_api::{BlockStream, BlocksQuery, NodeState};
+
+    use super::*;
+
+    /// A node that takes a second for each block, and lacks the results of block 7.
+    struct SlowNode;
+
+    #[async_trait::async_trait]
+    impl ChainClient for SlowNode {
+        fn node(&self) -> &'static str {
+            "a"
+        }
+
+        async fn status(&self) -> Result<NodeState, ClientError> {
+            unreachable!("only results are read")
+        }
+
+        async fn blocks(&self, _: BlocksQuery) -> Result<BlockStream, ClientError> {
+            unreachable!("only results are read")
+        }
+
+        async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            if height == 7 {
+                return Err(ClientError::Pruned { node: "a".to_owned(), height, message: String::new() });
+            }
+            Ok(Some(BlockResults { height, id: [0; 32], transactions: 1, failed: 0, failed_digest: [0; 32] }))
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn results_are_complete_only_once_the_node_has_answered_for_each_block() {
+        let mut results = Results::default();
+        let deadline = || Instant::now() + Duration::from_millis(1_500);
+        assert!(!results.read(&SlowNode, 6, deadline()).await);
+        assert!(results.read(&SlowNode, 8, deadline()).await);
+        let heights: Vec<u64> = results.shown().iter().map(|block| block.height).collect();
+        assert_eq!(heights, [1, 2, 3, 4, 5, 6, 8]);
+        assert_eq!(results.missing(), 1);
+    }
+}
