@@ -38,6 +38,12 @@ spec:
   setup:
     useGroupProgram: true
     commands:
+      # At a later height, the SDK would also reject the signatures of the genesis transactions.
+      - if: parameters.genesis and (parameters.genesis | fromjson).initial_height | default(1) | number > 1
+        run: "false"
+        hint: >-
+          the `initial_height` of `chain.parameters.genesis` is above 1, but a testnet must begin at height 1:
+          export the genesis with `--for-zero-height`, or set its `initial_height` to 1
       - in: nodes
         run: >-
           {{ parameters.binary }} init {{ node.name }} --home .

@@ -49,3 +49,13 @@ fn another_result_in_a_single_block_fails_the_run() {
     let spec = SPEC.edited("[0, 5]", "[node.index if height == 3 else 0, 5]");
     ends(&spec, exit::FAILED, "block 3 have failed: 1 of 2 on n-0; 2 of 2 on n-2");
 }
+
+#[test]
+fn a_chain_without_a_first_block_cannot_start() {
+    let spec = SPEC.edited(".hash", ".hash if height > 3 else none");
+    ends(
+        &spec,
+        exit::INVALID,
+        "cannot start: the answer of node `n-0` cannot be used for block.id: the node has no block 1",
+    );
+}

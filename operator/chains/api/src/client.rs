@@ -69,6 +69,9 @@ pub trait ChainClient: Send + Sync {
     }
 }
 
+/// The words by which the problem of a starting testnet says that a node's chain begins above height 1.
+pub const NO_FIRST_BLOCK: &str = "the node has no block 1";
+
 /// A 32-byte hash that identifies a block or a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub [u8; 32]);

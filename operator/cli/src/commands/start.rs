@@ -106,7 +106,7 @@ pub async fn wait_for_first_final(
             spinner.finish_and_clear();
             bail!("the testnet went away:\n{}", launched.handle.diagnosis().await);
         };
-        if state.state == "failed" {
+        if state.state == "failed" || lacks_first_block(&state) {
             spinner.finish_and_clear();
             let why = format!("testnet `{}` cannot start: {}", state.name, state.problem);
             anyhow::ensure!(!state.is_late_for_genesis, LateForGenesis(why));
@@ -139,6 +139,13 @@ pub async fn wait_for_first_final(
             bail!(exit);
         }
     }
+}
+
+/// Returns whether the chain begins above height 1. If any node has shown a block, the others may still fetch
+/// the first one.
+fn lacks_first_block(state: &State) -> bool {
+    state.problem.contains(netsplit_chain_api::NO_FIRST_BLOCK)
+        && state.nodes.iter().all(|node| node.final_height == 0)
 }
 
 /// Returns an error message if a local node has exited, because such a node stays down. A node in a pod,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use minijinja::Value;
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, StartAt,
+    BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, NO_FIRST_BLOCK, StartAt,
 };
 use netsplit_plan::experiment::BlockResults;
 
@@ -148,6 +148,23 @@ impl Node {
             failed: failed.len(),
             failed_digest: Transactions::of(&failed).digest.0,
         }))
+    }
+
+    /// Returns an error if the node shows its newest final block, but not block 1.
+    pub(super) async fn missing_first_block(&self) -> Option<ClientError> {
+        let newest = self.heights().await.ok().filter(|heights| heights.last_final > 1)?.last_final;
+        self.block(newest, BARE).await.ok()?;
+        let error = self.block(1, BARE).await.err()?;
+        let (ClientError::Refused { call, message: cause, .. }
+        | ClientError::Unusable { call, what: cause, .. }) = error
+        else {
+            return None;
+        };
+        let what = format!(
+            "{NO_FIRST_BLOCK}, although it has later ones. netsplit reads a chain from height 1: let the genesis \
+             begin there, or subtract the offset in the Chain's `height` and add it in `block` ({cause})"
+        );
+        matches!(call, "block.get" | "block.id").then(|| self.inconsistent(call, what))
     }
 
     /// Returns the indexes of the failed transactions in a block that has `count` transactions.

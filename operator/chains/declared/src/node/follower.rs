@@ -130,6 +130,15 @@ impl Follower {
 
     /// Returns the next block, or an earlier one that the node has replaced.
     pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
+        match self.poll_until_block().await {
+            Err(error) if self.next == 1 && !matches!(error, ClientError::Unreachable { .. }) => {
+                Err(self.client.node.missing_first_block().await.unwrap_or(error))
+            }
+            read => read,
+        }
+    }
+
+    async fn poll_until_block(&mut self) -> Result<BlockSeen, ClientError> {
         let client = Arc::clone(&self.client);
         let pause = poll_pause(&client);
         let mut retry = client.retry();

@@ -5,7 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use netsplit_chain_api::{
-    BlocksQuery, ChainClient as _, ClientError, Connector, Network, NodeState, RefusalKind,
+    BlocksQuery, ChainClient as _, ClientError, Connector, NO_FIRST_BLOCK, Network, NodeState, RefusalKind,
     StartAt,
     load::{AccountState, Admission, SequencedNode as _},
 };
@@ -183,6 +183,18 @@ async fn results_are_equal_if_the_same_transactions_have_failed() {
     assert_ne!(ours, read(["a", "b", "c"], json!([5, 0, 5])).await.unwrap());
     for incomplete in [json!(null), json!([]), json!([5]), json!([5, 5, null])] {
         assert!(read(["a", "b", "c"], incomplete).await.is_err());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_chain_that_begins_later_is_told_from_a_wrong_expression() {
+    for (first, begins_later) in [(5, true), (10, false)] {
+        let id = "id: rpc('block').height";
+        let spec = SPEC.replace(id, &format!("{id} if height >= {first} else none"));
+        let node = Arc::new(node(&spec, json!({ "height": 9, "ids": [] })));
+        let error =
+            Client::of_final_blocks(node).blocks(QUERY).await.unwrap().next().await.unwrap().unwrap_err();
+        assert_eq!(error.to_string().contains(NO_FIRST_BLOCK), begins_later, "{error}");
     }
 }
 
