@@ -2,14 +2,14 @@
 
 use std::time::SystemTime;
 
-use serde_json::{Value, json};
+use netsplit_e2e::document;
+use serde_json::json;
 
 use super::Place;
 
 /// Runs the scenario with this interpreter, which on a cluster is in `image`.
 pub fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(place: &dyn Place, perl: &str, image: &str) {
     let lab = place.lab();
-    let document = |kind: &str, spec: Value| json!({ "apiVersion": "netsplit.dev/v1alpha1", "kind": kind, "metadata": { "name": "halts" }, "spec": spec });
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
     let chain = json!({
         "image": image,
@@ -20,7 +20,7 @@ pub fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(place: &dyn Pla
     });
     let testnet =
         json!({ "chain": { "name": "halts" }, "blockTime": "1s", "nodes": [{ "name": "v", "count": 2 }] });
-    let both = format!("{}\n---\n{}\n", document("Chain", chain), document("Testnet", testnet));
+    let both = document("Chain", "halts", &chain) + &document("Testnet", "halts", &testnet);
     lab.ok(&["up", "-f", &lab.write("halts.yaml", &both), "--detach"]);
 
     let height = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() - now + 15;
@@ -40,7 +40,7 @@ pub fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(place: &dyn Pla
             { "recover": { "within": "1m", "after": "up" } },
         ],
     });
-    let outcome = lab.passes(&lab.write("experiment.json", &document("Experiment", experiment).to_string()));
+    let outcome = lab.passes(&lab.write("experiment.yaml", &document("Experiment", "halts", &experiment)));
     assert_eq!(outcome.faults.len(), 4, "{}", outcome.words());
     let report = lab.report("report.html");
     for event in ["v-0 has exited at its halt", "v-1 has stayed at its halt", "logged: new version"] {
