@@ -139,6 +139,7 @@ async fn ask(
         replaced: replaced.clone(),
         results: results.shown(),
         unread_results: results.missing(),
+        unusable_results: results.unusable(),
     })
 }
 

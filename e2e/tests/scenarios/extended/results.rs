@@ -59,3 +59,16 @@ fn a_chain_without_a_first_block_cannot_start() {
         "cannot start: the answer of node `n-0` cannot be used for block.id: the node has no block 1",
     );
 }
+
+#[test]
+fn too_many_results_are_unusable() {
+    ends(&SPEC.edited("[0, 5]", "[0, 5, 5]"), exit::INVALID, "3 results for 2 transactions");
+}
+
+#[test]
+fn an_implementation_without_any_usable_results_cannot_pass() {
+    let (chain, _) = SPEC.split_once("---").unwrap();
+    let other = chain.edited("name: results", "name: other");
+    let spec = SPEC.edited("count: 3}", "count: 1}, {name: o, count: 1, chain: {name: other}}");
+    ends(&format!("{other}---{spec}"), exit::INVALID, "no node of the Chain `other` has shown the results");
+}

@@ -85,6 +85,7 @@ struct Shared {
     unusable: Arc<Mutex<Option<Complaint>>>,
     /// See [`netsplit_chain_api::LifecycleHooks::load_complaint`].
     load_complaint: Arc<Mutex<Option<Complaint>>>,
+    load_results: node::LoadResults,
     misbehaviour: Option<Misbehaviour>,
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
@@ -134,6 +135,7 @@ impl Shared {
             expected,
             names: first.map(|first| Arc::clone(&first.names)).unwrap_or_default(),
             load_complaint: first.map(|first| Arc::clone(&first.load_complaint)).unwrap_or_default(),
+            load_results: node::LoadResults::default(),
             misbehaviour,
             unusable: first.map(|first| Arc::clone(&first.unusable)).unwrap_or_default(),
             prepared_height: first

@@ -1,13 +1,13 @@
-//! Reads the results of a node's final blocks, each of them once.
+//! Reads the results of a node's final blocks, and keeps them for later audits.
 
 use std::collections::BTreeMap;
 
 use futures::{StreamExt as _, stream};
 use netsplit_chain_api::{ChainClient, ClientError};
 use netsplit_plan::experiment::BlockResults;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::with_retries;
+use super::{PAUSE, with_retries};
 
 /// The number of a node's newest final blocks whose results are read.
 const BLOCKS: u64 = 4_096;
@@ -18,8 +18,9 @@ const AT_ONCE: usize = 4;
 enum Answer {
     Shown(BlockResults),
     NoTransactions,
-    /// The node has pruned the results, does not keep any, or has not indexed them yet.
-    Missing,
+    /// The node has pruned the results, does not keep any, or has not indexed them yet. The value is the
+    /// error if the answer was unusable.
+    Missing(Option<String>),
 }
 
 /// One node's answers so far.
@@ -35,25 +36,43 @@ impl Results {
         let heights = final_height.saturating_sub(BLOCKS) + 1..=final_height;
         self.answers.retain(|height, _| heights.contains(height));
         // The oldest blocks come first, because they are pruned first, and the newest may not be indexed yet.
-        let wanted: Vec<u64> = heights.clone().filter(|height| !self.answers.contains_key(height)).collect();
+        let mut wanted: Vec<u64> =
+            heights.clone().filter(|height| !self.answers.contains_key(height)).collect();
+        self.ask_all(client, wanted.clone(), deadline).await;
+        // A busy node may refuse a single call.
+        wanted.retain(|height| matches!(self.answers.get(height), Some(Answer::Missing(_))));
+        if !wanted.is_empty() {
+            sleep(PAUSE).await;
+            self.ask_all(client, wanted, deadline).await;
+        }
+        self.answers.len() == heights.count()
+    }
+
+    async fn ask_all(&mut self, client: &dyn ChainClient, wanted: Vec<u64>, deadline: Instant) {
         let read = |height: u64| async move { (height, with_retries(|| ask(client, height)).await) };
         let mut answers = stream::iter(wanted).map(read).buffered(AT_ONCE);
         while let Ok(Some((height, Ok(answer)))) = timeout_at(deadline, answers.next()).await {
             self.answers.insert(height, answer);
         }
-        self.answers.len() == heights.count()
     }
 
     pub fn shown(&self) -> Vec<BlockResults> {
         let shown = |answer: &Answer| match answer {
             Answer::Shown(results) => Some(results.clone()),
-            Answer::NoTransactions | Answer::Missing => None,
+            Answer::NoTransactions | Answer::Missing(_) => None,
         };
         self.answers.values().filter_map(shown).collect()
     }
 
+    pub fn unusable(&self) -> Option<String> {
+        self.answers.values().rev().find_map(|answer| match answer {
+            Answer::Missing(error) => error.clone(),
+            Answer::Shown(_) | Answer::NoTransactions => None,
+        })
+    }
+
     pub fn missing(&self) -> usize {
-        self.answers.values().filter(|answer| matches!(answer, Answer::Missing)).count()
+        self.answers.values().filter(|answer| matches!(answer, Answer::Missing(_))).count()
     }
 }
 
@@ -62,7 +81,8 @@ async fn ask(client: &dyn ChainClient, height: u64) -> Result<Answer, ClientErro
     match read.inspect_err(|error| tracing::trace!(height, %error, "cannot read the results of a block")) {
         Ok(results) => Ok(results.map_or(Answer::NoTransactions, Answer::Shown)),
         Err(error @ ClientError::Unreachable { .. }) => Err(error),
-        Err(_) => Ok(Answer::Missing),
+        Err(error @ ClientError::Unusable { .. }) => Ok(Answer::Missing(Some(error.with_causes()))),
+        Err(_) => Ok(Answer::Missing(None)),
     }
 }
 
@@ -74,8 +94,8 @@ mod tests {
 
     use super::*;
 
-    /// A node that takes a second for each block, and lacks the results of block 7.
-    struct SlowNode;
+    /// A node that takes a second for each block, and lacks the results of block 7 until this time.
+    struct SlowNode(Instant);
 
     #[async_trait::async_trait]
     impl ChainClient for SlowNode {
@@ -92,8 +112,8 @@ mod tests {
         }
 
         async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            if height == 7 {
+            sleep(Duration::from_secs(1)).await;
+            if height == 7 && Instant::now() < self.0 {
                 return Err(ClientError::Pruned { node: "a".to_owned(), height, message: String::new() });
             }
             Ok(Some(BlockResults { height, id: [0; 32], transactions: 1, failed: 0, failed_digest: [0; 32] }))
@@ -103,11 +123,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn results_are_complete_only_once_the_node_has_answered_for_each_block() {
         let mut results = Results::default();
+        let node = SlowNode(Instant::now() + Duration::from_mins(1));
         let deadline = || Instant::now() + Duration::from_millis(1_500);
-        assert!(!results.read(&SlowNode, 6, deadline()).await);
-        assert!(results.read(&SlowNode, 8, deadline()).await);
+        assert!(!results.read(&node, 6, deadline()).await);
+        assert!(results.read(&node, 8, deadline()).await);
         let heights: Vec<u64> = results.shown().iter().map(|block| block.height).collect();
         assert_eq!(heights, [1, 2, 3, 4, 5, 6, 8]);
         assert_eq!(results.missing(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn missing_results_are_requested_a_second_time() {
+        let mut results = Results::default();
+        let node = SlowNode(Instant::now() + Duration::from_millis(2_500));
+        assert!(results.read(&node, 8, Instant::now() + Duration::from_mins(1)).await);
+        assert_eq!(results.shown().len(), 8);
     }
 }

@@ -23,7 +23,8 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     } else if compared == 0 {
         Ruling::invalid(Reason::BlocksNotCompared, "no two honest nodes reported a block of one height")
     } else {
-        let detail = format!("{compared} blocks compared, to height {}", record.nodes.height);
+        let mut detail = format!("{compared} blocks compared, to height {}", record.nodes.height);
+        detail.extend(record.final_audit.unread_results.as_ref().map(|unread| format!("; {unread}")));
         Ruling::passed_with(record, &[Need::Blocks], detail, None)
     })
 }

@@ -250,6 +250,7 @@ impl State {
         let mut invalid = self.problems_of(Outcome::Invalid);
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
+        invalid.extend(self.closing.doubt.clone());
         invalid.extend(self.misbehaviour.doubt.clone());
         for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {

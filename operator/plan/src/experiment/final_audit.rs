@@ -39,6 +39,9 @@ pub(crate) struct FinalAudit {
     /// A remark on the results that the newest audit could not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread_results: Option<String>,
+    /// Why the results in the newest audit do not allow the run to pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Problem>,
 }
 
 impl FinalAudit {
@@ -105,6 +108,7 @@ impl FinalAudit {
         }
         self.mismatch = self.mismatch.take().or_else(|| results::difference(audit, nodes));
         self.unread_results = results::unread(audit);
+        self.doubt = results::wrong_expression(audit, nodes);
     }
 
     pub fn is_audited(&self) -> bool {
@@ -154,6 +158,7 @@ fn rewrite(node: &str, Replaced { height, field, was, is }: &Replaced) -> Option
         BlockField::Parent => (Reason::Fork, "parent"),
         BlockField::Transactions => (Reason::Fork, "transactions"),
         BlockField::Count => (Reason::Fork, "count"),
+        BlockField::Results => (Reason::StatesDiffer, "results"),
         BlockField::State => (Reason::StatesDiffer, "state"),
         BlockField::Misbehaviour => (Reason::Misbehaviour, "misbehaviour.evidence"),
     };

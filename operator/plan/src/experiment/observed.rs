@@ -294,6 +294,9 @@ pub struct Audited {
     /// The number of blocks whose results the node has not shown.
     #[serde(default)]
     pub unread_results: usize,
+    /// The latest error of such a block for which the node gave an unusable answer, and not a refusal.
+    #[serde(default)]
+    pub unusable_results: Option<String>,
 }
 
 /// The two values that one node has reported for a field of its final block at one height.
@@ -312,6 +315,7 @@ pub enum BlockField {
     Parent,
     Transactions,
     Count,
+    Results,
     State,
     Misbehaviour,
 }

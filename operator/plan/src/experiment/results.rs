@@ -1,6 +1,6 @@
 //! Compares between the nodes which transactions of a final block have failed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -28,21 +28,41 @@ pub(super) fn difference(audit: &[Audited], nodes: &Nodes) -> Option<Problem> {
     for (index, node) in nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest()) {
         let answers = audit.iter().filter(|answer| answer.name == node.name);
         for block in answers.flat_map(|answer| &answer.results) {
-            // Another id is a fork, and a node with fewer transactions may have pruned some.
-            let sides = blocks.entry((block.height, block.id, block.transactions)).or_default();
-            sides.entry((block.failed, block.failed_digest)).or_default().push(index);
+            // Another id is a fork.
+            let sides = blocks.entry((block.height, block.id)).or_default();
+            sides.entry((block.failed, block.failed_digest, block.transactions)).or_default().push(index);
         }
     }
-    let ((height, _, transactions), sides) = blocks.into_iter().find(|(_, sides)| sides.len() > 1)?;
+    // An implementation may list transactions of its own, so their number alone is no difference.
+    let ((height, _), sides) = blocks
+        .into_iter()
+        .find(|(_, sides)| sides.keys().map(|(_, digest, _)| digest).collect::<BTreeSet<_>>().len() > 1)?;
     let sides: Vec<String> = sides
         .iter()
-        .map(|((failed, _), side)| format!("{failed} of {transactions} on {}", nodes.with_chains(side)))
+        .map(|((failed, _, all), side)| format!("{failed} of {all} on {}", nodes.with_chains(side)))
         .collect();
     let text = format!(
         "different results: the nodes disagree on which transactions of block {height} have failed: {}",
         sides.join("; ")
     );
     Some(Problem::new(Reason::StatesDiffer, text))
+}
+
+/// Returns a problem if the `block.results` of one Chain has never given a usable value, while that of another
+/// has. For a single block or node, a wrong expression cannot be told from pruned results.
+pub(super) fn wrong_expression(audit: &[Audited], nodes: &Nodes) -> Option<Problem> {
+    let chain_of = |answer: &Audited| {
+        let index = nodes.list.iter().position(|node| node.name == answer.name)?;
+        nodes.chains.get(index)
+    };
+    let working: BTreeSet<_> =
+        audit.iter().filter(|it| !it.results.is_empty()).filter_map(chain_of).collect();
+    audit.iter().find_map(|answer| {
+        let error = answer.unusable_results.as_ref()?;
+        let chain = chain_of(answer).filter(|chain| !working.is_empty() && !working.contains(chain))?;
+        let text = format!("no node of the Chain `{chain}` has shown the results of any block: {error}");
+        Some(Problem::new(Reason::AnswerUnusable, text))
+    })
 }
 
 /// Says whose results could not be compared, if there are any.

@@ -82,6 +82,17 @@ fn other_results_for_the_same_block_fail_the_run() {
 }
 
 #[test]
+fn a_shorter_list_of_transactions_hides_no_failure_and_is_none() {
+    let shorter = with_results(|answer| answer.results[0].transactions = 4);
+    assert_eq!(verdict(shorter, "expect: [agreement]").phase, Phase::Passed);
+    let without_failed = with_results(|answer| {
+        answer.results[0] =
+            BlockResults { transactions: 4, failed: 0, failed_digest: [0; 32], ..answer.results[0] };
+    });
+    ends(&verdict(without_failed, "expect: [agreement]"), Phase::Failed, &Reason::StatesDiffer, "0 of 4");
+}
+
+#[test]
 fn results_that_a_node_does_not_show_are_only_mentioned() {
     let world = with_results(|answer| {
         answer.results.clear();

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use minijinja::Value;
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, ClientError, ConsensusState, Id, MinedBlock, NO_FIRST_BLOCK, StartAt,
+    BlockSeen, BlocksQuery, ClientError, Complaint, ConsensusState, Id, MinedBlock, NO_FIRST_BLOCK, StartAt,
 };
 use netsplit_plan::experiment::BlockResults;
 
-use super::{Evaluated, Node, With, history::Transactions, values};
+use super::{Evaluated, Node, With, history::Transactions, results::summary, values};
 
 /// The maximum number of blocks above the final one that are read.
 const MAX_UNFINAL: u64 = 256;
@@ -107,6 +107,7 @@ impl Node {
         }
         if self.reads_results && query.transaction_ids {
             seen.failed = self.failed(seen.transaction_ids.len(), with).await?;
+            self.remember_results(&seen);
             self.check_base_fee(height).await?;
         }
         seen.transactions = u32::try_from(count.unwrap_or_default()).unwrap_or(u32::MAX);
@@ -138,16 +139,8 @@ impl Node {
             return Ok(None);
         }
         let (id, _) = self.read(&expressions.id, fetched.with(), values::id).await?;
-        let indexes = self.failed(ids.len(), fetched.with()).await?;
-        let mut failed: Vec<Id> = indexes.into_iter().map(|index| ids[index as usize]).collect();
-        failed.sort_unstable();
-        Ok(Some(BlockResults {
-            height,
-            id: id.0,
-            transactions: ids.len(),
-            failed: failed.len(),
-            failed_digest: Transactions::of(&failed).digest.0,
-        }))
+        let failed = self.failed(ids.len(), fetched.with()).await?;
+        Ok(Some(summary(height, id, &ids, &failed)))
     }
 
     /// Returns an error if the node shows its newest final block, but not block 1.
@@ -174,7 +167,12 @@ impl Node {
         let (results, _) = self.read(expression, with, values::results).await?;
         if results.len() != count {
             let what = format!("it gives {} results for {count} transactions", results.len());
-            return Err(self.inconsistent(expression.field, what));
+            let error = self.inconsistent(expression.field, what);
+            // Neither pruning nor a late index explains too many results.
+            if results.len() > count {
+                *self.chain.unusable.lock() = Some(Complaint::of(&error));
+            }
+            return Err(error);
         }
         let success = self.chain.declaration.block.success.as_deref().unwrap_or("0");
         Ok((0..).zip(results).filter(|(_, result)| result != success).map(|(index, _)| index).collect())

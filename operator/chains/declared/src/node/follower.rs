@@ -34,7 +34,7 @@ const PIECE: u64 = 32;
 const RECENT: Duration = Duration::from_millis(500);
 /// The interval at which the last final block is read again while a node makes no progress.
 const READ_AGAIN: Duration = Duration::from_millis(500);
-const REMEMBERED: usize = 4_096;
+pub(super) const REMEMBERED: usize = 4_096;
 
 /// The state that outlives a stream, and therefore also a restart of the node.
 #[derive(Default)]

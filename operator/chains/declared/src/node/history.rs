@@ -11,7 +11,7 @@ use super::{Node, With, blocks::Block, client::Inner, shorten, values};
 use crate::language::Expression;
 
 /// The number of blocks that are requested concurrently.
-const AT_ONCE: usize = 4;
+pub(super) const AT_ONCE: usize = 4;
 
 /// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not
 /// show it.
@@ -106,7 +106,7 @@ pub(super) async fn replaced_block(
             return Ok(difference);
         }
     }
-    Ok(None)
+    client.node.replaced_results(up_to).await
 }
 
 impl Node {
@@ -142,7 +142,7 @@ impl Node {
 
 /// Returns `None` if the data seems to be pruned. APIs have no common error for pruned data, so any answer
 /// without a value counts as pruned. A node that does not answer at all is still an error.
-fn unless_pruned<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+pub(super) fn unless_pruned<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match read {
         Ok(value) => Ok(Some(value)),
         Err(error @ ClientError::Unreachable { .. }) => Err(error),

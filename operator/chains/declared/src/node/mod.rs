@@ -13,6 +13,7 @@ mod inspect;
 #[cfg(test)]
 mod load_tests;
 mod misbehaviour;
+mod results;
 mod sequenced;
 pub(crate) mod values;
 
@@ -32,7 +33,9 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 pub use self::inspect::Rpc;
-pub(crate) use self::{client::Client, inspect::Nodes, misbehaviour::Misbehaviour, values::abbreviate};
+pub(crate) use self::{
+    client::Client, inspect::Nodes, misbehaviour::Misbehaviour, results::LoadResults, values::abbreviate,
+};
 use self::{endpoints::Endpoints, http::Answer};
 use crate::{
     Shared,
