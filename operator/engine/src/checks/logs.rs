@@ -211,6 +211,7 @@ impl Logs {
                 node: *node,
                 first: pattern.first.clone(),
                 last: pattern.last.clone(),
+                matched_by: pattern.matched_by.iter().cloned().collect(),
                 lost: scan.lost.clone().or(doubt.map(str::to_owned)),
                 restarted_at_ms: scan.restarted_at_ms,
                 is_whole,

@@ -150,12 +150,12 @@ impl Check {
             let has_lost =
                 (since_ms..=now_ms).step_by(STEP_MS as usize).any(|at_ms| self.is_hidden(node, at_ms));
             Checked::Log(LogRead {
-                restarted_at_ms: None,
                 node,
                 last: first.clone(),
                 first,
                 lost: has_lost.then(|| "rotated".to_owned()),
                 is_whole: is_due,
+                ..LogRead::default()
             })
         };
         let sample = |node: usize| {

@@ -1,5 +1,7 @@
 //! What the caller observes for checks: `log`, `metric`, `query`, `script` and `durability`.
 
+use std::collections::BTreeSet;
+
 use netsplit_spec::{NodeIndex, SeriesValue};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +28,9 @@ pub struct LogRead {
     pub first: Option<LogLine>,
     /// The last line that matches.
     pub last: Option<LogLine>,
+    /// The processes that have logged a matching line.
+    #[serde(default)]
+    pub matched_by: BTreeSet<String>,
     /// Why lines may be missing.
     pub lost: Option<String>,
     /// When the log last went on with a process that the backend has started after an exit.

@@ -5,13 +5,16 @@
 
 mod resume;
 
-use netsplit_spec::{NodeIndex, Trigger};
+use std::collections::BTreeSet;
+
+use netsplit_spec::{MAIN_PROCESS, NodeIndex, Trigger};
 use serde::{Deserialize, Serialize};
 
 use self::resume::Resume;
 use super::{
     LogRead, Observed, Outcome, Phase, Problem, Reason, State, TimelineKind,
     ending::End,
+    exits::ExitEvent,
     faults::FaultState,
     limits::{HALT_REPORT_MS, REPORT_GRACE_MS},
     log::Log,
@@ -33,6 +36,9 @@ pub(super) struct Halt {
     line_names_height: bool,
     /// The highest final height of the old version.
     shown_height: u64,
+    /// The highest final height of any node while the old version was followed.
+    #[serde(default)]
+    chain_height: u64,
     /// Whether the node was below `height` after the baseline. If not, the run has come too late.
     was_below: bool,
     /// When the node first had the last block before the halt.
@@ -43,6 +49,9 @@ pub(super) struct Halt {
     has_crashed: bool,
     /// When the latest matching line was read.
     line_at_ms: Option<u64>,
+    /// The processes that have logged the line.
+    #[serde(default)]
+    logged_by: BTreeSet<String>,
     /// The lines up to this time were not about this halt, because the node went on afterwards.
     early_until_ms: Option<u64>,
     /// The last time at which the node is known to have lacked its last block.
@@ -102,9 +111,13 @@ impl Halt {
     }
 
     /// Returns whether the node has shown both its height and its line. A node that exits between two polls
-    /// can show its height only in that line, unless a later poll has contradicted it.
+    /// can show its height only in that line, if another node has that height and no later poll has
+    /// contradicted it.
     fn is_shown(&self) -> bool {
-        let is_in_line = self.exit.is_some() && self.line_names_height && self.short_at_ms <= self.line_at_ms;
+        let is_in_line = self.exit.is_some()
+            && self.line_names_height
+            && self.chain_height >= self.last_old_height()
+            && self.short_at_ms <= self.line_at_ms;
         self.has_line() && (self.shown_height >= self.last_old_height() || is_in_line)
     }
 
@@ -154,6 +167,7 @@ impl Halt {
         let was_logged = self.has_line() || (self.early_until_ms < line_ms && line_ms < restart_ms);
         self.has_crashed |= restart_ms > self.early_until_ms && !was_logged;
         self.line_at_ms = self.line_at_ms.max(line_ms);
+        self.logged_by.extend(read.into_iter().flat_map(|read| &read.matched_by).cloned());
         if self.log_doubt.is_none() {
             self.log_doubt = log_doubt(record, read);
         }
@@ -210,6 +224,21 @@ impl Halt {
         let text = format!("a node may have exited at its halt, but {}{advice}", self.missing(nodes));
         Some(Problem::new(Reason::FaultNotApplied, text))
     }
+
+    /// Returns a crash up to `until_ms` that was set aside with the exit at the halt, although its process has
+    /// not logged the line. The node's own process may always exit by itself, since it depends on its sidecars.
+    fn other_crash(&self, until_ms: u64, nodes: &Nodes) -> Option<Exit> {
+        let times = self.exit.as_ref()?.at_ms..=until_ms;
+        let is_other_crash = |event: &&ExitEvent| {
+            let exit = &event.exit;
+            let process = exit.child_of.as_ref().unwrap_or(&exit.process);
+            let is_halt =
+                self.logged_by.contains(process) || (process == MAIN_PROCESS && !exit.is_crash_in_shutdown());
+            exit.crashed && !is_halt && event.node == nodes.name(self.node) && times.contains(&event.at_ms)
+        };
+        let event = nodes.exits.events().iter().find(is_other_crash)?;
+        Some(Exit::of_process(event.at_ms, &event.exit))
+    }
 }
 
 impl State {
@@ -219,6 +248,7 @@ impl State {
         let mut problems = Vec::new();
         for n in 0..self.faults.len() {
             self.see_resume(log.now_ms, observed, n);
+            self.see_other_crash(log.now_ms, n);
             let fault = &mut self.faults[n];
             let is_old = fault.earliest_release_ms().is_none_or(|release_ms| log.now_ms < release_ms);
             let Some(mut halt) = fault.halt.take_if(|_| is_old && self.phase != Phase::Pending) else {
@@ -233,6 +263,17 @@ impl State {
             self.faults[n].halt = Some(halt);
         }
         problems
+    }
+
+    /// Waits for the release of the node, so that the lines of all of its old processes have been read.
+    fn see_other_crash(&mut self, now_ms: u64, fault: usize) {
+        let fault = &self.faults[fault];
+        if let Some(halt) = &fault.halt
+            && let Some(release_ms) = fault.earliest_release_ms().filter(|at_ms| *at_ms <= now_ms)
+            && let Some(crash) = halt.other_crash(release_ms, &self.nodes)
+        {
+            self.nodes.list[halt.node].exit.get_or_insert(crash);
+        }
     }
 
     fn has_halt_before(&self, halt: &Halt) -> bool {
@@ -253,6 +294,7 @@ impl State {
         let node = &self.nodes.list[halt.node];
         let reported = observed.node(halt.node, &node.name).map_or(0, |seen| seen.final_height);
         halt.shown_height = node.height.max(reported);
+        halt.chain_height = self.nodes.height;
         halt.was_below |= self.phase.is_after_baseline() && (1..halt.height).contains(&halt.shown_height);
         if halt.shown_height >= halt.height && !halt.was_below {
             let text = format!(

@@ -71,9 +71,8 @@ fn logs(
                 node,
                 first: lines().next(),
                 last: lines().next_back(),
-                lost: None,
-                restarted_at_ms: None,
                 is_whole: true,
+                ..LogRead::default()
             };
             if node == 3 {
                 edit(&mut read);

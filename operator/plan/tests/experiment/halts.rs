@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use netsplit_plan::experiment::{LogRead, Observed, Phase, Reason};
+use netsplit_plan::experiment::{ExitCause, ExitObserved, LogRead, Observed, Phase, Reason};
 
+use crate::shutdowns::exit;
 use crate::triggers::log_with_line;
 use crate::upgrades::{ends, run};
 use crate::world::{EPOCH, Run, World};
@@ -68,6 +69,16 @@ impl Old {
 
     fn run_with(self, faults: &str, expect: &str) -> Run {
         run(&mut self.world(), &format!("faults: [{faults}]\n  expect: [{expect}]"))
+    }
+
+    fn run_edited(self, halt: &str, more: impl Fn(u64, &mut Observed) + 'static) -> Run {
+        let mut world = self.world();
+        let edit = world.edit;
+        world.edit = Box::new(move |now, observed| {
+            edit(now, observed);
+            more(now, observed);
+        });
+        run(&mut world, &format!("faults: [{halt}]\n  expect: [{RECOVER}]"))
     }
 
     fn run(self) -> Run {
@@ -205,5 +216,45 @@ fn the_resume_line_has_to_come_from_the_new_version() {
 fn a_run_waits_for_a_resume_line_that_is_read_late() {
     for expect in [RECOVER, ""] {
         passes(&Old { resumes_at: Some(25_000), ..EXITS }.run_with(HALT, expect));
+    }
+}
+
+#[test]
+fn a_line_from_a_later_replay_of_the_block_proves_nothing() {
+    let faults = format!("{HALT}, {{height: 32, for: 2s, kill: [validator-0]}}");
+    passes(&Old { resumes_at: Some(16_000), ..EXITS }.run_with(&faults, "agreement"));
+    let replayed = Old { resumes_at: Some(22_000), ..EXITS }.run_with(&faults, "agreement");
+    ends(&replayed, Phase::Invalid, &Reason::FaultNotProven, "validator-0 has logged no line");
+}
+
+#[test]
+fn the_height_in_a_line_counts_only_if_the_nodes_bear_it_out() {
+    let halt = HALT.replace("halted", "halted at 30");
+    let unread = Old { logs_at: Some(9_500), exits_at: Some(9_500), ..CORRECT };
+    let all_short = Old { stops: 9_100..u64::MAX, ..unread.clone() }.run_with(&halt, RECOVER);
+    ends(&all_short, Phase::Invalid, &Reason::FaultNotApplied, "may have exited at its halt");
+    let behind = unread.run_edited(&halt, |now, observed| {
+        let node = &mut observed.nodes[0];
+        node.read_until_ms = (now > 10_000).then_some(EPOCH + now);
+        if (9_500..15_000).contains(&now) {
+            node.final_height = 28;
+            node.new_blocks.clear();
+        }
+    });
+    ends(&behind, Phase::Invalid, &Reason::FaultNotProven, "began below height 29");
+}
+
+#[test]
+fn a_halt_excuses_the_crash_of_a_sidecar_only_if_that_has_logged_the_line() {
+    for cause in [ExitCause::ByItself, ExitCause::Shutdown] {
+        let logged_by = |process: &'static str| {
+            EXITS.run_edited(HALT, move |now, observed| {
+                observed.trigger_logs.get_mut(&0).unwrap()[0].matched_by.insert(process.to_owned());
+                let crash = ExitObserved { id: 7, exit: exit("app", cause, true) };
+                observed.nodes[0].exits.extend((now >= 10_200).then_some(crash));
+            })
+        };
+        passes(&logged_by("app"));
+        ends(&logged_by("node"), Phase::Failed, &Reason::NodeExited, "process `app`");
     }
 }

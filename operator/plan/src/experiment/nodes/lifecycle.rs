@@ -38,6 +38,15 @@ impl Exit {
         Self { at_ms, how, is_in_shutdown: false, process: None }
     }
 
+    pub fn of_process(at_ms: u64, exit: &ProcessExit) -> Self {
+        Self {
+            at_ms,
+            how: exit.status.clone(),
+            is_in_shutdown: exit.is_crash_in_shutdown(),
+            process: Some(exit.clone()),
+        }
+    }
+
     /// Fills in `process` from the recorded exits, which may arrive before or after the node's status.
     fn find_process(&mut self, recorded: &[ExitObserved]) {
         let explains = |exit: &&ProcessExit| {
@@ -120,14 +129,8 @@ impl NodeState {
     /// long time while its other processes are shut down.
     fn see_exits(&mut self, now_ms: u64, new_exits: &[ExitObserved], is_expected: bool) {
         for ExitObserved { exit, .. } in new_exits {
-            let is_in_shutdown = exit.is_crash_in_shutdown();
-            if is_in_shutdown || (exit.cause == ExitCause::ByItself && !is_expected) {
-                self.exit.get_or_insert_with(|| Exit {
-                    at_ms: now_ms,
-                    how: exit.status.clone(),
-                    is_in_shutdown,
-                    process: Some(exit.clone()),
-                });
+            if exit.is_crash_in_shutdown() || (exit.cause == ExitCause::ByItself && !is_expected) {
+                self.exit.get_or_insert_with(|| Exit::of_process(now_ms, exit));
             }
         }
     }
