@@ -1,0 +1,47 @@
+//! Power loss, failing disks and shifted clocks for unchanged programs, without privileges.
+//!
+//! A seccomp filter reports a node's system calls to the *listener*, which is a separate process. The node's
+//! parent, its *owner*, starts a [`Listener`] and passes each command of the node to [`Client::attach`].
+//! Any process that can reach the listener's socket can then request faults through a [`Client`].
+//! `docs/internals/disk-and-clock.md` explains the mechanism and its limits.
+//!
+//! # Where to change what
+//!
+//! * `model` decides what is durable and what a power loss takes back. It is pure.
+//! * `protocol.rs` defines the requests and answers, and `cause.rs` the reasons why a run is Invalid.
+//! * `listener/filter.rs` selects the system calls, and `listener/disk/decode.rs` interprets their arguments.
+//! * `listener/disk/faults.rs` delays and fails calls, and `listener/disk/tracker.rs` feeds the model.
+//! * `listener/clock` shifts the clock.
+
+mod cause;
+mod client;
+mod config;
+#[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
+mod listener;
+pub mod model;
+mod owner;
+mod probe;
+pub mod protocol;
+
+use std::{fmt, io};
+
+pub use self::{
+    cause::{Cause, CauseKind},
+    client::{Client, SYNC_STALL},
+    config::Config,
+    listener::serve,
+    owner::Listener,
+    probe::{Unsupported, probe, probe_running},
+};
+
+/// Returns a function that prefixes an error with the action that failed.
+fn failed_to<E: Into<io::Error>>(action: impl fmt::Display) -> impl FnOnce(E) -> io::Error {
+    move |error| {
+        let error = error.into();
+        io::Error::new(error.kind(), format!("failed to {action}: {error}"))
+    }
+}
+
+fn invalid(message: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, message.into())
+}

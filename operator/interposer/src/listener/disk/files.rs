@@ -1,0 +1,159 @@
+//! Finds the files that a call's descriptors and paths refer to.
+
+use std::{
+    ffi::OsStr,
+    fs::{self, File, Metadata},
+    io::{self, ErrorKind},
+    os::{
+        fd::AsRawFd as _,
+        unix::{
+            ffi::OsStrExt as _,
+            fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _},
+        },
+    },
+    path::{Path, PathBuf},
+};
+
+use nix::{errno::Errno, libc};
+
+use crate::{
+    listener::call::Call,
+    model::{Contents, FileId},
+};
+
+/// The node's folder, without the state folder if that lies in it. Both paths are canonical.
+pub struct Folder {
+    pub data: PathBuf,
+    pub state: PathBuf,
+}
+
+/// An existing regular file or folder.
+pub struct Target {
+    /// A path in `/proc` that opens the file even if it is renamed meanwhile.
+    pub link: PathBuf,
+    pub path: PathBuf,
+    pub metadata: Metadata,
+    pub is_inside: bool,
+    /// The listener's own descriptor, if `link` refers to one.
+    _handle: Option<File>,
+}
+
+/// An entry of a folder, which need not exist.
+pub struct Name {
+    pub path: PathBuf,
+    pub parent: FileId,
+    pub metadata: Option<Metadata>,
+    pub is_inside: bool,
+}
+
+impl Folder {
+    pub fn contains(&self, path: &Path) -> bool {
+        path.starts_with(&self.data) && !path.starts_with(&self.state)
+    }
+
+    pub fn relative(&self, path: &Path) -> PathBuf {
+        path.strip_prefix(&self.data).unwrap_or(path).to_owned()
+    }
+
+    pub fn by_descriptor(&self, call: &Call, fd: u64) -> io::Result<Option<Target>> {
+        self.target(call.proc(format_args!("fd/{}", fd as i32)), None)
+    }
+
+    pub fn by_path(&self, path: &Path) -> io::Result<Option<Target>> {
+        let Some(handle) = reachable(open_path(path))? else { return Ok(None) };
+        self.target(link_to(&handle), Some(handle))
+    }
+
+    /// Resolves all but the last component of the path.
+    pub fn name(&self, path: &Path) -> io::Result<Option<Name>> {
+        let Some((parent, last)) = path.parent().zip(path.file_name()) else { return Ok(None) };
+        let Some(parent) = self.by_path(parent)? else { return Ok(None) };
+        let path = parent.path.join(last);
+        Ok(Some(Name {
+            parent: id_of(&parent.metadata),
+            metadata: reachable(fs::symlink_metadata(parent.link.join(last)))?,
+            is_inside: self.contains(&path),
+            path,
+        }))
+    }
+
+    fn target(&self, link: PathBuf, handle: Option<File>) -> io::Result<Option<Target>> {
+        let metadata = fs::metadata(&link)?;
+        if !metadata.is_file() && !metadata.is_dir() {
+            return Ok(None);
+        }
+        let path = fs::read_link(&link)?;
+        Ok(Some(Target { is_inside: self.contains(&path), link, path, metadata, _handle: handle }))
+    }
+}
+
+/// Returns a path that means to the listener what the call's path means to its thread.
+pub fn path_argument(call: &Call, folder_fd: u64, address: u64) -> io::Result<PathBuf> {
+    let bytes = call.memory()?.path(address)?;
+    let given = Path::new(OsStr::from_bytes(&bytes));
+    for (prefix, entry) in [("/proc/self", ""), ("/proc/thread-self", ""), ("/dev/fd", "fd"), ("/", "root")] {
+        if let Ok(rest) = given.strip_prefix(prefix) {
+            return Ok(call.proc(entry).join(rest));
+        }
+    }
+    Ok(match folder_fd as i32 {
+        libc::AT_FDCWD => call.proc("cwd").join(given),
+        fd => call.proc(format_args!("fd/{fd}")).join(given),
+    })
+}
+
+/// Turns the errors that the node also gets for a path into `None`.
+fn reachable<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result.as_ref().map_err(io::Error::raw_os_error) {
+        Err(Some(libc::ENOENT | libc::ENOTDIR | libc::EACCES | libc::ELOOP | libc::ENAMETOOLONG)) => Ok(None),
+        _ => result.map(Some),
+    }
+}
+
+pub fn existing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+pub fn open_path(path: &Path) -> io::Result<File> {
+    File::options().read(true).custom_flags(libc::O_PATH).open(path)
+}
+
+pub fn link_to(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+pub fn id_of(metadata: &Metadata) -> FileId {
+    FileId { device: metadata.dev(), inode: metadata.ino() }
+}
+
+/// Returns the kernel's `struct statfs` for the file, with `f_bfree` and `f_bavail` set to zero.
+#[allow(unsafe_code, reason = "nix does not expose the bytes of the structure")]
+pub fn statfs_without_space(path: &Path) -> io::Result<[u8; size_of::<libc::statfs>()]> {
+    let file = open_path(path)?;
+    let mut bytes = [0; size_of::<libc::statfs>()];
+    // SAFETY: The buffer has the size of the structure, and the kernel needs no alignment.
+    Errno::result(unsafe { libc::syscall(libc::SYS_fstatfs, file.as_raw_fd(), bytes.as_mut_ptr()) })?;
+    bytes[std::mem::offset_of!(libc::statfs, f_bfree)..std::mem::offset_of!(libc::statfs, f_files)].fill(0);
+    Ok(bytes)
+}
+
+impl Contents for File {
+    fn size(&self) -> Option<u64> {
+        self.metadata().ok().map(|metadata| metadata.len())
+    }
+
+    fn bytes(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        let mut bytes = vec![0; length];
+        let mut filled = 0;
+        while filled < bytes.len() {
+            match self.read_at(&mut bytes[filled..], offset + filled as u64).ok()? {
+                0 => bytes.truncate(filled),
+                count => filled += count,
+            }
+        }
+        Some(bytes)
+    }
+}

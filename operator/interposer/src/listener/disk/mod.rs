@@ -1,0 +1,124 @@
+//! Handles the calls that concern files: decodes each, applies the faults, and records what passes.
+
+mod decode;
+mod faults;
+mod files;
+mod peers;
+mod tracker;
+mod undo;
+
+use std::{collections::BTreeSet, io, os::unix::fs::FileExt as _, path::Path, time::Duration};
+
+use nix::libc;
+
+use self::{
+    decode::{Operation, decode},
+    faults::Faults,
+    tracker::Tracker,
+};
+use super::{
+    call::{Call, MAX_HELD, Reply},
+    now,
+};
+use crate::{
+    Cause, CauseKind, Config, failed_to,
+    protocol::{Loss, Status},
+};
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+pub struct Disk {
+    pub faults: Faults,
+    pub tracker: Tracker,
+    /// The delayed syncs, with the times of their arrival.
+    held: Vec<(Call, Duration)>,
+    refused: BTreeSet<String>,
+    next_sweep: Duration,
+}
+
+impl Disk {
+    pub fn new(data: &Path, config: &Config) -> io::Result<Self> {
+        let action = format!("track {} with the state folder {}", data.display(), config.state.display());
+        Ok(Self {
+            faults: Faults::default(),
+            tracker: Tracker::new(data, config).map_err(failed_to(action))?,
+            held: Vec::new(),
+            refused: BTreeSet::new(),
+            next_sweep: now(),
+        })
+    }
+
+    pub fn on_call(&mut self, call: Call) -> io::Result<()> {
+        self.handle(call, true)
+    }
+
+    /// Releases the syncs that are due, and returns the time until it has to be called again.
+    pub fn advance(&mut self) -> io::Result<Duration> {
+        let now = now();
+        let due: Vec<_> =
+            self.held.extract_if(.., |(_, since)| self.faults.release_time(*since) <= now).collect();
+        for (call, _) in due {
+            // The sync of a thread that was killed meanwhile has never begun.
+            if call.is_waiting() {
+                self.handle(call, false)?;
+            }
+        }
+        if self.next_sweep <= now {
+            self.next_sweep = now + SWEEP_INTERVAL;
+            self.tracker.sweep();
+        }
+        let releases = self.held.iter().map(|(_, since)| self.faults.release_time(*since));
+        Ok(releases.fold(self.next_sweep, Duration::min).saturating_sub(now))
+    }
+
+    pub fn power_loss(&mut self, torn_seed: Option<u64>) -> Loss {
+        self.held.clear();
+        self.faults.stall_until = Duration::ZERO;
+        self.tracker.power_loss(torn_seed)
+    }
+
+    pub fn report(&self, status: &mut Status) {
+        status.features.disk = true;
+        status.disk_lease = self.faults.lease(now());
+        status.counts = self.faults.counts;
+        status.refused.clone_from(&self.refused);
+        status.causes.extend_from_slice(&self.tracker.causes);
+    }
+
+    fn handle(&mut self, call: Call, may_hold: bool) -> io::Result<()> {
+        self.tracker.begin(&call);
+        let operation = decode(&call, &self.tracker.folder).unwrap_or_else(|error| {
+            self.tracker.miss(&call, &error);
+            Operation::Other
+        });
+        let now = now();
+        match &operation {
+            Operation::Refused(name) => {
+                self.refused.insert((*name).to_owned());
+                return call.reply(Reply::Fail(libc::ENOSYS));
+            }
+            Operation::FreeSpace { file, buffer } if file.is_inside && self.faults.active(now).full => {
+                let written = files::statfs_without_space(&file.link)
+                    .and_then(|bytes| call.memory()?.0.write_all_at(&bytes, *buffer));
+                // The kernel reports a bad address or descriptor itself.
+                return call.reply(if written.is_ok() { Reply::Succeed } else { Reply::Continue });
+            }
+            _ => {}
+        }
+        let needs = operation.needs();
+        if may_hold && needs.sync && self.faults.delays_sync(now) {
+            if self.held.len() < MAX_HELD {
+                self.held.push((call, now));
+                return Ok(());
+            }
+            Cause::new(CauseKind::TooManyCalls, format!("{MAX_HELD} syncs")).add_to(&mut self.tracker.causes);
+        }
+        if let Some(errno) = self.faults.error(needs, now) {
+            return call.reply(Reply::Fail(errno));
+        }
+        if let Err(error) = self.tracker.record(&call, operation) {
+            self.tracker.miss(&call, &error);
+        }
+        call.reply(Reply::Continue)
+    }
+}

@@ -1,0 +1,359 @@
+//! Feeds the model with the node's operations.
+//!
+//! The kernel executes a call some time after the listener's reply, and does not report when. The tracker
+//! therefore remembers the calls that may be *in flight*. It cannot order two such calls on the same file or
+//! name, and counts them as durable instead.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    fs::{self, File, Metadata},
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use super::{
+    decode::{Change, Operation, reads_names},
+    files::{Folder, Name, Target, id_of, link_to, open_path},
+    peers::{Peers, Scope},
+    undo::{self, Kept, Stash},
+};
+use crate::{
+    Cause, CauseKind, Config, invalid,
+    listener::{call::Call, now},
+    model::{Contents as _, FileId, Gap, MAX_FILES, Model, NameChange, NameRules, WRITE_BACK_AGE},
+    protocol::Loss,
+};
+
+/// Stores into a mapping are invisible, so a mapped file is copied after each sync, up to this size.
+const MAX_MAPPED_BYTES: u64 = 32 << 20;
+const MAX_MAPPED_FILES: usize = 256;
+
+struct InFlight {
+    call: Call,
+    /// The file whose present contents must not be taken as its durable ones.
+    file: Option<FileId>,
+    paths: Vec<PathBuf>,
+}
+
+pub struct Tracker {
+    pub folder: Folder,
+    pub causes: Vec<Cause>,
+    model: Model<File, Kept>,
+    stash: Stash,
+    peers: Peers,
+    /// Each thread has at most one entry.
+    in_flight: Vec<InFlight>,
+    mapped: BTreeMap<FileId, File>,
+    /// The latest unrecorded change of each kind. It matters only to a power loss that could have lost it.
+    gaps: Vec<(Duration, Cause)>,
+}
+
+impl Tracker {
+    pub fn new(data: &Path, config: &Config) -> io::Result<Self> {
+        fs::create_dir_all(&config.state)?;
+        let folder = Folder { data: data.canonicalize()?, state: config.state.canonicalize()? };
+        if folder.data.starts_with(&folder.state)
+            || folder.data.metadata()?.dev() != folder.state.metadata()?.dev()
+        {
+            return Err(invalid(
+                "the state folder must be on the same mount as the data, and must not contain it",
+            ));
+        }
+        if fs::read_link("/proc/self")? != Path::new(&std::process::id().to_string()) {
+            return Err(invalid("/proc must belong to the listener's PID namespace"));
+        }
+        Ok(Self {
+            peers: Peers::join(&folder.state, &config.name)?,
+            stash: Stash::new(folder.state.join(format!("{}.kept", config.name)))?,
+            folder,
+            causes: Vec::new(),
+            model: Model::new(config.limits),
+            in_flight: Vec::new(),
+            mapped: BTreeMap::new(),
+            gaps: Vec::new(),
+        })
+    }
+
+    pub fn set_rules(&mut self, rules: NameRules) {
+        self.model.set_rules(rules);
+    }
+
+    /// Forgets calls that have returned. This must precede the decoding, whose result they could outdate.
+    pub fn begin(&mut self, call: &Call) {
+        self.in_flight.retain(|other| {
+            other.call.thread != call.thread && !(reads_names(call) && other.call.has_returned())
+        });
+    }
+
+    /// Notes a call that could not be interpreted, and may have been a sync.
+    pub fn miss(&mut self, call: &Call, error: &io::Error) {
+        if call.is_waiting() {
+            Cause::new(CauseKind::UnseenSyncs, format!("thread {}: {error}", call.thread))
+                .add_to(&mut self.causes);
+        }
+    }
+
+    pub fn record(&mut self, call: &Call, operation: Operation) -> io::Result<()> {
+        match operation {
+            Operation::File(file, change) => self.change_file(call, &file, change),
+            Operation::SyncAll { .. } => self.sync_all(),
+            Operation::Create(name) => self.change_name(call, None, &name, name.metadata.is_none()),
+            Operation::Remove(name) => self.change_name(call, None, &name, name.metadata.is_some()),
+            Operation::Rename(from, to) => self.change_name(call, Some(&from), &to, from.metadata.is_some()),
+            Operation::Irreversible { names, .. } if names.iter().any(|name| name.is_inside) => {
+                self.add_in_flight(call, None, names.into_iter().map(|name| name.path).collect());
+                self.commit_journal()
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub fn settle(&mut self) -> io::Result<()> {
+        self.sync_all()?;
+        self.peers.release_unless(|id| self.model.is_tracked(id))
+    }
+
+    /// Releases deleted files, and what Linux would have written back by now.
+    pub fn sweep(&mut self) {
+        let expired = now().saturating_sub(WRITE_BACK_AGE);
+        let is_deleted = |file: &File| file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+        self.in_flight.retain(|other| !other.call.has_returned());
+        self.mapped.retain(|_, file| !is_deleted(file));
+        self.model.discard(is_deleted);
+        self.model.sync_until(expired);
+        self.gaps.retain(|(at, _)| *at > expired);
+        self.copy_all_mapped();
+    }
+
+    /// Takes back what was not synced. No attached process may be left.
+    pub fn power_loss(&mut self, torn_seed: Option<u64>) -> Loss {
+        self.in_flight.clear();
+        self.mapped.clear();
+        self.sweep();
+        self.gaps.drain(..).for_each(|(_, cause)| cause.add_to(&mut self.causes));
+        if let Err(error) = self.adopt_syncs_of_peers() {
+            Cause::new(CauseKind::UnseenSyncs, format!("another container: {error}"))
+                .add_to(&mut self.causes);
+        }
+        if self
+            .causes
+            .iter()
+            .any(|cause| matches!(cause.kind, CauseKind::UnseenSyncs | CauseKind::SharedFile))
+        {
+            self.model.sync_until(Duration::MAX);
+        }
+        let mut lost = Vec::new();
+        let result = undo::apply(self.model.power_loss(torn_seed), &self.folder, &mut lost);
+        if let Err(error) = result.and_then(|()| self.peers.release_unless(|_| false)) {
+            Cause::new(CauseKind::UndoFailed, error).add_to(&mut self.causes);
+        }
+        Loss { names: self.model.rules(), torn_seed, lost }
+    }
+
+    fn adopt_syncs_of_peers(&mut self) -> io::Result<()> {
+        self.model.sync_until(self.peers.last_sync(Scope::Everything)?);
+        self.model.commit_journal_until(self.peers.last_sync(Scope::Journal)?);
+        Ok(())
+    }
+
+    fn sync_all(&mut self) -> io::Result<()> {
+        self.model.sync_until(Duration::MAX);
+        self.gaps.clear();
+        self.copy_all_mapped();
+        self.peers.publish_sync(Scope::Everything)
+    }
+
+    /// Applies to files outside of the folder too, because they can have a second name inside it.
+    fn sync(&mut self, file: &Target) -> io::Result<()> {
+        let id = id_of(&file.metadata);
+        self.model.sync(id, Some(&file.path));
+        if file.metadata.is_file() && file.metadata.nlink() > 1 {
+            // The file may have been created under its other name.
+            self.model.commit_journal();
+        }
+        self.copy_mapped(id);
+        self.peers.publish_sync(Scope::Journal)
+    }
+
+    fn commit_journal(&mut self) -> io::Result<()> {
+        self.model.commit_journal();
+        self.peers.publish_sync(Scope::Journal)
+    }
+
+    fn change_file(&mut self, call: &Call, file: &Target, change: Change) -> io::Result<()> {
+        let id = id_of(&file.metadata);
+        let is_ours = self.model.is_tracked(id)
+            || (file.is_inside && file.metadata.is_file() && file.metadata.nlink() > 0);
+        if is_ours {
+            self.claim(id, &file.path)?;
+        }
+        match change {
+            Change::Sync => self.sync(file)?,
+            Change::SyncedWrite(_) | Change::Rearrange => {
+                self.add_in_flight(call, Some(id), Vec::new());
+                self.sync(file)?;
+            }
+            _ if !is_ours => {}
+            Change::Write(range) => self.announce(id, &file.link, |model| model.write(id, range)),
+            Change::Allocate(size) if size <= file.metadata.len() => {}
+            Change::Resize(_) if reads_names(call) && self.is_contended(&file.path) => {
+                // It is unknown which file the path will refer to.
+                self.add_in_flight(call, Some(id), vec![file.path.clone()]);
+                self.sync_all()?;
+            }
+            Change::Resize(size) | Change::Allocate(size) => {
+                self.announce(id, &file.link, |model| model.resize(id, size, now()));
+                self.add_in_flight(
+                    call,
+                    Some(id),
+                    reads_names(call).then(|| file.path.clone()).into_iter().collect(),
+                );
+            }
+            Change::Map if self.mapped.len() >= MAX_MAPPED_FILES && !self.mapped.contains_key(&id) => {
+                self.note_gap(CauseKind::UntrackedFile, &file.path, "too many files are mapped");
+            }
+            Change::Map => {
+                self.mapped.insert(id, open_path(&file.link)?);
+                self.copy_mapped(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Tracks the file behind a link in `/proc`, and tells the model of a change to it.
+    fn announce(
+        &mut self,
+        id: FileId,
+        link: &Path,
+        change: impl FnOnce(&mut Model<File, Kept>) -> Result<(), Gap>,
+    ) {
+        let Err(gap) = self.track(id, link).and_then(|()| change(&mut self.model)) else { return };
+        // If the link is gone, the thread was killed before it could make the change.
+        let Ok(path) = fs::read_link(link) else { return };
+        self.model.sync(id, None);
+        match gap {
+            Gap::Full => self.note_gap(CauseKind::UndoLogFull, &path, "no room for its old contents"),
+            Gap::Unreadable => {
+                self.note_gap(CauseKind::UntrackedFile, &path, "its old contents cannot be read");
+            }
+        }
+    }
+
+    fn track(&mut self, id: FileId, link: &Path) -> Result<(), Gap> {
+        if self.model.is_tracked(id) {
+            return Ok(());
+        }
+        self.in_flight.retain(|other| other.file != Some(id) || !other.call.has_returned());
+        if self.in_flight.iter().any(|other| other.file == Some(id)) {
+            self.model.sync(id, None);
+            return Ok(());
+        }
+        // A descriptor for writing would keep the node from executing the file (ETXTBSY).
+        let file =
+            File::open(link).ok().filter(|file| file.metadata().is_ok_and(|metadata| id_of(&metadata) == id));
+        self.model.track(id, file.ok_or(Gap::Unreadable)?, now())
+    }
+
+    fn copy_all_mapped(&mut self) {
+        for id in self.mapped.keys().copied().collect::<Vec<_>>() {
+            self.copy_mapped(id);
+        }
+    }
+
+    fn copy_mapped(&mut self, id: FileId) {
+        let Some(file) = self.mapped.get(&id) else { return };
+        let link = link_to(file);
+        if let Some(size) = file.size().filter(|size| *size <= MAX_MAPPED_BYTES) {
+            self.announce(id, &link, |model| model.write(id, 0..size));
+        } else {
+            let why = format!("it is mapped for writing, and larger than {} MiB", MAX_MAPPED_BYTES >> 20);
+            self.note_gap(CauseKind::UntrackedFile, &fs::read_link(&link).unwrap_or(link), why);
+        }
+    }
+
+    /// Records a creation, removal or rename. `has_effect` says whether it would change the present folder.
+    fn change_name(
+        &mut self,
+        call: &Call,
+        from: Option<&Name>,
+        to: &Name,
+        has_effect: bool,
+    ) -> io::Result<()> {
+        let names = || from.into_iter().chain([to]);
+        if !names().any(|name| name.is_inside) {
+            return Ok(());
+        }
+        let is_contended = names().any(|name| self.is_contended(&name.path));
+        self.add_in_flight(call, None, names().map(|name| name.path.clone()).collect());
+        if !has_effect {
+            return if is_contended { self.commit_journal() } else { Ok(()) };
+        }
+        let mut concerns: Vec<_> = names().map(|name| name.parent).collect();
+        for name in names() {
+            if let Some(id) = name.metadata.as_ref().filter(|file| file.is_file()).map(id_of) {
+                self.claim(id, &name.path)?;
+                concerns.push(id);
+            }
+        }
+        if let Some(replaced) = &to.metadata {
+            self.peers.release(id_of(replaced))?;
+        }
+        if is_contended || !names().all(is_reversible) {
+            return self.commit_journal();
+        }
+        let replaced = match to.metadata.as_ref().map(|_| self.stash.keep(&to.path)).transpose() {
+            Ok(replaced) => replaced,
+            Err(error) => {
+                self.note_gap(CauseKind::UntrackedFile, &to.path, error);
+                return self.commit_journal();
+            }
+        };
+        let change = NameChange {
+            path: to.path.clone(),
+            from: from.and_then(|from| Some((from.path.clone(), id_of(from.metadata.as_ref()?)))),
+            replaced,
+            replaced_bytes: to.metadata.as_ref().map_or(0, |file| file.blocks() * 512),
+            concerns,
+        };
+        if self.model.change_name(change, now()).is_err() {
+            self.note_gap(CauseKind::UndoLogFull, &to.path, "no room for its creation, removal or rename");
+        }
+        Ok(())
+    }
+
+    fn is_contended(&self, path: &Path) -> bool {
+        self.in_flight.iter().flat_map(|other| &other.paths).any(|other| path.starts_with(other))
+    }
+
+    fn add_in_flight(&mut self, call: &Call, file: Option<FileId>, paths: Vec<PathBuf>) {
+        self.in_flight.push(InFlight { call: call.clone(), file, paths });
+    }
+
+    fn claim(&mut self, id: FileId, path: &Path) -> io::Result<()> {
+        if self.peers.claim_count() >= 2 * MAX_FILES {
+            self.peers.release_unless(|id| self.model.is_tracked(id))?;
+        }
+        if !self.peers.claim(id)? {
+            Cause::new(CauseKind::SharedFile, self.folder.relative(path).display()).add_to(&mut self.causes);
+            // This keeps the other listener from taking back what our processes sync.
+            self.peers.publish_sync(Scope::Everything)?;
+        }
+        Ok(())
+    }
+
+    fn note_gap(&mut self, kind: CauseKind, path: &Path, why: impl Display) {
+        self.gaps.retain(|(_, cause)| cause.kind != kind);
+        self.gaps.push((now(), Cause::new(kind, format!("{}: {why}", self.folder.relative(path).display()))));
+    }
+}
+
+fn is_reversible(name: &Name) -> bool {
+    // In another mount namespace, the same path can lead to another folder than it does for the listener.
+    let parent = name.path.parent().and_then(|parent| parent.metadata().ok());
+    name.is_inside
+        && name.metadata.as_ref().is_none_or(Metadata::is_file)
+        && parent.is_some_and(|parent| id_of(&parent) == name.parent)
+}

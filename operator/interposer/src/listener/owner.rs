@@ -1,0 +1,74 @@
+//! Ties the listener's lifetime to its owner, which is either its parent or its child.
+
+use std::{
+    ffi::OsString,
+    io,
+    os::{
+        fd::{AsFd as _, OwnedFd},
+        unix::process::ExitStatusExt as _,
+    },
+    process::{Child, Command, ExitCode},
+    thread::{self, JoinHandle},
+};
+
+use nix::{
+    sys::signal::{SigSet, Signal, kill},
+    unistd::Pid,
+};
+
+use crate::failed_to;
+
+pub struct Owner {
+    /// A pipe that hangs up when the owner has exited.
+    pub lifeline: OwnedFd,
+    waiter: Option<JoinHandle<io::Result<ExitCode>>>,
+}
+
+impl Owner {
+    /// Starts the command, if there is one. Call this before any other thread starts.
+    pub fn new(command: &[OsString]) -> io::Result<Self> {
+        let start = |(program, args): (&OsString, _)| {
+            Command::new(program)
+                .args(args)
+                .spawn()
+                .map_err(failed_to(format!("start {}", program.display())))
+        };
+        let child = command.split_first().map(start).transpose()?;
+        // The node must be able to write while it shuts down, even after a signal to its whole process group.
+        let signals = SigSet::from_iter([
+            Signal::SIGINT,
+            Signal::SIGTERM,
+            Signal::SIGHUP,
+            Signal::SIGQUIT,
+            Signal::SIGCHLD,
+        ]);
+        signals.thread_block()?;
+        let Some(child) = child else {
+            return Ok(Self { lifeline: io::stdin().as_fd().try_clone_to_owned()?, waiter: None });
+        };
+        let (reader, writer) = io::pipe()?;
+        let waiter = thread::Builder::new().spawn(move || {
+            let _open_until_the_exit = writer;
+            forward_signals(child, signals)
+        })?;
+        Ok(Self { lifeline: reader.into(), waiter: Some(waiter) })
+    }
+
+    /// Returns the exit code of an owner that was a child. Call this once the lifeline has hung up.
+    pub fn exit_code(self) -> Option<io::Result<ExitCode>> {
+        Some(self.waiter?.join().unwrap_or_else(|_| Err(io::Error::other("the owner's waiter panicked"))))
+    }
+}
+
+fn forward_signals(mut child: Child, signals: SigSet) -> io::Result<ExitCode> {
+    loop {
+        if let Some(exit) = child.try_wait()? {
+            let code = exit.code().or(exit.signal().map(|signal| 128 + signal));
+            return Ok(code.map_or(ExitCode::FAILURE, |code| ExitCode::from(code as u8)));
+        }
+        match signals.wait()? {
+            Signal::SIGCHLD => {}
+            signal => kill(Pid::from_raw(child.id() as i32), signal)?,
+        }
+    }
+}

@@ -1,0 +1,422 @@
+//! The listener's control protocol, over a Unix stream socket.
+//!
+//! A request is one line. Its answer is a [`Status`] with one fact on each line, or the line `error WHY`, and
+//! ends with an empty line. Durations in requests are in milliseconds.
+//!
+//! ```text
+//! status
+//! disk DELAY FULL FAIL_WRITES FAIL_SYNCS LEASE      for example: disk 200 false false false 30000
+//! clock OFFSET LEASE
+//! stall LEASE
+//! names journal|strict
+//! power-loss [SEED]
+//! settle
+//! ```
+//!
+//! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
+//! descriptor hands over a seccomp filter, and has no answer.
+
+use std::{
+    collections::BTreeSet,
+    ffi::{OsStr, OsString},
+    fmt, io,
+    os::unix::ffi::{OsStrExt as _, OsStringExt as _},
+    path::PathBuf,
+    str::FromStr,
+    time::Duration,
+};
+
+use crate::{Cause, CauseKind, invalid, model::NameRules};
+
+/// The longest lease, and the longest delay of a sync.
+pub const MAX_DURATION: Duration = Duration::from_hours(1);
+/// The largest offset, 50 years, keeps the shifted time after 1970.
+pub const MAX_OFFSET_MS: u64 = 50 * 365 * 86_400_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskFault {
+    pub sync_delay: Duration,
+    /// Calls that create or grow a file fail with `ENOSPC`.
+    pub full: bool,
+    /// Writes and changes of size fail with `EIO`.
+    pub fail_writes: bool,
+    /// Syncs fail with `EIO`, and make nothing durable.
+    pub fail_syncs: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request {
+    Status,
+    Disk {
+        fault: DiskFault,
+        lease: Duration,
+    },
+    Clock {
+        offset_ms: i64,
+        lease: Duration,
+    },
+    /// Blocks all syncs until the power loss, or until the lease expires.
+    Stall {
+        lease: Duration,
+    },
+    /// Selects the rules for the syncs that follow.
+    Names(NameRules),
+    /// Takes back what was not synced, or with a seed a random part of it. The node must have exited.
+    PowerLoss {
+        torn_seed: Option<u64>,
+    },
+    /// Counts everything as synced. Send it when a process that is not attached has changed the folder.
+    Settle,
+}
+
+/// The mechanisms that a listener was started with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Features {
+    pub disk: bool,
+    pub clock: bool,
+}
+
+/// Numbers of calls in the node's folder since the listener started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskCounts {
+    /// Syncs that were passed on to the kernel.
+    pub syncs: u64,
+    pub delayed: u64,
+    pub stalled: u64,
+    pub no_space: u64,
+    pub io_errors: u64,
+}
+
+/// Proof that a process, or a fork of it, has read the shifted clock during the latest clock fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClockReading {
+    /// The process, or 0 if there were too many processes to tell them apart.
+    pub pid: u32,
+    /// The true Unix time of its latest reading, to within 10 ms.
+    pub at_ms: i64,
+    pub offset_ms: i64,
+}
+
+/// Something that a power loss took back. Paths are relative to the node's folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Lost {
+    /// The bytes that differ, including a change of size. The path is the file's name before the power loss.
+    Bytes {
+        path: PathBuf,
+        count: u64,
+    },
+    Creation(PathBuf),
+    Removal(PathBuf),
+    Rename {
+        from: PathBuf,
+        to: PathBuf,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Loss {
+    pub names: NameRules,
+    pub torn_seed: Option<u64>,
+    pub lost: Vec<Lost>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    pub features: Features,
+    /// The number of attached commands that still have a process, according to the kernel.
+    pub attached: usize,
+    /// The rest of the disk fault's lease, which is zero without a fault.
+    pub disk_lease: Duration,
+    pub clock_lease: Duration,
+    pub counts: DiskCounts,
+    pub readings: Vec<ClockReading>,
+    /// The system calls that were refused with `ENOSYS`.
+    pub refused: BTreeSet<String>,
+    /// The run is Invalid unless this is empty.
+    pub causes: Vec<Cause>,
+    /// Only the answer to a power loss has this.
+    pub loss: Option<Loss>,
+}
+
+impl Status {
+    /// Returns the reasons not to blame a node that has failed with the given last output.
+    pub fn causes_after_failure(&self, output: &str) -> Vec<Cause> {
+        let mut causes = self.causes.clone();
+        causes.extend(self.refused.iter().map(|call| Cause::new(CauseKind::RefusedCall, call)));
+        let mentions_eintr =
+            |line: &&str| line.contains("EINTR") || line.to_lowercase().contains("interrupted system call");
+        if let Some(line) = output.lines().rfind(mentions_eintr) {
+            Cause::new(CauseKind::InterruptedCall, line).add_to(&mut causes);
+        }
+        causes
+    }
+}
+
+impl fmt::Display for NameRules {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Journal => "journal",
+            Self::Strict => "strict",
+        })
+    }
+}
+
+impl FromStr for NameRules {
+    type Err = &'static str;
+
+    fn from_str(word: &str) -> Result<Self, Self::Err> {
+        match word {
+            "journal" => Ok(Self::Journal),
+            "strict" => Ok(Self::Strict),
+            _ => Err("expected journal or strict"),
+        }
+    }
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status => write!(f, "status"),
+            Self::Disk { fault: DiskFault { sync_delay, full, fail_writes, fail_syncs }, lease } => {
+                write!(
+                    f,
+                    "disk {} {full} {fail_writes} {fail_syncs} {}",
+                    sync_delay.as_millis(),
+                    lease.as_millis()
+                )
+            }
+            Self::Clock { offset_ms, lease } => write!(f, "clock {offset_ms} {}", lease.as_millis()),
+            Self::Stall { lease } => write!(f, "stall {}", lease.as_millis()),
+            Self::Names(rules) => write!(f, "names {rules}"),
+            Self::PowerLoss { torn_seed: None } => write!(f, "power-loss"),
+            Self::PowerLoss { torn_seed: Some(seed) } => write!(f, "power-loss {seed}"),
+            Self::Settle => write!(f, "settle"),
+        }
+    }
+}
+
+impl FromStr for Request {
+    type Err = io::Error;
+
+    fn from_str(line: &str) -> io::Result<Self> {
+        Ok(match line.split_whitespace().collect::<Vec<_>>()[..] {
+            ["status"] => Self::Status,
+            ["disk", delay, full, writes, syncs, lease] => Self::Disk {
+                fault: DiskFault {
+                    sync_delay: duration(delay)?,
+                    full: parse(full)?,
+                    fail_writes: parse(writes)?,
+                    fail_syncs: parse(syncs)?,
+                },
+                lease: duration(lease)?,
+            },
+            ["clock", offset, lease] => {
+                let offset_ms: i64 = parse(offset)?;
+                if offset_ms.unsigned_abs() > MAX_OFFSET_MS {
+                    return Err(invalid(format!("the offset of {offset} ms exceeds the limit of 50 years")));
+                }
+                Self::Clock { offset_ms, lease: duration(lease)? }
+            }
+            ["stall", lease] => Self::Stall { lease: duration(lease)? },
+            ["names", rules] => Self::Names(parse(rules)?),
+            ["power-loss"] => Self::PowerLoss { torn_seed: None },
+            ["power-loss", seed] => Self::PowerLoss { torn_seed: Some(parse(seed)?) },
+            ["settle"] => Self::Settle,
+            _ => return Err(invalid(format!("the request {line:?} is unknown or has the wrong arguments"))),
+        })
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let DiskCounts { syncs, delayed, stalled, no_space, io_errors } = self.counts;
+        writeln!(f, "features {} {}", self.features.disk, self.features.clock)?;
+        writeln!(f, "attached {}", self.attached)?;
+        writeln!(f, "leases {} {}", self.disk_lease.as_millis(), self.clock_lease.as_millis())?;
+        writeln!(f, "counts {syncs} {delayed} {stalled} {no_space} {io_errors}")?;
+        for ClockReading { pid, at_ms, offset_ms } in &self.readings {
+            writeln!(f, "reading {pid} {at_ms} {offset_ms}")?;
+        }
+        for call in &self.refused {
+            writeln!(f, "refused {call}")?;
+        }
+        for cause in &self.causes {
+            writeln!(f, "invalid {} {}", cause.kind.code(), escape(&cause.detail))?;
+        }
+        let Some(loss) = &self.loss else { return Ok(()) };
+        writeln!(f, "loss {}", loss.names)?;
+        if let Some(seed) = loss.torn_seed {
+            writeln!(f, "torn {seed}")?;
+        }
+        loss.lost.iter().try_for_each(|lost| match lost {
+            Lost::Bytes { path, count } => writeln!(f, "bytes {} {count}", escape(path)),
+            Lost::Creation(path) => writeln!(f, "creation {}", escape(path)),
+            Lost::Removal(path) => writeln!(f, "removal {}", escape(path)),
+            Lost::Rename { from, to } => writeln!(f, "rename {} {}", escape(from), escape(to)),
+        })
+    }
+}
+
+impl FromStr for Status {
+    type Err = io::Error;
+
+    fn from_str(text: &str) -> io::Result<Self> {
+        let mut status = Self::default();
+        for line in text.lines() {
+            // An unknown line may be a cause of Invalid, so it is never skipped.
+            let unknown = || invalid(format!("the listener's answer has the unknown line {line:?}"));
+            match (&line.split(' ').collect::<Vec<_>>()[..], &mut status.loss) {
+                (["error", why @ ..], _) => return Err(invalid(why.join(" "))),
+                (["features", disk, clock], _) => {
+                    status.features = Features { disk: parse(disk)?, clock: parse(clock)? };
+                }
+                (["attached", count], _) => status.attached = parse(count)?,
+                (["leases", disk, clock], _) => {
+                    status.disk_lease = Duration::from_millis(parse(disk)?);
+                    status.clock_lease = Duration::from_millis(parse(clock)?);
+                }
+                (["counts", syncs, delayed, stalled, no_space, io_errors], _) => {
+                    status.counts = DiskCounts {
+                        syncs: parse(syncs)?,
+                        delayed: parse(delayed)?,
+                        stalled: parse(stalled)?,
+                        no_space: parse(no_space)?,
+                        io_errors: parse(io_errors)?,
+                    };
+                }
+                (["reading", pid, at, offset], _) => status.readings.push(ClockReading {
+                    pid: parse(pid)?,
+                    at_ms: parse(at)?,
+                    offset_ms: parse(offset)?,
+                }),
+                (["refused", call], _) => status.refused.extend([(*call).to_owned()]),
+                (["invalid", code, detail], _) => {
+                    let kind = CauseKind::ALL.into_iter().find(|kind| kind.code() == *code);
+                    status.causes.push(Cause::new(kind.ok_or_else(unknown)?, unescape(detail)?.display()));
+                }
+                (["loss", names], loss) => {
+                    *loss = Some(Loss { names: parse(names)?, torn_seed: None, lost: Vec::new() });
+                }
+                (["torn", seed], Some(loss)) => loss.torn_seed = Some(parse(seed)?),
+                (["bytes", path, count], Some(loss)) => {
+                    loss.lost.push(Lost::Bytes { path: unescape(path)?, count: parse(count)? });
+                }
+                (["creation", path], Some(loss)) => loss.lost.push(Lost::Creation(unescape(path)?)),
+                (["removal", path], Some(loss)) => loss.lost.push(Lost::Removal(unescape(path)?)),
+                (["rename", from, to], Some(loss)) => {
+                    loss.lost.push(Lost::Rename { from: unescape(from)?, to: unescape(to)? });
+                }
+                _ => return Err(unknown()),
+            }
+        }
+        Ok(status)
+    }
+}
+
+pub(crate) fn parse<T: FromStr<Err: fmt::Display>>(word: &str) -> io::Result<T> {
+    word.parse().map_err(|error| invalid(format!("{word:?} is not valid: {error}")))
+}
+
+fn duration(word: &str) -> io::Result<Duration> {
+    let duration = Duration::from_millis(parse(word)?);
+    if duration > MAX_DURATION {
+        return Err(invalid(format!("{word} ms exceeds the limit of one hour")));
+    }
+    Ok(duration)
+}
+
+/// Percent-encodes the text, because a file's name can contain spaces, line breaks and invalid UTF-8.
+fn escape(text: &impl AsRef<OsStr>) -> impl fmt::Display {
+    fmt::from_fn(|f| {
+        text.as_ref().as_bytes().iter().try_for_each(|&byte| {
+            if byte.is_ascii_graphic() && byte != b'%' {
+                write!(f, "{}", char::from(byte))
+            } else {
+                write!(f, "%{byte:02x}")
+            }
+        })
+    })
+}
+
+fn unescape(word: &str) -> io::Result<PathBuf> {
+    let mut parts = word.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.ok_or_else(|| invalid(format!("{word:?} is not percent-encoded")))?);
+        bytes.extend(&part.as_bytes()[2..]);
+    }
+    Ok(OsString::from_vec(bytes).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Random;
+
+    #[test]
+    fn requests_and_answers_survive_encoding() {
+        for seed in 0..200 {
+            let mut random = Random(seed);
+            let lease = Duration::from_millis(random.below(3_600_001));
+            let offset_ms = random.below(2000) as i64 - 1000;
+            let torn_seed = random.coin().then_some(seed);
+            let fault = DiskFault {
+                sync_delay: Duration::from_millis(seed),
+                full: random.coin(),
+                fail_writes: random.coin(),
+                fail_syncs: random.coin(),
+            };
+            for request in [
+                Request::Disk { fault, lease },
+                Request::Clock { offset_ms, lease },
+                Request::Stall { lease },
+                Request::PowerLoss { torn_seed },
+            ] {
+                assert_eq!(request.to_string().parse::<Request>().unwrap(), request);
+            }
+            let mut path = || {
+                PathBuf::from(OsString::from_vec((0..seed % 20).map(|_| random.below(256) as u8).collect()))
+            };
+            let lost = vec![
+                Lost::Bytes { path: path(), count: seed },
+                Lost::Creation(path()),
+                Lost::Removal(path()),
+                Lost::Rename { from: path(), to: path() },
+            ];
+            let status = Status {
+                features: Features { disk: true, clock: false },
+                attached: 2,
+                disk_lease: lease,
+                clock_lease: lease * 2,
+                counts: DiskCounts { syncs: 1, delayed: 2, stalled: 3, no_space: 4, io_errors: 5 },
+                readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
+                refused: ["io_setup".to_owned()].into(),
+                causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),
+                loss: Some(Loss { names: NameRules::Strict, torn_seed, lost }),
+            };
+            assert_eq!(status.to_string().parse::<Status>().unwrap(), status);
+        }
+    }
+
+    #[test]
+    fn malformed_lines_are_errors() {
+        for line in ["", "stall", "stall -1", "stall 3600001", "clock -9223372036854775808 1", "names xfs"] {
+            assert!(line.parse::<Request>().is_err(), "{line}");
+        }
+        for line in ["invalid new-cause x", "invalid shared-file %f", "bytes f 1", "error no"] {
+            assert!(line.parse::<Status>().is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_failure_that_mentions_eintr_is_not_blamed_on_the_node() {
+        assert_eq!(Status::default().causes_after_failure("reintroduced a bad block"), []);
+        for line in ["write: Interrupted system call", "got EINTR"] {
+            assert_eq!(
+                Status::default().causes_after_failure(line),
+                [Cause::new(CauseKind::InterruptedCall, line)]
+            );
+        }
+    }
+}
