@@ -1,0 +1,111 @@
+//! The causes of an Invalid run, and the probe.
+
+use std::{process::Command, time::Duration};
+
+use netsplit_interposer::{Cause, CauseKind, Config, Unsupported, probe, probe_running, protocol::Request};
+use nix::{
+    libc::ENOSYS,
+    sys::{
+        signal::{Signal, kill},
+        wait::{Id, WaitPidFlag, waitid},
+    },
+    unistd::Pid,
+};
+
+use crate::lab::{LEASE, LISTENER, Lab, OLD, unprivileged};
+
+fn kinds(causes: &[Cause]) -> Vec<CauseKind> {
+    causes.iter().map(|cause| cause.kind).collect()
+}
+
+/// Returns a second listener on the same folder.
+fn sidecar(lab: &Lab) -> Lab {
+    Lab::with(|config| {
+        *config = Config { name: "sidecar".into(), socket: config.socket.clone(), ..lab.config.clone() }
+    })
+}
+
+#[test]
+fn nothing_is_taken_back_after_an_unseen_sync() {
+    let lab = Lab::new();
+    let status = lab.cut(&mut lab.script("put f, undumpable, fsync"), None);
+    assert_eq!(kinds(&status.causes), [CauseKind::UnseenSyncs]);
+    assert_eq!(lab.left("f"), "new");
+}
+
+#[test]
+fn a_large_mapping_is_untracked() {
+    let lab = Lab::new();
+    let status = lab.cut(&mut lab.script("open large, truncate 40000000, store"), None);
+    assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
+    assert!(status.causes[0].detail.starts_with("large: "));
+}
+
+#[test]
+fn a_full_undo_log_keeps_the_change() {
+    for (script, left) in [("put f", "new"), ("unlink f", "gone")] {
+        let lab = Lab::with(|config| {
+            config.limits = netsplit_interposer::model::Limits { memory: 5000, disk: 5000 }
+        });
+        lab.put("f", OLD);
+        assert_eq!(kinds(&lab.cut(&mut lab.script(script), None).causes), [CauseKind::UndoLogFull]);
+        assert_eq!(lab.left("f"), left);
+    }
+}
+
+#[test]
+fn two_containers_may_share_a_folder_but_not_a_file() {
+    let lab = Lab::new();
+    let sidecar = sidecar(&lab);
+    for (script, causes, left) in
+        [("put own, fsync .", vec![], "new"), ("put f, fsync", vec![CauseKind::SharedFile], "mixed")]
+    {
+        let mut guest = lab.script("put t, fsync, rename t f, write");
+        assert_eq!(kinds(&sidecar.cut(&mut sidecar.script(script), None).causes), causes);
+        lab.cut(&mut guest, None);
+        assert_eq!(lab.left("f"), left);
+    }
+}
+
+#[test]
+fn a_refused_call_matters_only_after_a_failure() {
+    let lab = Lab::new();
+    assert_eq!(lab.script("put f").ask("io_uring"), ENOSYS.into());
+    assert_eq!(lab.status().causes, []);
+    assert_eq!(kinds(&lab.status().causes_after_failure("")), [CauseKind::RefusedCall]);
+}
+
+#[test]
+fn a_program_that_cannot_be_traced_matters_only_to_a_clock_fault() {
+    let lab = Lab::with(|config| config.data = None);
+    lab.script("put f, undumpable, child-syncs-f");
+    assert_eq!(lab.status().causes, []);
+    let error = probe_running(&lab.listener.client, unprivileged("true")).unwrap_err();
+    assert!(error.to_string().contains("cannot be traced"), "{error}");
+    let status = lab.request(Request::Clock { offset_ms: 1000, lease: LEASE });
+    assert_eq!(kinds(&status.causes), [CauseKind::ClockNotShifted]);
+}
+
+#[test]
+fn the_node_is_killed_if_its_listener_stops_or_dies() {
+    for (signal, kind) in
+        [(Signal::SIGSTOP, CauseKind::ListenerStopped), (Signal::SIGKILL, CauseKind::ListenerDied)]
+    {
+        let mut lab = Lab::new();
+        let mut guest = lab.script("put f");
+        lab.listener.supervise(|| unreachable!()).unwrap();
+        let pid = Pid::from_raw(lab.listener.pid() as i32);
+        kill(pid, signal).unwrap();
+        waitid(Id::Pid(pid), WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).unwrap();
+        lab.listener.client.timeout = Duration::from_millis(50);
+        assert_eq!(lab.listener.supervise(|| guest.kill().unwrap()).unwrap_err().kind, kind);
+        assert!(guest.process.try_wait().unwrap().is_some());
+    }
+}
+
+#[test]
+fn the_probe_runs_a_real_program() {
+    let run = |trial| probe(Command::new(LISTENER), Command::new(trial), tempfile::tempdir().unwrap().path());
+    run("true").unwrap();
+    assert!(matches!(run("false"), Err(Unsupported::Trial(_))));
+}

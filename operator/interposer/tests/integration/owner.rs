@@ -1,0 +1,46 @@
+//! The listener's lifetime, below and above its owner.
+
+use std::process::{Command, Stdio};
+
+use netsplit_interposer::{Client, Config};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+
+use crate::lab::{Guest, LISTENER, PATIENCE, memory_folder, until};
+
+#[test]
+fn without_its_parent_the_listener_serves_the_node_until_that_exits() {
+    let folder = memory_folder();
+    let config = Config {
+        data: Some(folder.path().into()),
+        ..Config::new(folder.path().join("socket"), folder.path().join("state"))
+    };
+    let mut listener = Command::new(LISTENER).args(config.to_args()).stdin(Stdio::piped()).spawn().unwrap();
+    let client = Client { socket: config.socket, timeout: PATIENCE };
+    until(|| client.check().is_ok());
+    let mut guest = Guest::start(Command::new("sh"), Some(&client));
+    drop(listener.stdin.take());
+    assert_eq!([guest.ask("echo 1"), guest.ask("echo 2")], [1, 2]);
+    drop(guest);
+    until(|| listener.try_wait().unwrap().is_some());
+    assert!(listener.wait().unwrap().success());
+}
+
+#[test]
+fn above_its_owner_the_listener_passes_on_signals_and_the_exit_code() {
+    let folder = memory_folder();
+    let config = Config {
+        owner: vec!["sh".into()],
+        ..Config::new(folder.path().join("socket"), folder.path().join("state"))
+    };
+    let mut command = Command::new(LISTENER);
+    command.args(config.to_args());
+    let mut listener = Guest::start(command, None);
+    assert_eq!(listener.ask("echo $PPID"), listener.process.id().into());
+    Client { socket: config.socket, timeout: PATIENCE }.check().unwrap();
+    kill(Pid::from_raw(listener.process.id() as i32), Signal::SIGTERM).unwrap();
+    until(|| listener.process.try_wait().unwrap().is_some());
+    assert_eq!(listener.process.wait().unwrap().code(), Some(143));
+}

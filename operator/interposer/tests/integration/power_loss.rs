@@ -1,0 +1,84 @@
+use std::process::Command;
+
+use netsplit_interposer::{
+    Config, Listener,
+    model::NameRules,
+    protocol::{Loss, Lost, Request},
+};
+
+use crate::lab::{Guest, LEASE, LISTENER, Lab, OLD, PATIENCE, until};
+
+#[test]
+fn the_answer_lists_what_was_lost_even_before_a_restart() {
+    let lab = Lab::new();
+    lab.put("f", OLD);
+    lab.put("g", OLD);
+    drop(lab.script("put t, rename t f"));
+    let lost = vec![
+        Lost::Bytes { path: "f".into(), count: 8192 },
+        Lost::Removal("g".into()),
+        Lost::Rename { from: "t".into(), to: "f".into() },
+        Lost::Creation("t".into()),
+    ];
+    let status = lab.cut(&mut lab.script("unlink g, put ../outside"), None);
+    assert_eq!(status.loss, Some(Loss { names: NameRules::Journal, torn_seed: None, lost }));
+    assert_eq!(["f", "g", "t", "../outside"].map(|name| lab.left(name)), ["old", "old", "gone", "new"]);
+    assert_eq!(lab.path("state/node.kept").read_dir().unwrap().count(), 0);
+}
+
+#[test]
+fn a_blocked_sync_makes_nothing_durable() {
+    let lab = Lab::new();
+    lab.put("f", OLD);
+    let mut guest = lab.script("put f");
+    lab.request(Request::Stall { lease: LEASE });
+    guest.send("fsync");
+    until(|| lab.status().counts.stalled == 1);
+    lab.listener.client.power_off(None, || guest.kill()).unwrap();
+    assert_eq!(lab.left("f"), "old");
+    lab.script("put f, fsync");
+    assert_eq!(lab.status().counts.stalled, 1);
+}
+
+#[test]
+fn strict_rules_need_a_sync_of_the_folder() {
+    let lab = Lab::new();
+    lab.put("f", OLD);
+    lab.put("log", OLD);
+    lab.request(Request::Names(NameRules::Strict));
+    for (synced, left) in [("log", "old"), (".", "new")] {
+        lab.cut(&mut lab.script(&format!("put t, fsync, rename t f, fsync {synced}")), None);
+        assert_eq!(lab.left("f"), left);
+    }
+}
+
+#[test]
+fn nothing_is_taken_from_a_running_node_or_after_settling() {
+    let lab = Lab::new();
+    let mut guest = lab.script("put f");
+    let error = lab.listener.client.request(Request::PowerLoss { torn_seed: None }).unwrap_err();
+    assert!(error.to_string().contains("still has processes"), "{error}");
+    lab.request(Request::Settle);
+    lab.cut(&mut guest, None);
+    assert_eq!(lab.left("f"), "new");
+}
+
+#[test]
+fn a_node_can_execute_a_program_that_it_has_just_written() {
+    let lab = Lab::new();
+    assert_eq!(lab.start("sh", &[]).ask("cp /bin/true . && ./true; echo $?"), 0);
+}
+
+#[test]
+fn it_works_without_the_clock_and_with_the_privileges_of_the_tests() {
+    let lab = Lab::new();
+    let config =
+        Config { data: Some(lab.data.clone()), ..Config::new(lab.path("own-socket"), lab.path("own-state")) };
+    let listener = Listener::start(Command::new(LISTENER), &config, PATIENCE).unwrap();
+    let mut command = Command::new(lab.compile("files", &[]));
+    command.current_dir(&lab.data);
+    let mut guest = Guest::start(command, Some(&listener.client));
+    guest.run("put f, fsync, put g");
+    assert_eq!(listener.client.power_off(None, || guest.kill()).unwrap().causes, []);
+    assert_eq!([lab.left("f"), lab.left("g")], ["new", "gone"]);
+}
