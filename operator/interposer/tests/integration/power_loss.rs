@@ -82,3 +82,17 @@ fn it_works_without_the_clock_and_with_the_privileges_of_the_tests() {
     assert_eq!(listener.client.power_off(None, || guest.kill()).unwrap().causes, []);
     assert_eq!([lab.left("f"), lab.left("g")], ["new", "gone"]);
 }
+
+#[test]
+fn renames_to_one_name_are_kept_if_their_order_is_unknown() {
+    let lab = Lab::new();
+    let mut first = lab.script("open a");
+    let mut second = lab.script("put b, fsync");
+    // A thread that neither blocks nor makes another call could still be inside its rename.
+    first.send("rename-and-spin a f");
+    until(|| lab.left("f") == "empty");
+    second.run("rename b f");
+    drop(first);
+    lab.cut(&mut second, None);
+    assert_eq!(lab.left("f"), "new");
+}

@@ -38,6 +38,7 @@ static long execute(const char *command, const char *first, const char *second) 
     ON("chmod") return fchmod(fd, strtol(first, 0, 8));
     ON("rename") return rename(first, second);
     ON("rename-new") return renameat2(AT_FDCWD, first, AT_FDCWD, second, RENAME_NOREPLACE);
+    ON("rename-and-spin") for (rename(first, second);;) {}
     ON("link") return link(first, second);
     ON("symlink") return symlink(first, second);
     ON("unlink") return unlink(first);
