@@ -12,7 +12,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::lab::{LEASE, LISTENER, Lab, OLD, unprivileged};
+use crate::lab::{LEASE, LISTENER, Lab, OLD, unprivileged, until};
 
 fn kinds(causes: &[Cause]) -> Vec<CauseKind> {
     causes.iter().map(|cause| cause.kind).collect()
@@ -65,6 +65,34 @@ fn two_containers_may_share_a_folder_but_not_a_file() {
         lab.cut(&mut guest, None);
         assert_eq!(lab.left("f"), left);
     }
+}
+
+#[test]
+fn a_sync_by_another_container_is_seen_after_the_file_has_lost_a_name() {
+    for script in ["put t, link t f, unlink t", "put f, open t, !rename-new t f"] {
+        let lab = Lab::new();
+        let sidecar = sidecar(&lab);
+        let mut guest = lab.script(script);
+        sidecar.script("fsync f");
+        lab.cut(&mut guest, None);
+        assert_eq!(lab.left("f"), "new", "{script}");
+        assert_eq!(kinds(&sidecar.status().causes), [CauseKind::SharedFile]);
+    }
+}
+
+#[test]
+fn a_deleted_file_is_released_and_not_mistaken_for_a_new_one() {
+    let lab = Lab::new();
+    let sidecar = sidecar(&lab);
+    let mut other = sidecar.script("fsync .");
+    lab.script("open scratch, unlink scratch, write, fsync");
+    // On ext4, a new file gets the inode number that was freed last.
+    other.run("put a, put b, put c");
+    assert_eq!(sidecar.status().causes, []);
+    until(|| {
+        let descriptors = std::fs::read_dir(format!("/proc/{}/fd", lab.listener.pid())).unwrap();
+        !descriptors.flatten().flat_map(|fd| fd.path().read_link()).any(|path| path.starts_with(&lab.data))
+    });
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! a sync in one container makes the renames of another durable.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     fs::{self, File},
     io,
     os::unix::fs::FileExt as _,
@@ -19,6 +19,7 @@ use nix::{
     libc,
 };
 
+use super::files::{existing, id_of, open_path};
 use crate::{failed_to, listener::now, model::FileId};
 
 /// What a sync has covered. The value is the offset of its time in the published file.
@@ -33,7 +34,8 @@ pub struct Peers {
     synced_path: PathBuf,
     synced: File,
     claims: File,
-    claimed: BTreeSet<FileId>,
+    /// The descriptors keep the inode numbers from being reused while they are claimed.
+    claimed: BTreeMap<FileId, File>,
 }
 
 impl Peers {
@@ -48,32 +50,34 @@ impl Peers {
             synced_path,
             synced,
             claims: open(&state.join("claims"))?,
-            claimed: BTreeSet::new(),
+            claimed: BTreeMap::new(),
         })
     }
 
     /// Returns false if another listener has claimed the file.
-    pub fn claim(&mut self, id: FileId) -> io::Result<bool> {
-        if !self.claimed.contains(&id) {
-            match self.lock(id, libc::F_WRLCK) {
-                Err(Errno::EAGAIN | Errno::EACCES) => return Ok(false),
-                result => result?,
-            }
-            self.claimed.insert(id);
+    pub fn claim(&mut self, id: FileId, path: &Path) -> io::Result<bool> {
+        if self.claimed.contains_key(&id) {
+            return Ok(true);
+        }
+        let file = existing(open_path(path))?;
+        match self.lock(id, libc::F_WRLCK) {
+            Err(Errno::EAGAIN | Errno::EACCES) => return Ok(false),
+            result => result?,
+        }
+        if let Some(file) = file
+            && id_of(&file.metadata()?) == id
+        {
+            self.claimed.insert(id, file);
+        } else {
+            // Another thread has replaced the file, so the call does not reach it.
+            self.lock(id, libc::F_UNLCK)?;
         }
         Ok(true)
     }
 
-    /// Releases a file whose inode number may be reused.
-    pub fn release(&mut self, id: FileId) -> io::Result<()> {
-        if self.claimed.remove(&id) {
-            self.lock(id, libc::F_UNLCK)?;
-        }
-        Ok(())
-    }
-
-    pub fn release_unless(&mut self, is_needed: impl Fn(FileId) -> bool) -> io::Result<()> {
-        self.claimed.clone().into_iter().filter(|id| !is_needed(*id)).try_for_each(|id| self.release(id))
+    pub fn release(&mut self, matches: impl Fn(FileId, &File) -> bool) -> io::Result<()> {
+        let released: Vec<_> = self.claimed.extract_if(.., |id, file| matches(*id, file)).collect();
+        Ok(released.iter().try_for_each(|(id, _)| self.lock(*id, libc::F_UNLCK))?)
     }
 
     pub fn claim_count(&self) -> usize {

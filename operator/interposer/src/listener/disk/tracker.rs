@@ -113,7 +113,7 @@ impl Tracker {
 
     pub fn settle(&mut self) -> io::Result<()> {
         self.sync_all()?;
-        self.peers.release_unless(|id| self.model.is_tracked(id))
+        self.peers.release(|id, _| !self.model.is_tracked(id))
     }
 
     /// Releases deleted files, and what Linux would have written back by now.
@@ -125,6 +125,9 @@ impl Tracker {
         self.model.discard(is_deleted);
         self.model.sync_until(expired);
         self.gaps.retain(|(at, _)| *at > expired);
+        if let Err(error) = self.peers.release(|_, file| is_deleted(file)) {
+            Cause::new(CauseKind::UntrackedFile, format!("a deleted file: {error}")).add_to(&mut self.causes);
+        }
         self.copy_all_mapped();
     }
 
@@ -147,7 +150,7 @@ impl Tracker {
         }
         let mut lost = Vec::new();
         let result = undo::apply(self.model.power_loss(torn_seed), &self.folder, &mut lost);
-        if let Err(error) = result.and_then(|()| self.peers.release_unless(|_| false)) {
+        if let Err(error) = result.and_then(|()| self.peers.release(|_, _| true)) {
             Cause::new(CauseKind::UndoFailed, error).add_to(&mut self.causes);
         }
         Loss { names: self.model.rules(), torn_seed, lost }
@@ -188,7 +191,7 @@ impl Tracker {
         let is_ours = self.model.is_tracked(id)
             || (file.is_inside && file.metadata.is_file() && file.metadata.nlink() > 0);
         if is_ours {
-            self.claim(id, &file.path)?;
+            self.claim(id, &file.link, &file.path)?;
         }
         match change {
             Change::Sync => self.sync(file)?,
@@ -294,12 +297,9 @@ impl Tracker {
         let mut concerns: Vec<_> = names().map(|name| name.parent).collect();
         for name in names() {
             if let Some(id) = name.metadata.as_ref().filter(|file| file.is_file()).map(id_of) {
-                self.claim(id, &name.path)?;
+                self.claim(id, &name.path, &name.path)?;
                 concerns.push(id);
             }
-        }
-        if let Some(replaced) = &to.metadata {
-            self.peers.release(id_of(replaced))?;
         }
         if is_contended || !names().all(is_reversible) {
             return self.commit_journal();
@@ -332,11 +332,12 @@ impl Tracker {
         self.in_flight.push(InFlight { call: call.clone(), file, paths });
     }
 
-    fn claim(&mut self, id: FileId, path: &Path) -> io::Result<()> {
+    /// Claims the file that `link` opens, and that messages call `path`.
+    fn claim(&mut self, id: FileId, link: &Path, path: &Path) -> io::Result<()> {
         if self.peers.claim_count() >= 2 * MAX_FILES {
-            self.peers.release_unless(|id| self.model.is_tracked(id))?;
+            self.peers.release(|id, _| !self.model.is_tracked(id))?;
         }
-        if !self.peers.claim(id)? {
+        if !self.peers.claim(id, link)? {
             Cause::new(CauseKind::SharedFile, self.folder.relative(path).display()).add_to(&mut self.causes);
             // This keeps the other listener from taking back what our processes sync.
             self.peers.publish_sync(Scope::Everything)?;
