@@ -44,6 +44,9 @@ pub struct Tracker {
     model: Model<File, Kept>,
     stash: Stash,
     peers: Peers,
+    /// The time before the present call was decoded. A later sync by another listener may have outdated what
+    /// the decoding saw, so it has to cover the call's entry in the journal.
+    begun_at: Duration,
     /// Each thread has at most one entry.
     in_flight: Vec<InFlight>,
     mapped: BTreeMap<FileId, File>,
@@ -71,6 +74,7 @@ impl Tracker {
             folder,
             causes: Vec::new(),
             model: Model::new(config.limits),
+            begun_at: now(),
             in_flight: Vec::new(),
             mapped: BTreeMap::new(),
             gaps: Vec::new(),
@@ -83,6 +87,7 @@ impl Tracker {
 
     /// Forgets calls that have returned. This must precede the decoding, whose result they could outdate.
     pub fn begin(&mut self, call: &Call) {
+        self.begun_at = now();
         self.in_flight.retain(|other| {
             other.call.thread != call.thread && !(reads_names(call) && other.call.has_returned())
         });
@@ -318,7 +323,7 @@ impl Tracker {
             replaced_bytes: to.metadata.as_ref().map_or(0, |file| file.blocks() * 512),
             concerns,
         };
-        if self.model.change_name(change, now()).is_err() {
+        if self.model.change_name(change, self.begun_at).is_err() {
             self.note_gap(CauseKind::UndoLogFull, &to.path, "no room for its creation, removal or rename");
         }
         Ok(())
