@@ -79,6 +79,8 @@ pub struct Features {
 /// Numbers of calls in the node's folder since the listener started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounts {
+    /// Writes and changes of size that were passed on to the kernel.
+    pub writes: u64,
     /// Syncs that were passed on to the kernel.
     pub syncs: u64,
     pub delayed: u64,
@@ -229,11 +231,11 @@ impl FromStr for Request {
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DiskCounts { syncs, delayed, stalled, no_space, io_errors } = self.counts;
+        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors } = self.counts;
         writeln!(f, "features {} {}", self.features.disk, self.features.clock)?;
         writeln!(f, "attached {}", self.attached)?;
         writeln!(f, "leases {} {}", self.disk_lease.as_millis(), self.clock_lease.as_millis())?;
-        writeln!(f, "counts {syncs} {delayed} {stalled} {no_space} {io_errors}")?;
+        writeln!(f, "counts {writes} {syncs} {delayed} {stalled} {no_space} {io_errors}")?;
         for ClockReading { pid, at_ms, offset_ms } in &self.readings {
             writeln!(f, "reading {pid} {at_ms} {offset_ms}")?;
         }
@@ -275,8 +277,9 @@ impl FromStr for Status {
                     status.disk_lease = Duration::from_millis(parse(disk)?);
                     status.clock_lease = Duration::from_millis(parse(clock)?);
                 }
-                (["counts", syncs, delayed, stalled, no_space, io_errors], _) => {
+                (["counts", writes, syncs, delayed, stalled, no_space, io_errors], _) => {
                     status.counts = DiskCounts {
+                        writes: parse(writes)?,
                         syncs: parse(syncs)?,
                         delayed: parse(delayed)?,
                         stalled: parse(stalled)?,
@@ -389,7 +392,7 @@ mod tests {
                 attached: 2,
                 disk_lease: lease,
                 clock_lease: lease * 2,
-                counts: DiskCounts { syncs: 1, delayed: 2, stalled: 3, no_space: 4, io_errors: 5 },
+                counts: DiskCounts { writes: 6, syncs: 1, delayed: 2, stalled: 3, no_space: 4, io_errors: 5 },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
                 refused: ["io_setup".to_owned()].into(),
                 causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),

@@ -20,7 +20,7 @@ fn a_full_disk_refuses_only_growth_in_the_folder() {
         assert_eq!(guest.ask(command), ENOSPC.into(), "{command}");
     }
     let status = lab.request(Request::Disk { fault, lease: Duration::ZERO });
-    assert_eq!(status.counts, DiskCounts { no_space: 4, ..DiskCounts::default() });
+    assert_eq!(status.counts, DiskCounts { writes: 1, no_space: 4, ..DiskCounts::default() });
     guest.run("has-space, put g");
 }
 
@@ -32,7 +32,10 @@ fn failed_calls_are_counted_and_make_nothing_durable() {
     let fault = DiskFault { fail_writes: true, fail_syncs: true, ..DiskFault::default() };
     lab.request(Request::Disk { fault, lease: LEASE });
     assert_eq!([guest.ask("write"), guest.ask("fsync")], [i64::from(EIO); 2]);
-    assert_eq!(lab.cut(&mut guest, None).counts, DiskCounts { io_errors: 2, ..DiskCounts::default() });
+    assert_eq!(
+        lab.cut(&mut guest, None).counts,
+        DiskCounts { writes: 1, io_errors: 2, ..DiskCounts::default() }
+    );
     assert_eq!(lab.left("f"), "old");
 }
 
@@ -47,7 +50,7 @@ fn a_slow_sync_takes_its_time_and_is_durable() {
     assert!(start.elapsed() >= fault.sync_delay);
     assert_eq!(
         lab.cut(&mut guest, None).counts,
-        DiskCounts { syncs: 1, delayed: 1, ..DiskCounts::default() }
+        DiskCounts { writes: 1, syncs: 1, delayed: 1, ..DiskCounts::default() }
     );
     assert_eq!(lab.left("f"), "new");
 }

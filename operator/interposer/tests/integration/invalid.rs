@@ -42,6 +42,15 @@ fn a_large_mapping_is_untracked() {
 }
 
 #[test]
+fn data_that_the_node_syncs_outside_of_its_folder_is_untracked() {
+    let lab = Lab::new();
+    assert_eq!(lab.cut(&mut lab.script("put ../log, fsync .."), None).causes, []);
+    let status = lab.cut(&mut lab.script("symlink .. data, put data/f, fsync, write"), None);
+    assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
+    assert_eq!(status.counts.writes, 0);
+}
+
+#[test]
 fn a_full_undo_log_keeps_the_change() {
     for (script, left) in [("put f", "new"), ("unlink f", "gone")] {
         let lab = Lab::with(|config| {

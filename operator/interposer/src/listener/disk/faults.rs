@@ -56,6 +56,7 @@ impl Faults {
             self.counts.no_space += 1;
             Some(libc::ENOSPC)
         } else {
+            self.counts.writes += u64::from(needs.write);
             self.counts.syncs += u64::from(needs.sync);
             None
         }

@@ -193,10 +193,13 @@ impl Tracker {
 
     fn change_file(&mut self, call: &Call, file: &Target, change: Change) -> io::Result<()> {
         let id = id_of(&file.metadata);
-        let is_ours = self.model.is_tracked(id)
-            || (file.is_inside && file.metadata.is_file() && file.metadata.nlink() > 0);
+        let is_named_file = file.metadata.is_file() && file.metadata.nlink() > 0;
+        let is_ours = self.model.is_tracked(id) || (file.is_inside && is_named_file);
         if is_ours {
             self.claim(id, &file.link, &file.path)?;
+        } else if is_named_file && matches!(change, Change::Sync | Change::SyncedWrite(_)) {
+            // The node relies on this file, but a power loss would be no more than a kill for it.
+            self.note_gap(CauseKind::UntrackedFile, &file.path, "it is outside of the node's folder");
         }
         match change {
             Change::Sync => self.sync(file)?,
