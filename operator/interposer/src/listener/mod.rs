@@ -134,6 +134,9 @@ impl Node {
             return Err(io::Error::other("too many commands are attached"));
         }
         call::enable_fast_wake_up(&filter)?;
+        if self.filters.is_empty() {
+            self.clock.iter().for_each(Clock::forget_programs);
+        }
         self.filters.push(Arc::new(filter));
         Ok(())
     }

@@ -115,12 +115,23 @@ fn a_refused_call_matters_only_after_a_failure() {
 #[test]
 fn a_program_that_cannot_be_traced_matters_only_to_a_clock_fault() {
     let lab = Lab::with(|config| config.data = None);
-    lab.script("put f, undumpable, child-syncs-f");
+    let _guest = lab.script("put f, undumpable, child-syncs-f");
     assert_eq!(lab.status().causes, []);
     let error = probe_running(&lab.listener.client, unprivileged("true")).unwrap_err();
     assert!(error.to_string().contains("cannot be traced"), "{error}");
     let status = lab.request(Request::Clock { offset_ms: 1000, lease: LEASE });
     assert_eq!(kinds(&status.causes), [CauseKind::ClockNotShifted]);
+}
+
+#[test]
+fn a_missed_program_outlasts_a_restart_only_if_it_ran_during_a_fault() {
+    let lab = Lab::with(|config| config.data = None);
+    for causes in [vec![], vec![CauseKind::ClockNotShifted]] {
+        lab.script("put f, undumpable, child-syncs-f");
+        until(|| lab.status().attached == 0);
+        let _restarted = lab.script("put f");
+        assert_eq!(kinds(&lab.request(Request::Clock { offset_ms: 1000, lease: LEASE }).causes), causes);
+    }
 }
 
 #[test]

@@ -8,7 +8,7 @@ mod wait;
 
 use std::{
     io,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     thread,
     time::Duration,
 };
@@ -30,13 +30,30 @@ const WAIT_POLL_INTERVAL: Duration = Duration::from_millis(1);
 struct Shared {
     page: SharedPage,
     kernel: KernelVdso,
-    first_miss: OnceLock<Cause>,
+    /// The first miss since the node last started.
+    latent_miss: Mutex<Option<Cause>>,
+    /// The first miss of a program that may have run during a fault.
+    cause: OnceLock<Cause>,
 }
 
 impl Shared {
+    fn latent_miss(&self) -> MutexGuard<'_, Option<Cause>> {
+        self.latent_miss.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn miss(&self, thread: u32, error: &io::Error) {
-        self.first_miss
-            .get_or_init(|| Cause::new(CauseKind::ClockNotShifted, format!("thread {thread}: {error}")));
+        self.latent_miss().get_or_insert_with(|| {
+            Cause::new(CauseKind::ClockNotShifted, format!("thread {thread}: {error}"))
+        });
+        if !self.page.lease().is_zero() {
+            self.confirm_miss();
+        }
+    }
+
+    fn confirm_miss(&self) {
+        if let Some(miss) = &*self.latent_miss() {
+            self.cause.get_or_init(|| miss.clone());
+        }
     }
 }
 
@@ -44,19 +61,29 @@ pub struct Clock {
     shared: Arc<Shared>,
     waits: Vec<Wait>,
     next_poll: Duration,
-    was_shifted: bool,
 }
 
 impl Clock {
     pub fn new() -> io::Result<Self> {
-        let shared =
-            Shared { page: SharedPage::new()?, kernel: KernelVdso::read()?, first_miss: OnceLock::new() };
-        Ok(Self { shared: Arc::new(shared), waits: Vec::new(), next_poll: now(), was_shifted: false })
+        let shared = Shared {
+            page: SharedPage::new()?,
+            kernel: KernelVdso::read()?,
+            latent_miss: Mutex::default(),
+            cause: OnceLock::new(),
+        };
+        Ok(Self { shared: Arc::new(shared), waits: Vec::new(), next_poll: now() })
     }
 
     pub fn shift(&mut self, offset_ms: i64, lease: Duration) {
-        self.was_shifted |= !lease.is_zero() && offset_ms != 0;
         self.shared.page.shift(offset_ms, lease);
+        if !lease.is_zero() && offset_ms != 0 {
+            self.shared.confirm_miss();
+        }
+    }
+
+    /// Forgets the programs that were missed between faults. No attached process may be left.
+    pub fn forget_programs(&self) {
+        *self.shared.latent_miss() = None;
     }
 
     pub fn miss(&self, call: &Call, error: &io::Error) {
@@ -114,13 +141,14 @@ impl Clock {
         Ok((!self.waits.is_empty()).then(|| self.next_poll.saturating_sub(now)))
     }
 
-    /// A missed program is a cause once the clock has been shifted, and in the answer to any `clock` request.
+    /// A missed program is a cause if it may have run during a fault, and in the answer to a request for an
+    /// offset, even without a lease.
     pub fn report(&self, status: &mut Status, request: Request) {
         status.features.clock = true;
         status.clock_lease = self.shared.page.lease();
         status.readings = self.shared.page.readings();
-        if self.was_shifted || matches!(request, Request::Clock { .. }) {
-            status.causes.extend(self.shared.first_miss.get().cloned());
-        }
+        let asks_for_offset = matches!(request, Request::Clock { offset_ms, .. } if offset_ms != 0);
+        let latent = self.shared.latent_miss().clone().filter(|_| asks_for_offset);
+        status.causes.extend(self.shared.cause.get().cloned().or(latent));
     }
 }
