@@ -128,17 +128,18 @@ impl Clock {
 
     /// Ends the waits that are over, and returns the time until it has to be called again.
     pub fn advance(&mut self) -> io::Result<Option<Duration>> {
-        let now = now();
-        if self.next_poll <= now {
-            self.next_poll = now + WAIT_POLL_INTERVAL;
+        let start = now();
+        if self.next_poll <= start {
             let shifted_now = self.shared.page.shifted_now();
             for index in (0..self.waits.len()).rev() {
-                if let Some(reply) = self.waits[index].poll(now, shifted_now) {
+                if let Some(reply) = self.waits[index].poll(start, shifted_now) {
                     self.waits.swap_remove(index).call.reply(reply)?;
                 }
             }
+            // Polling many waits can take longer than the interval, and must leave time for other calls.
+            self.next_poll = now() + WAIT_POLL_INTERVAL;
         }
-        Ok((!self.waits.is_empty()).then(|| self.next_poll.saturating_sub(now)))
+        Ok((!self.waits.is_empty()).then(|| self.next_poll.saturating_sub(now())))
     }
 
     /// A missed program is a cause if it may have run during a fault, and in the answer to a request for an
