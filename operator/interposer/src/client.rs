@@ -12,6 +12,7 @@ use std::{
 use crate::{
     Cause, CauseKind, failed_to, listener,
     protocol::{Request, Status},
+    socket_path,
 };
 
 /// How long syncs block before the power fails. It exposes a node that acknowledges before its sync returns.
@@ -71,7 +72,7 @@ impl Client {
     }
 
     fn connect(&self) -> io::Result<UnixStream> {
-        let stream = UnixStream::connect(&self.socket)
+        let stream = socket_path::shortened(&self.socket, UnixStream::connect)
             .map_err(failed_to(format!("connect to the listener at {}", self.socket.display())))?;
         stream.set_read_timeout(Some(self.timeout))?;
         stream.set_write_timeout(Some(self.timeout))?;

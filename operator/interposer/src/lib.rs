@@ -22,6 +22,7 @@ pub mod model;
 mod owner;
 mod probe;
 pub mod protocol;
+mod socket_path;
 
 use std::{fmt, io};
 

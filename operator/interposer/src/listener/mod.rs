@@ -44,6 +44,7 @@ use self::{
 use crate::{
     Config, failed_to, invalid,
     protocol::{Request, Status},
+    socket_path,
 };
 
 const MAX_CONNECTIONS: usize = 128;
@@ -54,7 +55,8 @@ const MAX_FILTERS: usize = 1024;
 /// With [`Config::owner`], this returns the owner's exit code. Otherwise standard input must be a pipe from
 /// the owner, and this returns once that pipe has closed and no attached process is left.
 pub fn serve(config: &Config) -> io::Result<ExitCode> {
-    let socket = bind(&config.socket).map_err(failed_to(format!("listen at {}", config.socket.display())))?;
+    let socket = socket_path::shortened(&config.socket, |path| bind(&path))
+        .map_err(failed_to(format!("listen at {}", config.socket.display())))?;
     let mut node = Node {
         filters: Vec::new(),
         disk: config.data.as_ref().map(|data| Disk::new(data, config)).transpose()?,

@@ -8,7 +8,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::lab::{Guest, LISTENER, PATIENCE, memory_folder, until};
+use crate::lab::{Guest, LISTENER, Lab, PATIENCE, memory_folder, until};
 
 #[test]
 fn without_its_parent_the_listener_serves_the_node_until_that_exits() {
@@ -43,4 +43,10 @@ fn above_its_owner_the_listener_passes_on_signals_and_the_exit_code() {
     kill(Pid::from_raw(listener.process.id() as i32), Signal::SIGTERM).unwrap();
     until(|| listener.process.try_wait().unwrap().is_some());
     assert_eq!(listener.process.wait().unwrap().code(), Some(143));
+}
+
+#[test]
+fn the_socket_may_have_a_long_path() {
+    let lab = Lab::with(|config| config.socket = config.data.as_ref().unwrap().join("s".repeat(85)));
+    assert_eq!(lab.start("sh", &[]).ask("echo 1"), 1);
 }
