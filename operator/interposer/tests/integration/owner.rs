@@ -50,3 +50,16 @@ fn the_socket_may_have_a_long_path() {
     let lab = Lab::with(|config| config.socket = config.data.as_ref().unwrap().join("s".repeat(85)));
     assert_eq!(lab.start("sh", &[]).ask("echo 1"), 1);
 }
+
+#[test]
+fn a_state_folder_on_another_mount_is_refused() {
+    let folder = memory_folder();
+    let data = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let config = Config {
+        data: Some(data.path().into()),
+        owner: vec!["true".into()],
+        ..Config::new(folder.path().join("socket"), folder.path().join("state"))
+    };
+    let output = Command::new(LISTENER).args(config.to_args()).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("on the same mount"), "{output:?}");
+}

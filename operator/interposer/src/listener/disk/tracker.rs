@@ -58,9 +58,11 @@ impl Tracker {
     pub fn new(data: &Path, config: &Config) -> io::Result<Self> {
         fs::create_dir_all(&config.state)?;
         let folder = Folder { data: data.canonicalize()?, state: config.state.canonicalize()? };
-        if folder.data.starts_with(&folder.state)
-            || folder.data.metadata()?.dev() != folder.state.metadata()?.dev()
-        {
+        // Two volumes of a pod can be on one device. A link to a folder always fails, but the kernel compares
+        // the mounts first.
+        let is_other_mount = fs::hard_link(&folder.data, folder.state.join("link"))
+            .is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices);
+        if folder.data.starts_with(&folder.state) || is_other_mount {
             return Err(invalid(
                 "the state folder must be on the same mount as the data, and must not contain it",
             ));
