@@ -26,15 +26,15 @@ pub fn check(lab: &Lab, guest: &mut Guest) {
     assert_shifted(guest, "now", 0, true_ms);
     assert_eq!(lab.status().readings, []);
     for offset_ms in [HOUR_MS, -2500] {
-        let start = true_ms();
+        // The guest may read the coarse clock, which lags by more than a tick on a busy virtual machine.
+        let start = Duration::from(ClockId::CLOCK_REALTIME_COARSE.now().unwrap()).as_millis() as i64;
         lab.request(Request::Clock { offset_ms, lease: LEASE });
         assert_shifted(guest, "now", offset_ms, true_ms);
         assert_shifted(guest, "child", offset_ms, true_ms);
         let readings = lab.status().readings;
         let own = readings.iter().find(|reading| reading.pid == guest.process.id()).unwrap();
         assert_eq!(own.offset_ms, offset_ms);
-        // A coarse reading can be one tick of the kernel old.
-        assert!((start - 10..=true_ms()).contains(&own.at_ms));
+        assert!((start..=true_ms()).contains(&own.at_ms));
         assert!(readings.len() > 1, "the child has left no proof");
     }
     lab.request(Request::Clock { offset_ms: HOUR_MS, lease: Duration::from_millis(20) });
