@@ -12,6 +12,17 @@
 
 enum { THREADS = 4, PAGES = 16, PAGE = 4096 };
 static long seed;
+static _Atomic long log_pages;
+
+// Adds a page to a file that all threads extend, with or without reserving space first.
+static void extend_log(int way, const long *data) {
+    long page = log_pages++;
+    int fd = open("log", O_WRONLY | (way % 3 == 0 ? O_DSYNC : 0));
+    if (way % 4 == 0) assert(!posix_fallocate(fd, page * PAGE, 2 * PAGE));
+    assert(pwrite(fd, data, PAGE, page * PAGE) == PAGE);
+    if (way % 3 == 0 || (way % 3 == 1 && !fdatasync(fd))) dprintf(1, "log %ld %ld\n", page, *data);
+    close(fd);
+}
 
 static void replace(const char *temporary, const char *name, const long *data) {
     int fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC, 0666);
@@ -33,7 +44,7 @@ static void *work(void *argument) {
     for (long number = (seed << 32) + 1;; number++) {
         int file = rand_r(&state) % 2;
         int page = rand_r(&state) % (PAGES / THREADS) * THREADS + me;
-        int way = rand_r(&state) % 32;
+        int way = rand_r(&state) % 44;
         for (size_t i = 0; i < PAGE / sizeof(long); i++) data[i] = number;
         if (way < 2) {
             assert(pwrite(synchronous[file], data, PAGE, page * PAGE) == PAGE);
@@ -47,6 +58,8 @@ static void *work(void *argument) {
             replace(temporary, way < 7 ? own : "shared", data);
             if (way == 5 && !fsync(folder)) dprintf(1, "%s 0 %ld\n", own, number);
             if (way == 7 && !fsync(folder)) dprintf(1, "shared 0 1\n");
+        } else if (way >= 32) {
+            extend_log(way, data);
         } else {
             struct iovec parts[] = {{data, 512}, {data, PAGE - 512}};
             if (way < 16 && !file) memcpy(view + page * PAGE, data, PAGE);
@@ -61,6 +74,7 @@ int main(int argc, char **argv) {
     assert(argc == 2);
     pthread_t thread;
     seed = atol(argv[1]);
+    assert(!close(creat("log", 0666)));
     for (long me = 1; me < THREADS; me++) assert(!pthread_create(&thread, 0, work, (void *)me));
     work(0);
 }
