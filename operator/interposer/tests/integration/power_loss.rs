@@ -96,3 +96,34 @@ fn renames_to_one_name_are_kept_if_their_order_is_unknown() {
     lab.cut(&mut second, None);
     assert_eq!(lab.left("f"), "new");
 }
+
+#[test]
+fn syncs_are_blocked_before_the_node_is_killed() {
+    let lab = Lab::new();
+    let mut guest = lab.script("put f");
+    let kill = || {
+        guest.send("fsync");
+        until(|| {
+            let counts = lab.status().counts;
+            counts.stalled + counts.syncs > 0
+        });
+        guest.kill()
+    };
+    lab.listener.client.power_off(None, kill).unwrap();
+    assert_eq!(lab.left("f"), "gone");
+}
+
+#[test]
+fn a_synchronous_write_survives_another_write_that_overtakes_it() {
+    let lab = Lab::new();
+    lab.put("f", OLD);
+    let mut slow = lab.script("open f O_DSYNC");
+    // The listener lets this call pass, and the kernel then waits for its data.
+    slow.send("splice-input");
+    until(|| lab.status().counts.syncs == 1);
+    lab.script("put f");
+    std::fs::write(lab.data.join("input"), "synced").unwrap();
+    assert_eq!(slow.lines().next().unwrap(), "0");
+    lab.cut(&mut slow, None);
+    assert!(std::fs::read(lab.data.join("f")).unwrap().starts_with(b"synced"));
+}

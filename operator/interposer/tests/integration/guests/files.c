@@ -27,6 +27,7 @@ static long execute(const char *command, const char *first, const char *second) 
     ON("write") return write(fd, data, sizeof data);
     ON("put") return execute("open", first, second) < 0 ? -1 : execute("write", "", "");
     ON("RWF_DSYNC") return pwritev2(fd, &(struct iovec){data, sizeof data}, 1, 0, RWF_DSYNC);
+    ON("splice-input") return mkfifo("input", 0666) ? -1 : splice(open("input", O_RDWR), 0, fd, 0, sizeof data, 0);
     ON("fsync") return fsync(*first ? open(first, O_RDONLY) : fd);
     ON("fdatasync") return fdatasync(fd);
     ON("syncfs") return syncfs(fd);
