@@ -9,7 +9,7 @@ bin=$(realpath -m "$1")
 shift
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 cargo=${CARGO:-cargo}
-all=(sim judge examples statistics upgrades explore dist install machines kubernetes hour busy clean leases)
+all=(sim judge examples statistics power upgrades explore dist install machines kubernetes hour busy clean leases)
 
 # Runs parts of the program netsplit-soak. It is built together with the programs, so that it shares their dependencies.
 on_real_testnets() { # PART[,PART...]
@@ -24,6 +24,7 @@ run() { # PART
     sim) make --no-print-directory sim ;;
     judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth -- --show-output ;;
     statistics) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='binary(scenarios) & test(/^soak::/)' ;;
+    power) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='package(netsplit-interposer) & test(/^soak::/)' ;;
     examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
     dist)
         make --no-print-directory dist
