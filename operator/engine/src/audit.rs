@@ -73,6 +73,8 @@ async fn audit(session: &Session, histories: &mut [Option<History>], with_states
     });
     // This may take long, and heights from before it would be out of date.
     join_all(reads).await;
+    // One node that hangs may have used up the time, and the others still have to be asked.
+    let deadline = deadline.max(Instant::now() + ANSWER_WITHIN);
     let answers =
         nodes.iter().zip(histories).map(|(node, history)| ask(session, node, history.as_mut(), deadline));
     join_all(answers).await.into_iter().flatten().collect()
