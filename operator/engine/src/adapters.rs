@@ -14,9 +14,11 @@ pub fn network(backend: &Arc<dyn Backend>) -> Network {
 }
 
 fn connector(backend: &Arc<dyn Backend>, node: &str, port: u16) -> Connector {
-    let (backend, node) = (Arc::clone(backend), node.to_owned());
+    let backend = Arc::clone(backend);
+    let node = node.to_owned();
     Arc::new(move || {
-        let (backend, node) = (Arc::clone(&backend), node.clone());
+        let backend = Arc::clone(&backend);
+        let node = node.clone();
         Box::pin(async move {
             let stream = backend.connect(&node, port).await.map_err(std::io::Error::other)?;
             Ok(Box::new(stream) as Box<dyn netsplit_chain_api::Io>)
