@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use netsplit_engine::{log_text::split_tag, outcome::NodeLog};
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
+use netsplit_plan::experiment::{ExitEvent, ProcessExit};
 use serde_json::Value;
 
 /// The subfolder of a report that contains the logs.
@@ -21,6 +22,8 @@ const LAST: usize = 5;
 const SHOWN: usize = 60;
 /// The maximum number of characters that are shown of one line.
 const WIDTH: usize = 300;
+/// The number of characters by which a recorded line, which may be truncated, is found in a log.
+const COMPARED_WIDTH: usize = 50;
 
 /// Strings that mark errors and crashes in the logs of several programming languages.
 const MARKS: [&str; 8] = [
@@ -47,6 +50,26 @@ pub struct Log {
     /// The last state of the node's process. It is empty if the state is unknown.
     pub state: String,
     pub bytes: Vec<u8>,
+}
+
+impl Log {
+    /// Puts the recorded last lines of the node's processes in front of the log, if the log lacks them.
+    /// Kubernetes may remove an exited container, and its log, before netsplit has copied it.
+    pub fn restore_last_lines(&mut self, exits: &[ExitEvent]) {
+        let text: String = String::from_utf8_lossy(&self.bytes).lines().map(plain).collect();
+        let mut restored = Vec::new();
+        for event in exits.iter().filter(|event| event.node == self.node) {
+            let ProcessExit { process, status, lines, .. } = &event.exit;
+            let is_in_log =
+                |line: &String| text.contains(&plain(line).chars().take(COMPARED_WIDTH).collect::<String>());
+            if lines.last().is_some_and(|last| !is_in_log(last)) {
+                let heading =
+                    format!("netsplit: only the last lines remain of process `{process}`, {status}");
+                restored.extend(format!("{heading}:\n{}\n", lines.join("\n")).bytes());
+            }
+        }
+        self.bytes.splice(..0, restored);
+    }
 }
 
 /// Returns the number of bytes to read of each log.
@@ -204,6 +227,22 @@ mod tests {
             let written: Vec<&str> = panic.iter().copied().filter(|line| !line.is_empty()).collect();
             assert_eq!(relevant(&log, true), written, "{log}");
         }
+    }
+
+    #[test]
+    fn last_lines_are_restored_only_where_the_log_lacks_them() {
+        let exit = |(node, line): (&str, &str)| {
+            let event = serde_json::json!({
+                "atMs": 0, "node": node, "process": "signer", "status": "exited (7)", "cause": "byItself",
+                "lines": ["bye", line],
+            });
+            serde_json::from_value::<ExitEvent>(event).unwrap()
+        };
+        let kept = "\u{1b}[31mERROR\u{1b}[0m no peer\n";
+        let mut log = Log { node: "a".to_owned(), state: String::new(), bytes: kept.into() };
+        log.restore_last_lines(&[("a", "no key"), ("a", "ERROR no peer"), ("b", "no disk")].map(exit));
+        let heading = "netsplit: only the last lines remain of process `signer`, exited (7)";
+        assert_eq!(String::from_utf8(log.bytes).unwrap(), format!("{heading}:\nbye\nno key\n{kept}"));
     }
 
     #[test]

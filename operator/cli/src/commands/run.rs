@@ -312,7 +312,10 @@ impl<'a> Run<'a> {
         // Some events were observed late.
         outcome.timeline.sort_by_key(|event| event.at_ms);
         let has_passed = outcome.verdict.phase == Phase::Passed;
-        let written = if has_passed { Vec::new() } else { self.read_logs(nodes, state.as_ref()).await };
+        let mut written = if has_passed { Vec::new() } else { self.read_logs(nodes, state.as_ref()).await };
+        for log in &mut written {
+            log.restore_last_lines(&outcome.exits);
+        }
         outcome.logs = logs::summarize(&written, self.options.report.is_some());
         let mut has_report = false;
         if let Some(wanted) = self.options.report {
