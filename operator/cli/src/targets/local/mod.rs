@@ -215,7 +215,11 @@ impl Supervised {
         down::take_down(&self.dir, true).await?;
         launch::up(wanted, false, false, self.observed()?).await?.begin().await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
-        Self { dir: self.dir.clone(), client, started: None }.wait_for_start().await
+        let mut restarted = Self { dir: self.dir.clone(), client, started: None };
+        restarted.wait_for_start().await?;
+        let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
+        anyhow::ensure!(state.problem.is_empty(), "testnet `{name}` cannot start: {}", state.problem);
+        Ok(())
     }
 }
 
