@@ -5,6 +5,7 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CauseKind {
     UnseenSyncs,
+    UnattachedProcess,
     UntrackedFile,
     UndoLogFull,
     SharedFile,
@@ -18,8 +19,9 @@ pub enum CauseKind {
 }
 
 impl CauseKind {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::UnseenSyncs,
+        Self::UnattachedProcess,
         Self::UntrackedFile,
         Self::UndoLogFull,
         Self::SharedFile,
@@ -37,9 +39,16 @@ impl CauseKind {
         self.texts().0
     }
 
+    pub fn from_code(code: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.code() == code)
+    }
+
     fn texts(self) -> (&'static str, &'static str) {
         match self {
             Self::UnseenSyncs => ("unseen-syncs", "netsplit could not see all syncs of the node"),
+            Self::UnattachedProcess => {
+                ("unattached-process", "another process may have synced the node's files")
+            }
             Self::UntrackedFile => ("untracked-file", "netsplit could not track a file that the node wrote"),
             Self::UndoLogFull => ("undo-log-full", "the undo log was full, so unsynced data was kept"),
             Self::SharedFile => ("shared-file", "two containers wrote the same file"),
@@ -64,7 +73,7 @@ pub struct Cause {
 }
 
 impl Cause {
-    pub(crate) fn new(kind: CauseKind, detail: impl fmt::Display) -> Self {
+    pub fn new(kind: CauseKind, detail: impl fmt::Display) -> Self {
         Self { kind, detail: detail.to_string() }
     }
 

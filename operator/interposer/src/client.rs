@@ -5,18 +5,14 @@ use std::{
     os::unix::net::UnixStream,
     path::PathBuf,
     process::Command,
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use crate::{
-    Cause, CauseKind, failed_to, listener,
-    protocol::{Request, Status},
-    socket_path,
+    Cause, CauseKind, failed_to, fd_path, listener,
+    protocol::{Features, Request, Status},
 };
 
-/// How long syncs block before the power fails. It exposes a node that acknowledges before its sync returns.
-pub const SYNC_STALL: Duration = Duration::from_millis(100);
 const MAX_ANSWER: u64 = 64 << 20;
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -35,44 +31,51 @@ impl Client {
 
     /// Returns the status, or the cause if the listener has stopped or died. Its node must then be killed.
     pub fn check(&self) -> Result<Status, Cause> {
-        self.request(Request::Status).map_err(|error| match error.kind() {
+        self.request(Request::Status).map_err(|error| self.cause_of(&error))
+    }
+
+    fn cause_of(&self, error: &io::Error) -> Cause {
+        match error.kind() {
             ErrorKind::WouldBlock => {
                 Cause::new(CauseKind::ListenerStopped, format!("no answer within {:?}", self.timeout))
             }
             _ => Cause::new(CauseKind::ListenerDied, error),
-        })
+        }
     }
 
     /// Makes the command, and everything that it starts, subject to this listener's faults.
     ///
     /// Call this after any other `pre_exec`. The command holds a connection until it is dropped.
+    /// If the listener stops, `spawn` waits until the owner kills the node. It has no time limit, because the
+    /// node may be paused at that moment.
     pub fn attach(&self, command: &mut Command) -> io::Result<()> {
+        self.attach_with(command, true, None)
+    }
+
+    /// Works like [`Self::attach`] for a command that is not part of the node, but runs in its folder.
+    ///
+    /// The command keeps the true clock, so that it cannot prove a clock fault. It is killed if the listener
+    /// does not let it start within twice the timeout, so `spawn` always returns.
+    pub fn attach_command(&self, command: &mut Command) -> io::Result<()> {
+        self.attach_with(command, false, Some(self.timeout * 2))
+    }
+
+    pub(crate) fn attach_with(
+        &self,
+        command: &mut Command,
+        shifts_clock: bool,
+        start_limit: Option<Duration>,
+    ) -> io::Result<()> {
         let stream = self.connect()?;
-        let features = exchange(&stream, Request::Status)?.features;
-        listener::install_before_exec(command, features, stream);
+        let answer = exchange(&stream, Request::Status);
+        let offered = answer.map_err(|error| io::Error::other(self.cause_of(&error)))?.features;
+        let features = Features { clock: offered.clock && shifts_clock, ..offered };
+        listener::install_before_exec(command, features, start_limit, stream);
         Ok(())
     }
 
-    /// Blocks syncs for [`SYNC_STALL`], calls `kill`, and takes back what was not synced.
-    ///
-    /// `kill` must kill and reap all attached processes. If one survives, this fails and changes no file.
-    pub fn power_off(
-        &self,
-        torn_seed: Option<u64>,
-        kill: impl FnOnce() -> io::Result<()>,
-    ) -> io::Result<Status> {
-        self.request(Request::Stall { lease: SYNC_STALL + self.timeout })?;
-        thread::sleep(SYNC_STALL);
-        kill()?;
-        let deadline = Instant::now() + self.timeout;
-        while self.request(Request::Status)?.attached > 0 && Instant::now() < deadline {
-            thread::sleep(POLL_INTERVAL);
-        }
-        self.request(Request::PowerLoss { torn_seed })
-    }
-
     fn connect(&self) -> io::Result<UnixStream> {
-        let stream = socket_path::shortened(&self.socket, UnixStream::connect)
+        let stream = fd_path::shortened(&self.socket, UnixStream::connect)
             .map_err(failed_to(format!("connect to the listener at {}", self.socket.display())))?;
         stream.set_read_timeout(Some(self.timeout))?;
         stream.set_write_timeout(Some(self.timeout))?;

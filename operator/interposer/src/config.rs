@@ -2,14 +2,19 @@
 
 use std::{ffi::OsString, io, path::PathBuf};
 
-use crate::{invalid, model::Limits, protocol::parse};
+use crate::{
+    invalid,
+    model::{Limits, NameRules},
+    protocol::parse,
+};
 
 const USAGE: &str = "expected --socket PATH --state FOLDER [--name NAME] [--data FOLDER] \
-    [--clock true|false] [--max-memory BYTES] [--max-disk BYTES] [-- OWNER...]";
+    [--clock true|false] [--names journal|strict] [--container true|false] \
+    [--max-memory BYTES] [--max-disk BYTES] [-- OWNER...]";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The control socket, which gets mode 0600.
+    /// The control socket, which gets mode 0600, or 0660 in a container.
     pub socket: PathBuf,
     /// The folder that keeps deleted files. It must be on the same mount as `data`, and all listeners that
     /// share `data` must share it too.
@@ -20,6 +25,9 @@ pub struct Config {
     pub data: Option<PathBuf>,
     /// Whether the clock can be shifted.
     pub clock: bool,
+    pub names: NameRules,
+    /// Whether the listener is the first process of a container. It then looks out for processes that enter it.
+    pub is_container: bool,
     pub limits: Limits,
     /// A program with its arguments, which the listener starts as its child, without a filter. This makes the
     /// listener an ancestor of the node, as Yama requires. The program must be a subreaper.
@@ -35,6 +43,8 @@ impl Config {
             name: "node".into(),
             data: None,
             clock: false,
+            names: NameRules::default(),
+            is_container: false,
             limits: Limits::default(),
             owner: Vec::new(),
         }
@@ -46,6 +56,8 @@ impl Config {
             ("--state", self.state.clone().into()),
             ("--name", self.name.clone().into()),
             ("--clock", self.clock.to_string().into()),
+            ("--names", self.names.to_string().into()),
+            ("--container", self.is_container.to_string().into()),
             ("--max-memory", self.limits.memory.to_string().into()),
             ("--max-disk", self.limits.disk.to_string().into()),
         ];
@@ -67,6 +79,8 @@ impl Config {
                 "--data" => config.data = Some(value.into()),
                 "--name" => config.name = value.to_string_lossy().into(),
                 "--clock" => config.clock = parse(&value.to_string_lossy())?,
+                "--names" => config.names = parse(&value.to_string_lossy())?,
+                "--container" => config.is_container = parse(&value.to_string_lossy())?,
                 "--max-memory" => config.limits.memory = parse(&value.to_string_lossy())?,
                 "--max-disk" => config.limits.disk = parse(&value.to_string_lossy())?,
                 _ => return Err(invalid(format!("{option} is unknown; {USAGE}"))),

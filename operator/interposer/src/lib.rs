@@ -11,29 +11,36 @@
 //! * `protocol.rs` defines the requests and answers, and `cause.rs` the reasons why a run is Invalid.
 //! * `listener/filter.rs` selects the system calls, and `listener/disk/decode.rs` interprets their arguments.
 //! * `listener/disk/faults.rs` delays and fails calls, and `listener/disk/tracker.rs` feeds the model.
+//! * `listener/disk/unattached.rs` notices processes whose calls the listener cannot see.
+//! * `power_off.rs` has the steps of a power loss.
 //! * `listener/clock` shifts the clock.
 
 mod cause;
 mod client;
 mod config;
+mod fd_path;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod listener;
 pub mod model;
 mod owner;
+mod power_off;
 mod probe;
 pub mod protocol;
-mod socket_path;
 
 use std::{fmt, io};
 
 pub use self::{
     cause::{Cause, CauseKind},
-    client::{Client, SYNC_STALL},
+    client::Client,
     config::Config,
-    listener::serve,
+    listener::{check_kernel, serve},
     owner::Listener,
+    power_off::power_off,
     probe::{Unsupported, probe, probe_running},
 };
+
+/// The environment variable in which an owner that is the listener's child finds the socket.
+pub const SOCKET_VARIABLE: &str = "NETSPLIT_LISTENER";
 
 /// Returns a function that prefixes an error with the action that failed.
 fn failed_to<E: Into<io::Error>>(action: impl fmt::Display) -> impl FnOnce(E) -> io::Error {

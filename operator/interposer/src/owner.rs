@@ -1,4 +1,4 @@
-//! Starts the listener's process, and notices when it stops or dies.
+//! Starts the listener's process.
 
 use std::{
     io::{self, ErrorKind},
@@ -7,19 +7,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
-    Cause, Client, Config,
-    client::POLL_INTERVAL,
-    failed_to,
-    protocol::{Request, Status},
-};
+use crate::{Client, Config, client::POLL_INTERVAL, failed_to, protocol::Request};
 
 /// A running listener, which outlives the restarts of its node. Dropping it kills the process.
 #[derive(Debug)]
 pub struct Listener {
     process: Child,
     pub client: Client,
-    failure: Option<Cause>,
 }
 
 impl Listener {
@@ -31,8 +25,7 @@ impl Listener {
             return Err(io::Error::new(ErrorKind::AddrInUse, message));
         }
         let process = program.args(config.to_args()).stdin(Stdio::piped()).spawn();
-        let mut listener =
-            Self { process: process.map_err(failed_to("start the listener"))?, client, failure: None };
+        let mut listener = Self { process: process.map_err(failed_to("start the listener"))?, client };
         let deadline = Instant::now() + timeout;
         while let Err(error) = listener.client.request(Request::Status) {
             if let Some(exit) = listener.process.try_wait()? {
@@ -50,21 +43,6 @@ impl Listener {
 
     pub fn pid(&self) -> u32 {
         self.process.id()
-    }
-
-    /// Returns the status, or calls `kill_node` and returns the cause if the listener has stopped or died.
-    ///
-    /// A node cannot write without its listener. Call this regularly, and before you blame a node for an exit.
-    pub fn supervise(&mut self, kill_node: impl FnOnce()) -> Result<Status, Cause> {
-        let cause = match self.failure.take() {
-            Some(cause) => cause,
-            None => match self.client.check() {
-                Ok(status) => return Ok(status),
-                Err(cause) => cause,
-            },
-        };
-        kill_node();
-        Err(self.failure.insert(cause).clone())
     }
 }
 

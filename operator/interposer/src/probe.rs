@@ -51,8 +51,9 @@ pub fn probe(listener: Command, trial: Command, scratch: &Path) -> Result<(), Un
     run_trial(&listener.client, trial).map_err(Unsupported::Trial)
 }
 
-/// Does the same as [`probe`] with a running listener that has the clock enabled, but no node yet. This is for
-/// an owner that is the listener's child.
+/// Does the same as [`probe`] with a running listener that has no node yet. This is for an owner that is the
+/// listener's child. Unless the clock is enabled, `trial` has to open a file with `O_CREAT`, which makes the
+/// listener read its memory.
 pub fn probe_running(listener: &Client, trial: Command) -> Result<(), Unsupported> {
     listener::check_kernel()?;
     run_trial(listener, trial).map_err(Unsupported::Trial)
@@ -70,10 +71,16 @@ fn start(listener: Command, scratch: &Path) -> io::Result<Listener> {
 }
 
 fn run_trial(listener: &Client, mut trial: Command) -> io::Result<()> {
-    listener.attach(&mut trial)?;
+    listener.attach_with(&mut trial, true, Some(TIMEOUT))?;
     let exit = trial.stdin(Stdio::null()).stdout(Stdio::null()).status()?;
-    // A program whose clock cannot be shifted is reported only once a shift is requested.
-    match listener.request(Request::Clock { offset_ms: 1, lease: Duration::ZERO })?.causes.pop() {
+    let mut status = listener.request(Request::Status)?;
+    if status.features.clock {
+        // A program whose clock cannot be shifted is reported only once a shift is requested. A fault that
+        // has begun already goes on.
+        let offset_ms = if status.offset_ms == 0 { 1 } else { status.offset_ms };
+        status = listener.request(Request::Clock { offset_ms, lease: status.clock_lease })?;
+    }
+    match status.causes.pop() {
         Some(cause) => Err(io::Error::other(cause)),
         None if exit.success() => Ok(()),
         None => Err(io::Error::other(format!("the program ended with {exit}"))),

@@ -8,13 +8,12 @@
 //! disk DELAY FULL FAIL_WRITES FAIL_SYNCS LEASE      for example: disk 200 false false false 30000
 //! clock OFFSET LEASE
 //! stall LEASE
-//! names journal|strict
 //! power-loss [SEED]
 //! settle
 //! ```
 //!
 //! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
-//! descriptor hands over a seccomp filter, and has no answer.
+//! descriptor hands over a seccomp filter, and has no answer. Its one byte is 1 if the clock is to be shifted.
 
 use std::{
     collections::BTreeSet,
@@ -59,9 +58,8 @@ pub enum Request {
     Stall {
         lease: Duration,
     },
-    /// Selects the rules for the syncs that follow.
-    Names(NameRules),
-    /// Takes back what was not synced, or with a seed a random part of it. The node must have exited.
+    /// Takes back what was not synced, or with a seed a random part of it. It does nothing while a process is
+    /// attached.
     PowerLoss {
         torn_seed: Option<u64>,
     },
@@ -130,17 +128,43 @@ pub struct Status {
     /// The rest of the disk fault's lease, which is zero without a fault.
     pub disk_lease: Duration,
     pub clock_lease: Duration,
+    /// The disk fault that is in force.
+    pub fault: DiskFault,
+    /// The offset that is in force.
+    pub offset_ms: i64,
+    /// Whether syncs are blocked, because the power is about to fail.
+    pub is_stalled: bool,
     pub counts: DiskCounts,
     pub readings: Vec<ClockReading>,
     /// The system calls that were refused with `ENOSYS`.
     pub refused: BTreeSet<String>,
-    /// The run is Invalid unless this is empty.
+    /// The run is Invalid unless this is empty. A cause that concerns one power loss is only in its answer.
     pub causes: Vec<Cause>,
     /// Only the answer to a power loss has this.
     pub loss: Option<Loss>,
 }
 
 impl Status {
+    /// Adds what another listener of the same node has observed. Faults, leases and readings stay as they are.
+    pub fn merge(&mut self, other: Self) {
+        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors } = other.counts;
+        self.counts.writes += writes;
+        self.counts.syncs += syncs;
+        self.counts.delayed += delayed;
+        self.counts.stalled += stalled;
+        self.counts.no_space += no_space;
+        self.counts.io_errors += io_errors;
+        self.attached += other.attached;
+        self.refused.extend(other.refused);
+        for cause in other.causes {
+            cause.add_to(&mut self.causes);
+        }
+        match &mut self.loss {
+            Some(loss) => loss.lost.extend(other.loss.into_iter().flat_map(|loss| loss.lost)),
+            None => self.loss = other.loss,
+        }
+    }
+
     /// Returns the reasons not to blame a node that has failed with the given last output.
     pub fn causes_after_failure(&self, output: &str) -> Vec<Cause> {
         let mut causes = self.causes.clone();
@@ -175,21 +199,20 @@ impl FromStr for NameRules {
     }
 }
 
+impl fmt::Display for DiskFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { sync_delay, full, fail_writes, fail_syncs } = self;
+        write!(f, "{} {full} {fail_writes} {fail_syncs}", sync_delay.as_millis())
+    }
+}
+
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Status => write!(f, "status"),
-            Self::Disk { fault: DiskFault { sync_delay, full, fail_writes, fail_syncs }, lease } => {
-                write!(
-                    f,
-                    "disk {} {full} {fail_writes} {fail_syncs} {}",
-                    sync_delay.as_millis(),
-                    lease.as_millis()
-                )
-            }
+            Self::Disk { fault, lease } => write!(f, "disk {fault} {}", lease.as_millis()),
             Self::Clock { offset_ms, lease } => write!(f, "clock {offset_ms} {}", lease.as_millis()),
             Self::Stall { lease } => write!(f, "stall {}", lease.as_millis()),
-            Self::Names(rules) => write!(f, "names {rules}"),
             Self::PowerLoss { torn_seed: None } => write!(f, "power-loss"),
             Self::PowerLoss { torn_seed: Some(seed) } => write!(f, "power-loss {seed}"),
             Self::Settle => write!(f, "settle"),
@@ -203,15 +226,9 @@ impl FromStr for Request {
     fn from_str(line: &str) -> io::Result<Self> {
         Ok(match line.split_whitespace().collect::<Vec<_>>()[..] {
             ["status"] => Self::Status,
-            ["disk", delay, full, writes, syncs, lease] => Self::Disk {
-                fault: DiskFault {
-                    sync_delay: duration(delay)?,
-                    full: parse(full)?,
-                    fail_writes: parse(writes)?,
-                    fail_syncs: parse(syncs)?,
-                },
-                lease: duration(lease)?,
-            },
+            ["disk", delay, full, writes, syncs, lease] => {
+                Self::Disk { fault: disk_fault([delay, full, writes, syncs])?, lease: duration(lease)? }
+            }
             ["clock", offset, lease] => {
                 let offset_ms: i64 = parse(offset)?;
                 if offset_ms.unsigned_abs() > MAX_OFFSET_MS {
@@ -220,7 +237,6 @@ impl FromStr for Request {
                 Self::Clock { offset_ms, lease: duration(lease)? }
             }
             ["stall", lease] => Self::Stall { lease: duration(lease)? },
-            ["names", rules] => Self::Names(parse(rules)?),
             ["power-loss"] => Self::PowerLoss { torn_seed: None },
             ["power-loss", seed] => Self::PowerLoss { torn_seed: Some(parse(seed)?) },
             ["settle"] => Self::Settle,
@@ -235,6 +251,7 @@ impl fmt::Display for Status {
         writeln!(f, "features {} {}", self.features.disk, self.features.clock)?;
         writeln!(f, "attached {}", self.attached)?;
         writeln!(f, "leases {} {}", self.disk_lease.as_millis(), self.clock_lease.as_millis())?;
+        writeln!(f, "faults {} {} {}", self.fault, self.offset_ms, self.is_stalled)?;
         writeln!(f, "counts {writes} {syncs} {delayed} {stalled} {no_space} {io_errors}")?;
         for ClockReading { pid, at_ms, offset_ms } in &self.readings {
             writeln!(f, "reading {pid} {at_ms} {offset_ms}")?;
@@ -277,6 +294,11 @@ impl FromStr for Status {
                     status.disk_lease = Duration::from_millis(parse(disk)?);
                     status.clock_lease = Duration::from_millis(parse(clock)?);
                 }
+                (&["faults", delay, full, writes, syncs, offset, is_stalled], _) => {
+                    status.fault = disk_fault([delay, full, writes, syncs])?;
+                    status.offset_ms = parse(offset)?;
+                    status.is_stalled = parse(is_stalled)?;
+                }
                 (["counts", writes, syncs, delayed, stalled, no_space, io_errors], _) => {
                     status.counts = DiskCounts {
                         writes: parse(writes)?,
@@ -294,7 +316,7 @@ impl FromStr for Status {
                 }),
                 (["refused", call], _) => status.refused.extend([(*call).to_owned()]),
                 (["invalid", code, detail], _) => {
-                    let kind = CauseKind::ALL.into_iter().find(|kind| kind.code() == *code);
+                    let kind = CauseKind::from_code(code);
                     status.causes.push(Cause::new(kind.ok_or_else(unknown)?, unescape(detail)?.display()));
                 }
                 (["loss", names], loss) => {
@@ -318,6 +340,15 @@ impl FromStr for Status {
 
 pub(crate) fn parse<T: FromStr<Err: fmt::Display>>(word: &str) -> io::Result<T> {
     word.parse().map_err(|error| invalid(format!("{word:?} is not valid: {error}")))
+}
+
+fn disk_fault([delay, full, writes, syncs]: [&str; 4]) -> io::Result<DiskFault> {
+    Ok(DiskFault {
+        sync_delay: duration(delay)?,
+        full: parse(full)?,
+        fail_writes: parse(writes)?,
+        fail_syncs: parse(syncs)?,
+    })
 }
 
 fn duration(word: &str) -> io::Result<Duration> {
@@ -392,6 +423,9 @@ mod tests {
                 attached: 2,
                 disk_lease: lease,
                 clock_lease: lease * 2,
+                fault,
+                offset_ms,
+                is_stalled: true,
                 counts: DiskCounts { writes: 6, syncs: 1, delayed: 2, stalled: 3, no_space: 4, io_errors: 5 },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
                 refused: ["io_setup".to_owned()].into(),
@@ -404,7 +438,7 @@ mod tests {
 
     #[test]
     fn malformed_lines_are_errors() {
-        for line in ["", "stall", "stall -1", "stall 3600001", "clock -9223372036854775808 1", "names xfs"] {
+        for line in ["", "stall", "stall -1", "stall 3600001", "clock -9223372036854775808 1", "settle 1"] {
             assert!(line.parse::<Request>().is_err(), "{line}");
         }
         for line in ["invalid new-cause x", "invalid shared-file %f", "bytes f 1", "error no"] {

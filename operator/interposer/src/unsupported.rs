@@ -4,6 +4,7 @@ use std::{
     io,
     os::unix::net::UnixStream,
     process::{Command, ExitCode},
+    time::Duration,
 };
 
 use crate::{Config, Unsupported, protocol::Features};
@@ -13,10 +14,11 @@ pub fn serve(_: &Config) -> io::Result<ExitCode> {
     Err(io::Error::other(Unsupported::Architecture))
 }
 
-pub(crate) fn check_kernel() -> Result<(), Unsupported> {
+/// Fails, because the filter needs x86-64.
+pub fn check_kernel() -> Result<(), Unsupported> {
     Err(Unsupported::Architecture)
 }
 
-pub(crate) fn install_before_exec(_: &mut Command, _: Features, _: UnixStream) {
+pub(crate) fn install_before_exec(_: &mut Command, _: Features, _: Option<Duration>, _: UnixStream) {
     unreachable!("no listener can have answered on this architecture");
 }

@@ -59,13 +59,14 @@ impl Connection {
             Some(&mut control),
             MsgFlags::MSG_CMSG_CLOEXEC,
         )?;
-        if let Some(ControlMessageOwned::ScmRights(fds)) = message.cmsgs()?.next() {
+        let count = message.bytes;
+        let attachment = message.cmsgs()?.next();
+        if let Some(ControlMessageOwned::ScmRights(fds)) = attachment {
             // SAFETY: The kernel has just created these descriptors, so nothing else owns them.
             let filters: Vec<_> = fds.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }).collect();
-            filters.into_iter().try_for_each(|filter| node.attach(filter))?;
+            filters.into_iter().try_for_each(|filter| node.attach(filter, buffer[0] == 1))?;
             return Ok(true);
         }
-        let count = message.bytes;
         self.input.extend(&buffer[..count]);
         while let Some(end) = self.input.iter().position(|byte| *byte == b'\n') {
             let request = String::from_utf8_lossy(&self.input[..end]).parse();

@@ -12,12 +12,18 @@ use std::{
     },
     process::Command,
     thread,
+    time::Duration,
 };
 
 use nix::{
     errno::Errno,
     libc::{self, sock_filter},
-    sys::prctl,
+    sys::{
+        prctl,
+        signal::{SigEvent, SigevNotify, Signal},
+        timer::{Expiration, Timer, TimerSetTimeFlags},
+    },
+    time::ClockId,
 };
 
 use crate::{Unsupported, protocol::Features};
@@ -138,8 +144,7 @@ fn install(code: &[sock_filter]) -> nix::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd as i32) })
 }
 
-fn send_descriptor(stream: &UnixStream, fd: &OwnedFd) -> nix::Result<()> {
-    let mut byte = 0_u8;
+fn send_descriptor(stream: &UnixStream, fd: &OwnedFd, mut byte: u8) -> nix::Result<()> {
     let mut part = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
     let mut control = [0_u64; 3];
     // SAFETY: A zeroed `msghdr` is valid. `control` is aligned for a `cmsghdr`, and has room for it and one
@@ -160,17 +165,31 @@ fn send_descriptor(stream: &UnixStream, fd: &OwnedFd) -> nix::Result<()> {
     Errno::result(sent).map(drop)
 }
 
-pub fn install_before_exec(command: &mut Command, features: Features, listener: UnixStream) {
+/// Has the kernel kill this process after `limit`. An exec deletes the timer.
+fn kill_unless_executed(limit: Duration) -> nix::Result<()> {
+    let kill = SigEvent::new(SigevNotify::SigevSignal { signal: Signal::SIGKILL, si_value: 0 });
+    let mut timer = std::mem::ManuallyDrop::new(Timer::new(ClockId::CLOCK_MONOTONIC, kill)?);
+    timer.set(Expiration::OneShot(limit.into()), TimerSetTimeFlags::empty())
+}
+
+pub fn install_before_exec(
+    command: &mut Command,
+    features: Features,
+    start_limit: Option<Duration>,
+    listener: UnixStream,
+) {
     let code = program(features);
     let hook = move || {
         // A change of user clears this flag until the exec, which would keep the listener from tracing it.
         prctl::set_dumpable(true)?;
-        Ok(send_descriptor(&listener, &install(&code)?)?)
+        start_limit.map_or(Ok(()), kill_unless_executed)?;
+        Ok(send_descriptor(&listener, &install(&code)?, features.clock.into())?)
     };
     // SAFETY: The hook only makes system calls. It neither allocates nor locks.
     unsafe { command.pre_exec(hook) };
 }
 
+/// Checks that the kernel accepts the filter in this process.
 pub fn check_kernel() -> Result<(), Unsupported> {
     // A filter belongs to its thread, so it disappears with this one.
     match thread::spawn(|| install(&program(Features::default()))).join() {

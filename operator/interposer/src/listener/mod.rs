@@ -33,7 +33,8 @@ use nix::{
     time::ClockId,
 };
 
-pub(crate) use self::filter::{check_kernel, install_before_exec};
+pub use self::filter::check_kernel;
+pub(crate) use self::filter::install_before_exec;
 use self::{
     call::{Call, Reply},
     clock::Clock,
@@ -42,9 +43,8 @@ use self::{
     owner::Owner,
 };
 use crate::{
-    Config, failed_to, invalid,
+    Config, failed_to, fd_path, invalid,
     protocol::{Request, Status},
-    socket_path,
 };
 
 const MAX_CONNECTIONS: usize = 128;
@@ -55,7 +55,7 @@ const MAX_FILTERS: usize = 1024;
 /// With [`Config::owner`], this returns the owner's exit code. Otherwise standard input must be a pipe from
 /// the owner, and this returns once that pipe has closed and no attached process is left.
 pub fn serve(config: &Config) -> io::Result<ExitCode> {
-    let socket = socket_path::shortened(&config.socket, |path| bind(&path))
+    let socket = fd_path::shortened(&config.socket, |path| bind(&path, config.is_container))
         .map_err(failed_to(format!("listen at {}", config.socket.display())))?;
     let mut node = Node {
         filters: Vec::new(),
@@ -63,7 +63,7 @@ pub fn serve(config: &Config) -> io::Result<ExitCode> {
         clock: config.clock.then(Clock::new).transpose().map_err(failed_to("prepare the clock"))?,
     };
     let mut connections: Vec<Connection> = Vec::new();
-    let mut owner = Some(Owner::new(&config.owner)?);
+    let mut owner = Some(Owner::new(config)?);
     let mut exit_code = ExitCode::SUCCESS;
     // The owner has started already, so the node does not inherit the raised limit.
     let (_, max_files) = getrlimit(Resource::RLIMIT_NOFILE)?;
@@ -71,7 +71,7 @@ pub fn serve(config: &Config) -> io::Result<ExitCode> {
     while owner.is_some() || !node.filters.is_empty() {
         let timeout = node.advance()?;
         let mut fds: Vec<_> =
-            node.filters.iter().map(|fd| PollFd::new(fd.as_fd(), PollFlags::POLLIN)).collect();
+            node.filters.iter().map(|filter| PollFd::new(filter.fd.as_fd(), PollFlags::POLLIN)).collect();
         fds.extend(connections.iter().map(Connection::poll_fd));
         fds.push(PollFd::new(socket.as_fd(), PollFlags::POLLIN));
         fds.extend(owner.iter().map(|owner| PollFd::new(owner.lifeline.as_fd(), PollFlags::empty())));
@@ -106,14 +106,14 @@ pub fn serve(config: &Config) -> io::Result<ExitCode> {
     Ok(exit_code)
 }
 
-fn bind(path: &Path) -> io::Result<UnixListener> {
+fn bind(path: &Path, admits_group: bool) -> io::Result<UnixListener> {
     let is_socket = fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
     if is_socket
         && UnixStream::connect(path).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     {
         fs::remove_file(path)?;
     }
-    let mask = umask(Mode::from_bits_truncate(0o177));
+    let mask = umask(Mode::from_bits_truncate(if admits_group { 0o117 } else { 0o177 }));
     let socket = UnixListener::bind(path);
     umask(mask);
     socket
@@ -124,22 +124,29 @@ fn now() -> Duration {
     ClockId::CLOCK_MONOTONIC.now().expect("Linux always has a monotonic clock").into()
 }
 
+/// The filter of one attached command.
+struct Filter {
+    fd: Arc<OwnedFd>,
+    shifts_clock: bool,
+}
+
 struct Node {
-    filters: Vec<Arc<OwnedFd>>,
+    filters: Vec<Filter>,
     disk: Option<Disk>,
     clock: Option<Clock>,
 }
 
 impl Node {
-    fn attach(&mut self, filter: OwnedFd) -> io::Result<()> {
+    fn attach(&mut self, filter: OwnedFd, shifts_clock: bool) -> io::Result<()> {
         if self.filters.len() == MAX_FILTERS {
             return Err(io::Error::other("too many commands are attached"));
         }
         call::enable_fast_wake_up(&filter)?;
-        if self.filters.is_empty() {
+        self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
+        if !self.filters.iter().any(|filter| filter.shifts_clock) {
             self.clock.iter().for_each(Clock::forget_programs);
         }
-        self.filters.push(Arc::new(filter));
+        self.filters.push(Filter { fd: Arc::new(filter), shifts_clock });
         Ok(())
     }
 
@@ -154,22 +161,28 @@ impl Node {
         for (index, events) in events.iter().enumerate().rev() {
             if events.contains(PollFlags::POLLHUP) {
                 self.filters.remove(index);
+                if self.filters.is_empty() {
+                    self.disk.iter_mut().for_each(|disk| disk.tracker.begin_idle());
+                }
             } else if events.contains(PollFlags::POLLIN)
-                && let Some(call) = Call::receive(&self.filters[index])?
+                && let Some(call) = Call::receive(&self.filters[index].fd)?
             {
-                self.dispatch(call)?;
+                self.dispatch(call, self.filters[index].shifts_clock)?;
             }
         }
         Ok(())
     }
 
-    fn dispatch(&mut self, call: Call) -> io::Result<()> {
+    fn dispatch(&mut self, call: Call, shifts_clock: bool) -> io::Result<()> {
+        let clock = self.clock.as_mut().filter(|_| shifts_clock);
         if let Err(error) = call.check_readable() {
             self.disk.iter_mut().for_each(|disk| disk.tracker.miss(&call, &error));
-            self.clock.iter().for_each(|clock| clock.miss(&call, &error));
+            if let Some(clock) = clock {
+                clock.miss(&call, &error);
+            }
             return call.reply(Reply::Continue);
         }
-        match (call.number, &mut self.clock, &mut self.disk) {
+        match (call.number, clock, &mut self.disk) {
             (libc::SYS_execve | libc::SYS_execveat, Some(clock), _) => clock.on_exec(&call),
             (libc::SYS_futex | libc::SYS_clock_nanosleep, Some(clock), _) => clock.on_wait(&call),
             (_, _, Some(disk)) => disk.on_call(call),
@@ -179,20 +192,22 @@ impl Node {
 
     fn answer(&mut self, request: Request) -> io::Result<Status> {
         let mut status = Status { attached: self.filters.len(), ..Status::default() };
+        // Before a power loss, each listener gets a request, and so informs the others in time.
+        self.disk.iter_mut().for_each(|disk| disk.tracker.look_for_visitors());
         let disk = self.disk.as_mut().ok_or_else(|| invalid("the listener was started without --data"));
         let clock =
             self.clock.as_mut().ok_or_else(|| invalid("the listener was started without --clock true"));
         match request {
             Request::Status => {}
-            Request::Disk { fault, lease } => disk?.faults.set(fault, now() + lease),
+            Request::Disk { fault, lease } => disk?.set_fault(fault, lease),
             Request::Clock { offset_ms, lease } => clock?.shift(offset_ms, lease),
             Request::Stall { lease } => disk?.faults.stall_until = now() + lease,
-            Request::Names(rules) => disk?.tracker.set_rules(rules),
-            Request::Settle => disk?.tracker.settle()?,
-            Request::PowerLoss { .. } if status.attached > 0 => {
-                return Err(invalid("the node still has processes; kill and reap all of them first"));
+            Request::Settle => disk.map_or(Ok(()), |disk| disk.tracker.settle())?,
+            Request::PowerLoss { torn_seed } => {
+                if status.attached == 0 {
+                    status.loss = Some(disk?.power_loss(torn_seed, &mut status.causes));
+                }
             }
-            Request::PowerLoss { torn_seed } => status.loss = Some(disk?.power_loss(torn_seed)),
         }
         self.disk.iter().for_each(|disk| disk.report(&mut status));
         self.clock.iter().for_each(|clock| clock.report(&mut status, request));

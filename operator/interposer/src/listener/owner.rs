@@ -16,7 +16,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::failed_to;
+use crate::{Config, SOCKET_VARIABLE, failed_to};
 
 pub struct Owner {
     /// A pipe that hangs up when the owner has exited.
@@ -25,21 +25,25 @@ pub struct Owner {
 }
 
 impl Owner {
-    /// Starts the command, if there is one. Call this before any other thread starts.
-    pub fn new(command: &[OsString]) -> io::Result<Self> {
+    /// Starts the owner, if it is to be a child. Call this before any other thread starts.
+    pub fn new(config: &Config) -> io::Result<Self> {
         let start = |(program, args): (&OsString, _)| {
             Command::new(program)
                 .args(args)
+                .env(SOCKET_VARIABLE, &config.socket)
                 .spawn()
                 .map_err(failed_to(format!("start {}", program.display())))
         };
-        let child = command.split_first().map(start).transpose()?;
+        let child = config.owner.split_first().map(start).transpose()?;
         // The node must be able to write while it shuts down, even after a signal to its whole process group.
         let signals = SigSet::from_iter([
             Signal::SIGINT,
             Signal::SIGTERM,
             Signal::SIGHUP,
             Signal::SIGQUIT,
+            Signal::SIGUSR1,
+            Signal::SIGUSR2,
+            Signal::SIGWINCH,
             Signal::SIGCHLD,
         ]);
         signals.thread_block()?;
@@ -68,7 +72,8 @@ fn forward_signals(mut child: Child, signals: SigSet) -> io::Result<ExitCode> {
         }
         match signals.wait()? {
             Signal::SIGCHLD => {}
-            signal => kill(Pid::from_raw(child.id() as i32), signal)?,
+            // An image can name any of these as the signal that stops its container.
+            _ => kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?,
         }
     }
 }

@@ -121,16 +121,32 @@ impl<F: Contents, K> Model<F, K> {
         self.rules
     }
 
+    /// Call this before the first change.
     pub fn set_rules(&mut self, rules: NameRules) {
-        if (self.rules, rules) == (NameRules::Strict, NameRules::Journal) {
-            // Earlier syncs would have committed more under the new rules.
-            self.commit_journal();
-        }
         self.rules = rules;
     }
 
     pub fn is_tracked(&self, id: FileId) -> bool {
         self.files.contains_key(&id)
+    }
+
+    /// Returns the time of the oldest change that a power loss could take back.
+    pub fn oldest_change(&self) -> Option<Duration> {
+        self.files.values().map(|file| file.since).chain(self.journal.front().map(|(at, _)| *at)).min()
+    }
+
+    /// Returns the files that a power loss could change.
+    pub fn files(&self) -> impl Iterator<Item = &F> {
+        self.files.values().map(|file| &file.contents)
+    }
+
+    /// Returns the names that a power loss could change.
+    pub fn names(&self) -> impl Iterator<Item = &PathBuf> {
+        let changes = self.journal.iter().filter_map(|(_, entry)| match entry {
+            Entry::Name(change) => Some(change),
+            Entry::Resize(_) => None,
+        });
+        changes.flat_map(|change| change.from.iter().map(|(from, _)| from).chain([&change.path]))
     }
 
     /// Takes the file's present contents as durable, unless it is tracked already. A sync ends the tracking.

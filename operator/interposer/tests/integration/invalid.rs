@@ -1,8 +1,10 @@
 //! The causes of an Invalid run, and the probe.
 
-use std::{process::Command, time::Duration};
+use std::{os::unix::process::ExitStatusExt as _, process::Command, time::Duration};
 
-use netsplit_interposer::{Cause, CauseKind, Config, Unsupported, probe, probe_running, protocol::Request};
+use netsplit_interposer::{
+    Cause, CauseKind, Config, Listener, Unsupported, probe, probe_running, protocol::Request,
+};
 use nix::{
     libc::ENOSYS,
     sys::{
@@ -12,7 +14,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::lab::{LEASE, LISTENER, Lab, OLD, unprivileged, until};
+use crate::lab::{LEASE, LISTENER, Lab, OLD, PATIENCE, run, unprivileged, until};
 
 fn kinds(causes: &[Cause]) -> Vec<CauseKind> {
     causes.iter().map(|cause| cause.kind).collect()
@@ -39,12 +41,15 @@ fn a_large_mapping_is_untracked() {
     let status = lab.cut(&mut lab.script("open large, truncate 40000000, store"), None);
     assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
     assert!(status.causes[0].detail.starts_with("large: "));
+    assert_eq!(lab.cut(&mut lab.script("put f"), None).causes, []);
 }
 
 #[test]
 fn data_that_the_node_syncs_outside_of_its_folder_is_untracked() {
     let lab = Lab::new();
-    assert_eq!(lab.cut(&mut lab.script("put ../log, fsync .."), None).causes, []);
+    for harmless in ["put ../log, fsync ..", "put ../cache, fsync", "put ../t, fsync, write, unlink ../t"] {
+        assert_eq!(lab.cut(&mut lab.script(harmless), None).causes, [], "{harmless}");
+    }
     let status = lab.cut(&mut lab.script("symlink .. data, put data/f, fsync, write"), None);
     assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
     assert_eq!(status.counts.writes, 0);
@@ -135,19 +140,16 @@ fn a_missed_program_outlasts_a_restart_only_if_it_ran_during_a_fault() {
 }
 
 #[test]
-fn the_node_is_killed_if_its_listener_stops_or_dies() {
+fn a_check_shows_whether_the_listener_has_stopped_or_died() {
     for (signal, kind) in
         [(Signal::SIGSTOP, CauseKind::ListenerStopped), (Signal::SIGKILL, CauseKind::ListenerDied)]
     {
         let mut lab = Lab::new();
-        let mut guest = lab.script("put f");
-        lab.listener.supervise(|| unreachable!()).unwrap();
         let pid = Pid::from_raw(lab.listener.pid() as i32);
         kill(pid, signal).unwrap();
         waitid(Id::Pid(pid), WaitPidFlag::WSTOPPED | WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT).unwrap();
         lab.listener.client.timeout = Duration::from_millis(50);
-        assert_eq!(lab.listener.supervise(|| guest.kill().unwrap()).unwrap_err().kind, kind);
-        assert!(guest.process.try_wait().unwrap().is_some());
+        assert_eq!(lab.listener.client.check().unwrap_err().kind, kind);
     }
 }
 
@@ -156,4 +158,52 @@ fn the_probe_runs_a_real_program() {
     let run = |trial| probe(Command::new(LISTENER), Command::new(trial), tempfile::tempdir().unwrap().path());
     run("true").unwrap();
     assert!(matches!(run("false"), Err(Unsupported::Trial(_))));
+}
+
+#[test]
+fn a_command_is_killed_if_the_listener_stops_before_it_has_started() {
+    let mut lab = Lab::new();
+    lab.listener.client.timeout = Duration::from_secs(1);
+    let mut command = unprivileged("true");
+    until(|| lab.listener.client.attach_command(&mut command).is_ok());
+    let pid = Pid::from_raw(lab.listener.pid() as i32);
+    kill(pid, Signal::SIGSTOP).unwrap();
+    waitid(Id::Pid(pid), WaitPidFlag::WSTOPPED).unwrap();
+    assert_eq!(command.status().unwrap().signal(), Some(9));
+}
+
+#[test]
+fn a_command_has_the_disk_of_the_node_but_not_its_clock() {
+    let lab = Lab::new();
+    lab.request(Request::Clock { offset_ms: 1000, lease: LEASE });
+    let mut command = unprivileged("sh");
+    lab.listener.client.attach_command(&mut command).unwrap();
+    run(command.args(["-c", "date >f"]).current_dir(&lab.data));
+    assert_eq!(lab.status().readings, []);
+    assert_ne!(lab.status().counts.writes, 0);
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn a_process_that_enters_a_container_invalidates_the_loss_of_earlier_changes() {
+        let lab = Lab::new();
+        let config = Config {
+            name: "sidecar".into(),
+            socket: lab.path("other"),
+            is_container: true,
+            ..lab.config.clone()
+        };
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--mount", LISTENER]);
+        let container = Listener::start(unshare, &config, PATIENCE).unwrap();
+        let mut guest = lab.script("put f");
+        let namespace = format!("--mount=/proc/{}/ns/mnt", container.pid());
+        run(Command::new("nsenter").args([&namespace, "sync"]).arg(lab.data.join("f")));
+        container.client.check().unwrap();
+        assert_eq!(kinds(&lab.cut(&mut guest, None).causes), [CauseKind::UnattachedProcess]);
+        assert_eq!(lab.cut(&mut lab.script("put g"), None).causes, []);
+        assert_eq!([lab.left("f"), lab.left("g")], ["new", "gone"]);
+    }
 }

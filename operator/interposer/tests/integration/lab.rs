@@ -15,7 +15,7 @@ use std::{
 };
 
 use netsplit_interposer::{
-    Client, Config, Listener,
+    Client, Config, Listener, power_off,
     protocol::{Request, Status},
 };
 use nix::unistd::geteuid;
@@ -101,6 +101,10 @@ impl Lab {
 
     pub fn status(&self) -> Status {
         self.request(Request::Status)
+    }
+
+    pub fn power_off(&self, torn_seed: Option<u64>, kill: impl FnOnce() -> io::Result<()>) -> Status {
+        power_off(std::slice::from_ref(&self.listener.client), torn_seed, || kill().unwrap()).unwrap()
     }
 
     /// Cuts the power without blocking syncs first.

@@ -1,8 +1,9 @@
-use std::process::Command;
+use std::{process::Command, time::Duration};
 
 use netsplit_interposer::{
-    Config, Listener,
+    Client, Config, Listener,
     model::NameRules,
+    power_off,
     protocol::{Loss, Lost, Request},
 };
 
@@ -34,7 +35,7 @@ fn a_blocked_sync_makes_nothing_durable() {
     lab.request(Request::Stall { lease: LEASE });
     guest.send("fsync");
     until(|| lab.status().counts.stalled == 1);
-    lab.listener.client.power_off(None, || guest.kill()).unwrap();
+    lab.power_off(None, || guest.kill());
     assert_eq!(lab.left("f"), "old");
     lab.script("put f, fsync");
     assert_eq!(lab.status().counts.stalled, 1);
@@ -42,10 +43,9 @@ fn a_blocked_sync_makes_nothing_durable() {
 
 #[test]
 fn strict_rules_need_a_sync_of_the_folder() {
-    let lab = Lab::new();
+    let lab = Lab::with(|config| config.names = NameRules::Strict);
     lab.put("f", OLD);
     lab.put("log", OLD);
-    lab.request(Request::Names(NameRules::Strict));
     for (synced, left) in [("log", "old"), (".", "new")] {
         lab.cut(&mut lab.script(&format!("put t, fsync, rename t f, fsync {synced}")), None);
         assert_eq!(lab.left("f"), left);
@@ -56,7 +56,10 @@ fn strict_rules_need_a_sync_of_the_folder() {
 fn nothing_is_taken_from_a_running_node_or_after_settling() {
     let lab = Lab::new();
     let mut guest = lab.script("put f");
-    let error = lab.listener.client.request(Request::PowerLoss { torn_seed: None }).unwrap_err();
+    assert_eq!(lab.request(Request::PowerLoss { torn_seed: None }).loss, None);
+    let impatient = Client { timeout: Duration::from_secs(2), ..lab.listener.client.clone() };
+    let error = power_off(&[impatient], None, || {}).unwrap_err();
+    assert!(!lab.status().is_stalled);
     assert!(error.to_string().contains("still has processes"), "{error}");
     lab.request(Request::Settle);
     lab.cut(&mut guest, None);
@@ -79,7 +82,8 @@ fn it_works_without_the_clock_and_with_the_privileges_of_the_tests() {
     command.current_dir(&lab.data);
     let mut guest = Guest::start(command, Some(&listener.client));
     guest.run("put f, fsync, put g");
-    assert_eq!(listener.client.power_off(None, || guest.kill()).unwrap().causes, []);
+    let status = power_off(std::slice::from_ref(&listener.client), None, || guest.kill().unwrap());
+    assert_eq!(status.unwrap().causes, []);
     assert_eq!([lab.left("f"), lab.left("g")], ["new", "gone"]);
 }
 
@@ -109,7 +113,7 @@ fn syncs_are_blocked_before_the_node_is_killed() {
         });
         guest.kill()
     };
-    lab.listener.client.power_off(None, kill).unwrap();
+    lab.power_off(None, kill);
     assert_eq!(lab.left("f"), "gone");
 }
 
@@ -126,4 +130,14 @@ fn a_synchronous_write_survives_another_write_that_overtakes_it() {
     assert_eq!(slow.lines().next().unwrap(), "0");
     lab.cut(&mut slow, None);
     assert!(std::fs::read(lab.data.join("f")).unwrap().starts_with(b"synced"));
+}
+
+#[test]
+fn a_file_that_was_edited_while_the_node_was_down_stays_as_it_is() {
+    let lab = Lab::new();
+    drop(lab.script("put f, write"));
+    until(|| lab.status().attached == 0);
+    lab.put("f", OLD);
+    lab.cut(&mut lab.script("put g"), None);
+    assert_eq!([lab.left("f"), lab.left("g")], ["old", "gone"]);
 }

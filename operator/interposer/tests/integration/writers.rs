@@ -5,24 +5,32 @@ use std::{
     os::unix::{fs::FileExt as _, process::ExitStatusExt as _},
 };
 
-use netsplit_interposer::{model::NameRules, protocol::Request};
+use netsplit_interposer::model::NameRules;
 
 use crate::lab::{Lab, memory_folder};
 
 pub fn check(rounds: u64) {
+    check_seeds(NameRules::Journal, 0..rounds / 2);
+    check_seeds(NameRules::Strict, rounds / 2..rounds);
+}
+
+fn check_seeds(names: NameRules, seeds: std::ops::Range<u64>) {
     let disk = memory_folder();
-    let lab = Lab::on(disk.path());
+    let lab = Lab::with(|config| {
+        config.data = Some(disk.path().into());
+        config.state = disk.path().join("state");
+        config.names = names;
+    });
     for name in ["0", "1"] {
         lab.put(name, &vec![0; 16 * 4096]);
     }
     let mut losses = 0;
-    for seed in 0..rounds {
-        lab.request(Request::Names(if seed % 2 == 0 { NameRules::Journal } else { NameRules::Strict }));
+    for seed in seeds {
         let mut guest = lab.start(lab.compile("writers", &[]), &[&seed.to_string()]);
         let mut synced: Vec<_> = guest.lines().take(20 + seed as usize * 37 % 200).collect();
         let torn_seed = (seed % 3 == 0).then_some(seed);
         let status = if seed % 7 == 0 {
-            lab.listener.client.power_off(torn_seed, || guest.kill()).unwrap()
+            lab.power_off(torn_seed, || guest.kill())
         } else {
             lab.cut(&mut guest, torn_seed)
         };

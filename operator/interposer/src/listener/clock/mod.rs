@@ -8,7 +8,7 @@ mod wait;
 
 use std::{
     io,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
     time::Duration,
 };
@@ -32,13 +32,17 @@ struct Shared {
     kernel: KernelVdso,
     /// The first miss since the node last started.
     latent_miss: Mutex<Option<Cause>>,
-    /// The first miss of a program that may have run during a fault.
-    cause: OnceLock<Cause>,
+    /// The first miss of a program that may have run during the latest fault.
+    cause: Mutex<Option<Cause>>,
 }
 
 impl Shared {
     fn latent_miss(&self) -> MutexGuard<'_, Option<Cause>> {
         self.latent_miss.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn cause(&self) -> MutexGuard<'_, Option<Cause>> {
+        self.cause.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn miss(&self, thread: u32, error: &io::Error) {
@@ -52,7 +56,7 @@ impl Shared {
 
     fn confirm_miss(&self) {
         if let Some(miss) = &*self.latent_miss() {
-            self.cause.get_or_init(|| miss.clone());
+            self.cause().get_or_insert_with(|| miss.clone());
         }
     }
 }
@@ -69,14 +73,18 @@ impl Clock {
             page: SharedPage::new()?,
             kernel: KernelVdso::read()?,
             latent_miss: Mutex::default(),
-            cause: OnceLock::new(),
+            cause: Mutex::default(),
         };
         Ok(Self { shared: Arc::new(shared), waits: Vec::new(), next_poll: now() })
     }
 
     pub fn shift(&mut self, offset_ms: i64, lease: Duration) {
+        let is_fault = !lease.is_zero() && offset_ms != 0;
+        if is_fault && self.shared.page.lease().is_zero() {
+            *self.shared.cause() = None;
+        }
         self.shared.page.shift(offset_ms, lease);
-        if !lease.is_zero() && offset_ms != 0 {
+        if is_fault {
             self.shared.confirm_miss();
         }
     }
@@ -147,9 +155,10 @@ impl Clock {
     pub fn report(&self, status: &mut Status, request: Request) {
         status.features.clock = true;
         status.clock_lease = self.shared.page.lease();
+        status.offset_ms = if status.clock_lease.is_zero() { 0 } else { self.shared.page.offset_ms() };
         status.readings = self.shared.page.readings();
         let asks_for_offset = matches!(request, Request::Clock { offset_ms, .. } if offset_ms != 0);
         let latent = self.shared.latent_miss().clone().filter(|_| asks_for_offset);
-        status.causes.extend(self.shared.cause.get().cloned().or(latent));
+        status.causes.extend(self.shared.cause().clone().or(latent));
     }
 }

@@ -78,6 +78,10 @@ impl SharedPage {
         self.layout.until.store(true_now() + lease.as_nanos() as i64, SeqCst);
     }
 
+    pub fn offset_ms(&self) -> i64 {
+        self.layout.offset.load(SeqCst) / NANOS_PER_MS
+    }
+
     pub fn lease(&self) -> Duration {
         Duration::from_nanos(self.layout.until.load(SeqCst).saturating_sub(true_now()).max(0) as u64)
     }

@@ -8,7 +8,7 @@ use std::{
         fd::AsRawFd as _,
         unix::{
             ffi::OsStrExt as _,
-            fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _},
+            fs::{FileExt as _, MetadataExt as _},
         },
     },
     path::{Path, PathBuf},
@@ -17,6 +17,7 @@ use std::{
 use nix::{errno::Errno, libc};
 
 use crate::{
+    fd_path::{link_to, open_path},
     listener::call::Call,
     model::{Contents, FileId},
 };
@@ -115,14 +116,6 @@ pub fn existing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
-}
-
-pub fn open_path(path: &Path) -> io::Result<File> {
-    File::options().read(true).custom_flags(libc::O_PATH).open(path)
-}
-
-pub fn link_to(file: &File) -> PathBuf {
-    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
 pub fn id_of(metadata: &Metadata) -> FileId {

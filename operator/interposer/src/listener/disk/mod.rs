@@ -3,8 +3,10 @@
 mod decode;
 mod faults;
 mod files;
+mod outside;
 mod peers;
 mod tracker;
+mod unattached;
 mod undo;
 
 use std::{collections::BTreeSet, io, os::unix::fs::FileExt as _, path::Path, time::Duration};
@@ -22,7 +24,7 @@ use super::{
 };
 use crate::{
     Cause, CauseKind, Config, failed_to,
-    protocol::{Loss, Status},
+    protocol::{DiskFault, Loss, Status},
 };
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,6 +50,13 @@ impl Disk {
         })
     }
 
+    pub fn set_fault(&mut self, fault: DiskFault, lease: Duration) {
+        if fault != DiskFault::default() && self.faults.active(now()) == DiskFault::default() {
+            self.tracker.causes.retain(|cause| cause.kind != CauseKind::TooManyCalls);
+        }
+        self.faults.set(fault, now() + lease);
+    }
+
     pub fn on_call(&mut self, call: Call) -> io::Result<()> {
         self.handle(call, true)
     }
@@ -71,15 +80,17 @@ impl Disk {
         Ok(releases.fold(self.next_sweep, Duration::min).saturating_sub(now))
     }
 
-    pub fn power_loss(&mut self, torn_seed: Option<u64>) -> Loss {
+    pub fn power_loss(&mut self, torn_seed: Option<u64>, causes: &mut Vec<Cause>) -> Loss {
         self.held.clear();
         self.faults.stall_until = Duration::ZERO;
-        self.tracker.power_loss(torn_seed)
+        self.tracker.power_loss(torn_seed, causes)
     }
 
     pub fn report(&self, status: &mut Status) {
         status.features.disk = true;
         status.disk_lease = self.faults.lease(now());
+        status.fault = self.faults.active(now());
+        status.is_stalled = now() < self.faults.stall_until;
         status.counts = self.faults.counts;
         status.refused.clone_from(&self.refused);
         status.causes.extend_from_slice(&self.tracker.causes);

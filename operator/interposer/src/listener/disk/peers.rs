@@ -19,14 +19,16 @@ use nix::{
     libc,
 };
 
-use super::files::{existing, id_of, open_path};
-use crate::{failed_to, listener::now, model::FileId};
+use super::files::{existing, id_of};
+use crate::{failed_to, fd_path::open_path, listener::now, model::FileId};
 
 /// What a sync has covered. The value is the offset of its time in the published file.
 #[derive(Clone, Copy)]
 pub enum Scope {
     Journal = 0,
     Everything = 8,
+    /// A process that is not attached may have synced anything.
+    Unknown = 16,
 }
 
 pub struct Peers {
@@ -44,7 +46,7 @@ impl Peers {
         let synced_path = state.join(format!("{name}.synced"));
         let synced = open(&synced_path)?;
         synced.try_lock().map_err(failed_to(format!("take the name {name}, which must be unique")))?;
-        synced.set_len(16)?;
+        synced.set_len(24)?;
         Ok(Self {
             state: state.into(),
             synced_path,

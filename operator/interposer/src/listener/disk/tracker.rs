@@ -16,14 +16,18 @@ use std::{
 
 use super::{
     decode::{Change, Operation, reads_names},
-    files::{Folder, Name, Target, id_of, link_to, open_path},
+    files::{Folder, Name, Target, id_of},
+    outside::OutsideFiles,
     peers::{Peers, Scope},
+    unattached::{Snapshot, Visitors},
     undo::{self, Kept, Stash},
 };
 use crate::{
-    Cause, CauseKind, Config, invalid,
+    Cause, CauseKind, Config,
+    fd_path::{link_to, open_path},
+    invalid,
     listener::{call::Call, now},
-    model::{Contents as _, FileId, Gap, MAX_FILES, Model, NameChange, NameRules, WRITE_BACK_AGE},
+    model::{Contents as _, FileId, Gap, MAX_FILES, Model, NameChange, WRITE_BACK_AGE},
     protocol::Loss,
 };
 
@@ -40,6 +44,7 @@ struct InFlight {
 
 pub struct Tracker {
     pub folder: Folder,
+    /// The causes that outlast a power loss.
     pub causes: Vec<Cause>,
     model: Model<File, Kept>,
     stash: Stash,
@@ -52,6 +57,12 @@ pub struct Tracker {
     mapped: BTreeMap<FileId, File>,
     /// The latest unrecorded change of each kind. It matters only to a power loss that could have lost it.
     gaps: Vec<(Duration, Cause)>,
+    outside: OutsideFiles,
+    visitors: Option<Visitors>,
+    /// The latest time at which a visitor may have run.
+    visited_at: Duration,
+    /// What the undo log covered when the last attached process exited. It is empty while one runs.
+    idle: Snapshot,
 }
 
 impl Tracker {
@@ -70,21 +81,57 @@ impl Tracker {
         if fs::read_link("/proc/self")? != Path::new(&std::process::id().to_string()) {
             return Err(invalid("/proc must belong to the listener's PID namespace"));
         }
+        let mut model = Model::new(config.limits);
+        model.set_rules(config.names);
+        let visitors = config.is_container.then(Visitors::watch).transpose();
+        let blindness = visitors.as_ref().err().map(|error| {
+            Cause::new(
+                CauseKind::UnseenSyncs,
+                format!("inotify: {error}; raise fs.inotify.max_user_instances"),
+            )
+        });
         Ok(Self {
             peers: Peers::join(&folder.state, &config.name)?,
             stash: Stash::new(folder.state.join(format!("{}.kept", config.name)))?,
             folder,
-            causes: Vec::new(),
-            model: Model::new(config.limits),
+            causes: blindness.into_iter().collect(),
+            model,
             begun_at: now(),
             in_flight: Vec::new(),
             mapped: BTreeMap::new(),
             gaps: Vec::new(),
+            outside: OutsideFiles::default(),
+            visitors: visitors.unwrap_or_default(),
+            visited_at: Duration::ZERO,
+            idle: Snapshot::default(),
         })
     }
 
-    pub fn set_rules(&mut self, rules: NameRules) {
-        self.model.set_rules(rules);
+    /// Notes that no attached process is left.
+    pub fn begin_idle(&mut self) {
+        let files = self.model.files().flat_map(|file| fs::read_link(link_to(file)));
+        self.idle = Snapshot::of(files.chain(self.model.names().cloned()));
+    }
+
+    /// Counts everything as synced if a file of the undo log was edited while the node was down.
+    pub fn end_idle(&mut self) {
+        if std::mem::take(&mut self.idle).is_outdated() {
+            self.model.sync_until(Duration::MAX);
+        }
+    }
+
+    pub fn look_for_visitors(&mut self) {
+        let Some(visitors) = &mut self.visitors else { return };
+        let noted = visitors.look().and_then(|is_visited| {
+            if is_visited {
+                self.visited_at = now();
+                self.peers.publish_sync(Scope::Unknown)?;
+            }
+            Ok(())
+        });
+        if let Err(error) = noted {
+            Cause::new(CauseKind::UnseenSyncs, format!("other processes: {error}")).add_to(&mut self.causes);
+        }
     }
 
     /// Forgets calls that have returned. This must precede the decoding, whose result they could outdate.
@@ -138,15 +185,26 @@ impl Tracker {
         self.copy_all_mapped();
     }
 
-    /// Takes back what was not synced. No attached process may be left.
-    pub fn power_loss(&mut self, torn_seed: Option<u64>) -> Loss {
+    /// Takes back what was not synced. No attached process may be left. `causes` gets the causes that concern
+    /// only this power loss.
+    pub fn power_loss(&mut self, torn_seed: Option<u64>, causes: &mut Vec<Cause>) -> Loss {
         self.in_flight.clear();
         self.mapped.clear();
+        self.end_idle();
         self.sweep();
-        self.gaps.drain(..).for_each(|(_, cause)| cause.add_to(&mut self.causes));
+        causes.extend(self.gaps.drain(..).map(|(_, cause)| cause));
+        if let Some(path) = self.outside.changed_after(now().saturating_sub(WRITE_BACK_AGE)) {
+            let detail = format!("{}: it is outside of the node's folder; move it there", path.display());
+            Cause::new(CauseKind::UntrackedFile, detail).add_to(causes);
+        }
         if let Err(error) = self.adopt_syncs_of_peers() {
             Cause::new(CauseKind::UnseenSyncs, format!("another container: {error}"))
                 .add_to(&mut self.causes);
+        }
+        if self.model.oldest_change().is_some_and(|at| at <= self.visited_at) {
+            let detail = "end `kubectl exec` and `netsplit exec` in the node's pod 30 s before a power loss";
+            causes.push(Cause::new(CauseKind::UnattachedProcess, detail));
+            self.model.sync_until(Duration::MAX);
         }
         if self
             .causes
@@ -158,7 +216,7 @@ impl Tracker {
         let mut lost = Vec::new();
         let result = undo::apply(self.model.power_loss(torn_seed), &self.folder, &mut lost);
         if let Err(error) = result.and_then(|()| self.peers.release(|_, _| true)) {
-            Cause::new(CauseKind::UndoFailed, error).add_to(&mut self.causes);
+            Cause::new(CauseKind::UndoFailed, error).add_to(causes);
         }
         Loss { names: self.model.rules(), torn_seed, lost }
     }
@@ -166,6 +224,7 @@ impl Tracker {
     fn adopt_syncs_of_peers(&mut self) -> io::Result<()> {
         self.model.sync_until(self.peers.last_sync(Scope::Everything)?);
         self.model.commit_journal_until(self.peers.last_sync(Scope::Journal)?);
+        self.visited_at = self.visited_at.max(self.peers.last_sync(Scope::Unknown)?);
         Ok(())
     }
 
@@ -199,9 +258,8 @@ impl Tracker {
         let is_ours = self.model.is_tracked(id) || (file.is_inside && is_named_file);
         if is_ours {
             self.claim(id, &file.link, &file.path)?;
-        } else if is_named_file && matches!(change, Change::Sync | Change::SyncedWrite(_)) {
-            // The node relies on this file, but a power loss would be no more than a kill for it.
-            self.note_gap(CauseKind::UntrackedFile, &file.path, "it is outside of the node's folder");
+        } else if is_named_file {
+            self.outside.record(file, &change, now());
         }
         match change {
             Change::Sync => self.sync(file)?,

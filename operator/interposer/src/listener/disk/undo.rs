@@ -7,9 +7,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::files::{Folder, existing, id_of, link_to};
+use super::files::{Folder, existing, id_of};
 use crate::{
     failed_to,
+    fd_path::link_to,
     model::{Contents as _, NameChange, Restore, Undo},
     protocol::Lost,
 };
