@@ -37,7 +37,7 @@ forbid netsplit-signing tokio tonic netsplit-spec netsplit-core
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-forbid netsplit-interposer tokio tonic serde netsplit-proto netsplit-links netsplit-backend
+forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done

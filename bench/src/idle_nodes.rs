@@ -34,6 +34,7 @@ impl IdleNodes {
             environment: Vec::new(),
             admin_socket: None,
             is_launched: false,
+            interposition: None,
         };
         backend.start(names.iter().map(artifacts).collect()).await?;
         Ok(Self { backend, names, _folder: folder })

@@ -29,8 +29,8 @@ pub use http::http_get;
 pub use lab::{Background, Ended, Lab};
 pub use leases::faults_beyond_their_lease;
 pub use outcome::{
-    Expectation, FaultOutcome, Link, LoadStatus, MeasuredLink, NodeOutcome, NodeStatus, Outcome, Status,
-    Verdict,
+    Expectation, FaultOutcome, Link, LoadStatus, LostFile, MeasuredLink, NodeOutcome, NodeStatus, Outcome,
+    PowerLoss, Status, Verdict,
 };
 pub use pod::process_of_pod;
 pub use process::{Kind, Process, kill, of_state_dir as processes_of};

@@ -12,6 +12,24 @@ pub struct Outcome {
     pub verdict: Verdict,
     pub faults: Vec<FaultOutcome>,
     pub nodes: Vec<NodeOutcome>,
+    #[serde(default)]
+    pub power_losses: Vec<PowerLoss>,
+}
+
+/// What one node lost in one power loss.
+#[derive(Clone, Debug, Deserialize)]
+pub struct PowerLoss {
+    pub fault: String,
+    pub node: String,
+    pub bytes: u64,
+    #[serde(default)]
+    pub lost: Vec<LostFile>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct LostFile {
+    pub path: String,
+    pub bytes: u64,
 }
 
 #[derive(Clone, Debug, Deserialize)]

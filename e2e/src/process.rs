@@ -24,6 +24,8 @@ pub enum Kind {
     Watchdog,
     /// The process that kills whatever is left in the nodes' network namespaces when the sandbox is gone.
     OrphanKiller,
+    /// The seccomp listener of a node.
+    Listener,
     Node,
     /// The command line, or a command that `exec` runs.
     Other,
@@ -39,6 +41,7 @@ impl Kind {
             Some("agent") => Self::Agent,
             Some("__watchdog") => Self::Watchdog,
             Some("__sweeper") => Self::OrphanKiller,
+            Some("__listener") => Self::Listener,
             _ => Self::Other,
         })
     }

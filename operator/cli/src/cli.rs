@@ -160,6 +160,13 @@ pub enum Command {
         after_help = "Examples:\n  netsplit kill validator-0,full-1 --for 20s\n  netsplit heal validator-0,full-1"
     )]
     Kill(SuspendArgs),
+    /// Kill nodes, and discard what they have not synced to disk
+    ///
+    /// The nodes restart when the fault is healed. The testnet must have `interpose: {disk: true}` in its spec.
+    #[command(
+        after_help = "Examples:\n  netsplit power-off validator-0 --for 5s\n  netsplit power-off validator --torn"
+    )]
+    PowerOff(PowerOffArgs),
     /// Show the configured and the measured quality of each link
     #[command(after_help = "Example:\n  netsplit links --json")]
     Links(StatusArgs),
@@ -238,6 +245,12 @@ pub enum Command {
     Launch {
         #[arg(last = true)]
         words: Vec<String>,
+    },
+    /// Answer a node's system calls, for power losses, disk faults and clock faults (started by `__inner`)
+    #[command(name = netsplit_backend_local::LISTENER_COMMAND, hide = true)]
+    Listener {
+        #[arg(last = true)]
+        words: Vec<std::ffi::OsString>,
     },
     /// Run a `setup` command without network access (started by `__outer`)
     #[command(name = netsplit_backend_local::ISOLATED_COMMAND, hide = true)]

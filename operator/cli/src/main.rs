@@ -100,6 +100,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
         }
         Command::Script { words } => netsplit_backend_local::run_subreaper(&words)?,
         Command::Launch { words } => return Ok(netsplit_backend_local::run_launcher(&words)?.into()),
+        Command::Listener { words } => return Ok(netsplit_backend_local::run_listener(words)?),
         Command::Isolated { words } => return Err(netsplit_backend_local::run_isolated(&words).into()),
         Command::InstallShim { folder } => pod_agent::install_shim(&folder)?,
         Command::Operator(args) => {
@@ -206,6 +207,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Link(args) => commands::faults::link(target, &args).await?,
         Command::Pause(args) => commands::faults::pause(target, &args).await?,
         Command::Kill(args) => commands::faults::kill(target, &args).await?,
+        Command::PowerOff(args) => commands::faults::power_off(target, &args).await?,
         Command::Links(args) => commands::links::run(target, &args).await?,
         Command::Heal(args) => commands::faults::heal(target, &args).await?,
         Command::Load(args) => commands::load::run(target, &args).await?,
@@ -226,6 +228,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         | Command::OrphanKiller
         | Command::Script { .. }
         | Command::Launch { .. }
+        | Command::Listener { .. }
         | Command::Isolated { .. }
         | Command::InstallShim { .. }
         | Command::Completions(_)

@@ -41,6 +41,9 @@ pub struct PodAgentArgs {
     /// the node has no admin socket
     #[arg(long, value_name = "SOCKET")]
     admin: Option<PathBuf>,
+    /// Without an admin socket, apply such faults through the listeners in the shared directory
+    #[arg(long)]
+    listeners: bool,
     /// The lease of faults. If the agent has received no link table this long after it started, it lets the
     /// node start anyway, because all earlier cuts have expired
     #[arg(long, value_name = "MILLISECONDS")]
@@ -70,6 +73,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         spare_no_port,
         shim,
         admin,
+        listeners,
         fault_lease_ms,
         pod,
         uid,
@@ -93,6 +97,7 @@ pub async fn run(args: PodAgentArgs) -> Result<()> {
         ports: PeerPorts { peer: peer_port, spares_api: !spare_no_port, ..PeerPorts::default() },
         shim: shim.join(SHIM_SOCKET),
         admin,
+        listeners: listeners.then_some(shim),
         fault_lease: Duration::from_millis(fault_lease_ms),
         // The kubelet probes the pod's first address, whichever family the testnet uses.
         startup: SocketAddr::new(Family::anywhere(addresses.into_iter().map(Family::of)), AGENT_PORT),

@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
-use netsplit_backend::{Backend, NodeArtifacts, NodeFile, Sidecar};
+use netsplit_backend::{
+    Backend, Interposition, NodeArtifacts, NodeFile, Sidecar,
+    interposer::{model::NameRules, protocol::Features},
+};
 use netsplit_chain_api::{Connector, Network, Start};
 use netsplit_links::Family;
-use netsplit_spec::IpFamily;
+use netsplit_spec::{Interpose, IpFamily, Renames};
 
 /// Returns a `Network` that connects to the ports of the backend's nodes.
 pub fn network(backend: &Arc<dyn Backend>) -> Network {
@@ -34,8 +37,17 @@ pub fn family(family: IpFamily) -> Family {
     }
 }
 
+fn interposition(interpose: Interpose) -> Option<Interposition> {
+    let features = Features { disk: interpose.disk, clock: interpose.clock };
+    let names = match interpose.renames {
+        Renames::Journal => NameRules::Journal,
+        Renames::Strict => NameRules::Strict,
+    };
+    interpose.is_on().then_some(Interposition { features, names })
+}
+
 /// Converts a node's files and command from the chain's type to the backend's type.
-pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
+pub fn for_backend(node: netsplit_chain_api::NodeArtifacts, interpose: Interpose) -> NodeArtifacts {
     let file = |file: netsplit_chain_api::ArtifactFile| NodeFile {
         path: file.path,
         contents: file.bytes.to_vec(),
@@ -48,6 +60,7 @@ pub fn for_backend(node: netsplit_chain_api::NodeArtifacts) -> NodeArtifacts {
         environment: node.environment,
         admin_socket: node.admin_socket,
         is_launched: false,
+        interposition: interposition(interpose),
     };
     let sidecar = |netsplit_chain_api::Sidecar { name, command, port, image, init }| Sidecar {
         name,

@@ -110,7 +110,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
         (
             "topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily"
-            | "folder" | "loadScript",
+            | "folder" | "loadScript" | "interpose",
             ..,
         )
         | ("load", "mix" | "offers", _)
@@ -246,6 +246,12 @@ mod tests {
     }
 
     #[test]
+    fn interposing_takes_a_restart() {
+        let interposed = format!("interpose: {{disk: true, renames: journal}}, {PLAIN}");
+        one(PLAIN, &interposed, "interpose.disk (none -> true)", Takes::Restart);
+    }
+
+    #[test]
     fn a_default_that_is_spelled_out_is_no_difference() {
         assert_eq!(changes(PLAIN, PLAIN), []);
         let spelled = format!(
@@ -299,7 +305,7 @@ mod tests {
                 ..testnet("chain: {name: etcd}, blockTime: 1s, nodes: [{name: v}]")
             }
         };
-        let earlier = etcd(|chain| chain.unsupported = None);
+        let earlier = etcd(|chain| chain.send_is_final = false);
         let edited = etcd(|chain| chain.version = None);
         assert_eq!(between(&earlier, &etcd(|_| ())), []);
         assert_eq!(between(&earlier, &edited)[0].takes, Takes::Genesis);

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use netsplit_backend::Evidence;
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
@@ -35,6 +36,8 @@ pub(crate) struct Snapshot<'a> {
     /// The report of the testnet's own load, if an expectation needs it.
     pub load: Option<LoadReport>,
     pub accepted: Option<Accepted>,
+    /// The evidence of each node's listeners, in the same order. The list is empty without `interpose`.
+    pub interposed: Vec<Option<Evidence>>,
 }
 
 impl<'a> Snapshot<'a> {
@@ -46,7 +49,8 @@ impl<'a> Snapshot<'a> {
         // request one only if it is needed.
         let load = if valid.expect.iter().any(is_about_load) { session.load.report().await } else { None };
         let accepted = session.load.accepted().await;
-        Self { session, valid, load, accepted, views: session.views() }
+        let interposed = crate::listeners::evidence(session).await;
+        Self { session, valid, load, accepted, interposed, views: session.views() }
     }
 
     /// Returns the honest nodes whose blocks are being followed.
@@ -72,6 +76,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(crate::reconnect::Reconnections(session.reconnections.subscribe())),
         Box::new(FailingHooks::default()),
         Box::new(crate::kubelet_waits::KubeletWaits::default()),
+        Box::new(crate::listeners::Listeners::default()),
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
@@ -158,12 +163,15 @@ impl Collector for UnusableAnswers {
     }
 }
 
-/// Returns whether one of the node's processes was suspended at `at_ms`, or shortly before. Such a node may
-/// answer without having any data to return. Its blocks are read later.
+/// Returns whether one of the node's processes was suspended or its disk was failing at `at_ms`, or shortly
+/// before. Such a node may answer without having any data to return. Its blocks are read later.
 fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
     let suspends = |fault: &Fault| {
-        let of_one_process = fault.effect.process().filter(|suspension| suspension.process.is_some());
-        of_one_process.is_some_and(|suspension| suspension.nodes.iter().any(|name| name == node))
+        let partial = fault
+            .effect
+            .process()
+            .filter(|suspension| suspension.process.is_some() || suspension.failure.is_some());
+        partial.is_some_and(|suspension| suspension.nodes.iter().any(|name| name == node))
             && fault.since_ms <= at_ms
             && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
     };

@@ -231,6 +231,7 @@ pub fn left_by(owner: &str, session: &Session, state: &State) -> Vec<Adopted> {
         proven: fault.was_proven(),
         is_over: fault.heal_requested_at_ms.is_some(),
         healed_at_ms: fault.healed_at_ms,
+        earlier_power_losses: state.earlier_power_losses(fault),
     };
     state.faults().map(fault).collect()
 }
@@ -286,6 +287,7 @@ fn outcome(
         graph: None,
         cost: None,
         mining: None,
+        power_losses: state.power_losses().to_vec(),
         scripts: Vec::new(),
     })
 }

@@ -17,6 +17,8 @@
 //!   or its disk, and what proves it.
 //! * `faults/nodes.rs` proves that a node was killed or paused, and `faults/processes.rs` does so for a
 //!   single process.
+//! * `faults/interposed.rs` proves a power loss, and a declared chain's disk and clock faults. `listeners.rs`
+//!   reports the problems of that mechanism.
 //! * `faults/upgrades.rs` proves an upgrade.
 //! * `faults/ends.rs` and `faults/adopt.rs` decide when a fault ends without an operator.
 //! * `links/judge.rs` decides whether the measured links are as configured.
@@ -50,6 +52,7 @@ mod identities;
 mod kubelet_waits;
 pub mod lease;
 pub mod links;
+mod listeners;
 mod load;
 mod load_script;
 pub mod log_text;

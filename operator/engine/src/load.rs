@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
+use netsplit_observe::Observer;
 use netsplit_plan::experiment::Accepted;
 use parking_lot::Mutex as SyncMutex;
 use tokio::sync::{Mutex, mpsc, watch};
+
+use crate::Session;
 
 /// How often a manual load reports its progress.
 const REPORT_EVERY: Duration = Duration::from_millis(250);
@@ -17,6 +20,16 @@ pub struct LoadProgress {
     pub report: LoadReport,
     /// Whether the load has ended, in which case the report is final.
     pub done: bool,
+}
+
+impl Session {
+    /// Restarts the load if the chain has lost blocks by design, because its nonces and heights are from those
+    /// blocks. `durability` does not look for their transactions any more.
+    pub(crate) async fn forget_lost_blocks(&self) -> Result<()> {
+        let Some(height) = self.observer().and_then(Observer::take_lost_height) else { return Ok(()) };
+        self.load.finals.forget_from(height);
+        self.load.restart_background().await
+    }
 }
 
 pub struct LoadSlot {

@@ -3,9 +3,11 @@
 #[cfg(any(test, feature = "sample"))]
 pub mod sample;
 
+mod power_losses;
 mod processes;
 
 use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
+pub use netsplit_plan::experiment::{LostFile, LostKind, PowerLoss};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -42,6 +44,9 @@ pub struct RunOutcome {
     /// The exits of the nodes' processes, with `atMs` as in the timeline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<ExitEvent>,
+    /// What each `powerOff` took back on each of its nodes, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub power_losses: Vec<PowerLoss>,
     /// The links as configured and as measured: before the first fault, under each set of faults, and after
     /// the last fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -276,6 +281,7 @@ impl RunOutcome {
             out += &table::render(&["FAULT", ">LINKS", "PROVEN", "EVIDENCE"], &rows);
             out.push('\n');
         }
+        out += &self.lost_files();
         if !self.nodes.is_empty() {
             let row = |node: &NodeOutcome| {
                 let id: String = node.final_id.chars().take(12).collect();

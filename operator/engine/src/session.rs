@@ -175,7 +175,8 @@ impl Session {
     pub fn follow(&self, from_height: u64) -> Result<()> {
         let followed =
             self.clients.iter().map(|client| (client.node().to_owned(), Arc::clone(client))).collect();
-        let config = ObserverConfig { from_height, ..ObserverConfig::default() };
+        let loses_recent_blocks = self.plan.loses_recent_blocks();
+        let config = ObserverConfig { from_height, loses_recent_blocks, ..ObserverConfig::default() };
         let observer = Arc::new(Observer::start_with(config, followed));
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock();
@@ -274,6 +275,7 @@ impl Session {
 
     pub async fn refresh_nodes(&self) -> Result<()> {
         self.read_nodes().await?;
+        self.forget_lost_blocks().await?;
         self.follow_new_chain().await
     }
 
@@ -416,7 +418,9 @@ impl Session {
                 seen.ending = has_ended.then(|| status.state.to_string());
                 seen.exits = crate::exits::of(status);
                 seen.are_exits_unknown = status.runs.are_exits_unknown;
-                seen.is_kept_down = status.suspension.is_some_and(ProcessFault::is_down);
+                seen.is_kept_down = status
+                    .suspension
+                    .is_some_and(|fault| fault.is_down() || (fault == ProcessFault::MayExit && has_ended));
             }
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();

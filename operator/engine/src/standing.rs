@@ -53,7 +53,7 @@ impl<'a> LiveSelectors<'a> {
                 continue;
             }
             match netsplit_spec::resolve(live, &self.session.spec, &standing) {
-                Ok(kind) => state.aim(place, Effect::of(&kind, fault.ramp)),
+                Ok(kind) => state.aim(place, Effect::of_valid(fault, &kind)),
                 Err(problems) => drop(self.unresolved.insert(&fault.id, problems.to_string())),
             }
         }

@@ -18,7 +18,7 @@ pub struct Case {
 impl Case {
     /// Returns the testnet that this case runs on.
     pub fn testnet(&self, own: &Testnet) -> Testnet {
-        let mut testnet = own.clone();
+        let mut testnet = own.started_for(&self.experiment);
         if let Some(transfers_per_second) = self.load {
             let plain =
                 Load { transfers_per_second, accounts: Load::DEFAULT_ACCOUNTS, mix: None, offers: None };
@@ -81,6 +81,8 @@ pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
         | FaultKind::Upgrade { upgrade: nodes, .. }
         | FaultKind::Clock { clock: nodes, .. }
         | FaultKind::SlowDisk { disk: nodes, .. }
+        | FaultKind::PowerOff { power_off: nodes, .. }
+        | FaultKind::FailingDisk { disk: nodes, .. }
         | FaultKind::FullDisk { disk: nodes, .. } => vec![nodes],
     }
 }
@@ -112,6 +114,8 @@ fn describe(fault: &Fault) -> String {
         FaultKind::Upgrade { process: Some(process), .. } => format!("upgrade {process} of {nodes}"),
         FaultKind::Clock { offset, .. } => format!("clock of {nodes} shifted by {offset}"),
         FaultKind::SlowDisk { delay, .. } => format!("disk of {nodes} slower by {}", format_duration(*delay)),
+        FaultKind::FailingDisk { errors, .. } => format!("disk errors ({}) of {nodes}", errors.as_str()),
+        FaultKind::PowerOff { torn: true, .. } => format!("power off {nodes} with torn writes"),
         other => format!("{} {nodes}", other.of_nodes().map_or("fault", |(fault, _)| fault.as_str())),
     };
     let start = match fault {

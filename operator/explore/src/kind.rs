@@ -23,10 +23,13 @@ pub enum Kind {
     Clock,
     SlowDisk,
     FullDisk,
+    DiskErrors,
+    PowerOff,
+    TornWrites,
 }
 
 impl Kind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 17] = [
         Self::Halves,
         Self::Minority,
         Self::Bridge,
@@ -41,6 +44,9 @@ impl Kind {
         Self::Clock,
         Self::SlowDisk,
         Self::FullDisk,
+        Self::DiskErrors,
+        Self::PowerOff,
+        Self::TornWrites,
     ];
 
     /// Returns the kind's name on the command line.
@@ -60,7 +66,15 @@ impl Kind {
             Self::Clock => "clock",
             Self::SlowDisk => "slow-disk",
             Self::FullDisk => "full-disk",
+            Self::DiskErrors => "disk-errors",
+            Self::PowerOff => "power-off",
+            Self::TornWrites => "torn-writes",
         }
+    }
+
+    /// Returns whether a node may crash, so that its Chain has to support `kill`.
+    pub(crate) fn may_crash(self) -> bool {
+        matches!(self, Self::Kill | Self::FullDisk | Self::DiskErrors | Self::PowerOff | Self::TornWrites)
     }
 
     /// Returns the [key](FaultKind::key) of the faults that are drawn for this kind.
@@ -69,7 +83,8 @@ impl Kind {
             Self::Halves | Self::Minority | Self::Bridge | Self::Flap => "partition",
             Self::OneWay => "cut",
             Self::Loss | Self::Latency => "link",
-            Self::SlowDisk | Self::FullDisk => "disk",
+            Self::SlowDisk | Self::FullDisk | Self::DiskErrors => "disk",
+            Self::PowerOff | Self::TornWrites => "powerOff",
             Self::Kill | Self::Pause | Self::Restart | Self::Join | Self::Clock => self.as_str(),
         }
     }
@@ -104,6 +119,8 @@ pub enum Family {
     Pause,
     Clock,
     SlowDisk,
+    /// What a node has written does not reach its disk.
+    LostWrites,
 }
 
 impl Family {
@@ -115,6 +132,7 @@ impl Family {
             FaultKind::Pause { .. } | FaultKind::PauseOne { .. } => Self::Pause,
             FaultKind::Clock { .. } => Self::Clock,
             FaultKind::SlowDisk { .. } => Self::SlowDisk,
+            FaultKind::PowerOff { .. } | FaultKind::FailingDisk { .. } => Self::LostWrites,
             FaultKind::Kill { .. }
             | FaultKind::KillOne { .. }
             | FaultKind::Restart { .. }

@@ -145,6 +145,8 @@ impl Trial {
                 Reason::HostOverloaded
                     | Reason::HostOutOfMemory
                     | Reason::HealNotProven
+                    | Reason::ListenerLost
+                    | Reason::NodeDisturbed
                     | Reason::NodeNotWatched
                     | Reason::ObserverBehind
                     | Reason::LogNotWhole

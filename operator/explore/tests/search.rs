@@ -94,7 +94,8 @@ fn each_experiment_is_valid_follows_from_its_seed_and_all_kinds_come() {
         }
         assert!(equal < 5 && kinds.iter().eq(own.kinds()), "{spec}: {equal}, {kinds:?}");
     }
-    assert_eq!(generator(BFT, 0).kinds(), Kind::ALL);
+    let others = [Kind::DiskErrors, Kind::PowerOff, Kind::TornWrites];
+    assert_eq!([generator(BFT, 0).kinds(), &others[..]].concat(), Kind::ALL);
 }
 
 #[test]

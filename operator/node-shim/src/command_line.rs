@@ -2,7 +2,7 @@
 
 use std::{os::unix::process::CommandExt as _, path::PathBuf, process::Command};
 
-use crate::{containers, launch::find, processes, upgrade};
+use crate::{containers, interposition, launch::find, processes, upgrade};
 
 #[derive(Clone, Default)]
 pub(crate) struct CommandLine {
@@ -27,7 +27,13 @@ impl CommandLine {
         } else {
             command.arg0(program);
         }
-        for internal in [upgrade::VARIABLE, processes::FOLDER_VARIABLE, containers::FOLDER_VARIABLE] {
+        for internal in [
+            upgrade::VARIABLE,
+            processes::FOLDER_VARIABLE,
+            containers::FOLDER_VARIABLE,
+            interposition::SOCKET_VARIABLE,
+            interposition::MEMORY_VARIABLE,
+        ] {
             command.env_remove(internal);
         }
         command.envs(self.environment.iter().cloned());

@@ -8,6 +8,7 @@ use nix::{
     unistd::Pid,
 };
 
+pub use crate::member::send;
 use crate::processes;
 
 /// The time that a launcher gets to act on [`kill`]. After that, the parent sends SIGKILL to the whole group.

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 /// The variants are ordered by strength. If several faults affect one process, the strongest one applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProcessFault {
+    /// The process runs on a failing disk. If it exits, it starts again when the fault ends.
+    MayExit,
     /// The process is stopped by SIGSTOP.
     Paused,
     /// The process exits by itself, because of a setting that the fault has made in the node. A launched node
@@ -16,13 +18,17 @@ pub enum ProcessFault {
     Ended,
     /// The process is killed by SIGKILL.
     Killed,
+    /// The process is killed, and loses what it has not synced, or with a seed a random part of that.
+    PoweredOff { torn_seed: Option<u64> },
 }
 
 /// What the parent of a running node does to apply a [`ProcessFault`] to the whole node.
 ///
-/// After every action except `Pause`, the parent starts the node again once no fault keeps it down.
+/// If an action ends the node, the parent starts it again once no fault keeps it down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultAction {
+    /// Send SIGCONT, and let the node run.
+    Resume,
     /// Send SIGSTOP.
     Pause,
     /// Send SIGCONT, and let the node exit by itself. A paused node would do nothing that could fail.
@@ -33,25 +39,41 @@ pub enum FaultAction {
     ShutDownAndWipe,
     /// Kill the node at once.
     Kill,
+    /// Kill the node within [`Listeners::power_off`](crate::interposition::Listeners::power_off).
+    PowerOff { torn_seed: Option<u64> },
 }
 
 impl ProcessFault {
-    pub(crate) const ALL: [Self; 4] = [Self::Paused, Self::Failed, Self::Ended, Self::Killed];
+    pub(crate) const ALL: [Self; 6] = [
+        Self::MayExit,
+        Self::Paused,
+        Self::Failed,
+        Self::Ended,
+        Self::Killed,
+        Self::PoweredOff { torn_seed: None },
+    ];
 
     /// Returns whether this fault leaves no process.
     pub fn is_down(self) -> bool {
-        self != Self::Paused
+        self > Self::Paused
+    }
+
+    /// Returns whether this fault ends the process without a shutdown.
+    pub fn is_kill(self) -> bool {
+        self >= Self::Killed
     }
 
     /// Returns how this fault is applied to a running node. A node `is_launched` if its launcher owns its
     /// folder.
     pub fn action(self, is_launched: bool) -> FaultAction {
         match self {
+            Self::MayExit => FaultAction::Resume,
             Self::Paused => FaultAction::Pause,
             Self::Failed if is_launched => FaultAction::ShutDownAndWipe,
             Self::Failed => FaultAction::AwaitExit,
             Self::Ended => FaultAction::ShutDown,
             Self::Killed => FaultAction::Kill,
+            Self::PoweredOff { torn_seed } => FaultAction::PowerOff { torn_seed },
         }
     }
 
@@ -66,16 +88,23 @@ impl ProcessFault {
     }
 
     /// Returns the fault's name in the shim's protocol and in the launcher's files.
-    pub(crate) fn word(self) -> &'static str {
-        match self {
+    pub(crate) fn word(self) -> String {
+        let word = match self {
+            Self::MayExit => "may-exit",
             Self::Paused => "pause",
             Self::Failed => "fail",
             Self::Ended => "restart",
             Self::Killed => "kill",
-        }
+            Self::PoweredOff { torn_seed: None } => "power-off",
+            Self::PoweredOff { torn_seed: Some(seed) } => return format!("power-off:{seed}"),
+        };
+        word.to_owned()
     }
 
     pub(crate) fn from_word(word: &str) -> Option<Self> {
+        if let Some(seed) = word.strip_prefix("power-off:") {
+            return Some(Self::PoweredOff { torn_seed: Some(seed.parse().ok()?) });
+        }
         Self::ALL.into_iter().find(|fault| fault.word() == word)
     }
 }

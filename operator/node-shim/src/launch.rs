@@ -22,6 +22,7 @@ use crate::{
     BY_SIGNAL,
     command_line::CommandLine,
     containers::Container,
+    interposition,
     launch_error::LaunchError,
     launcher,
     member::Member,
@@ -286,6 +287,7 @@ impl Launch {
         folder: &Path,
         mut container: Option<Container>,
     ) -> Result<(), LaunchError> {
+        interposition::settle().map_err(|error| format!("cannot start `init`: {error}"))?;
         for words in commands {
             let command = self.command_line(words, folder);
             let status = match &mut container {
@@ -346,6 +348,8 @@ pub(crate) fn is_private(mode: u32) -> bool {
 
 /// Replaces a file below the node's folder. The file never has wider permissions than `mode`.
 pub(crate) fn write_atomically(folder: &Path, path: &Path, mode: u32, contents: &[u8]) -> io::Result<()> {
+    // This also makes the `init` of a sidecar durable, which is attached if it runs in its own container.
+    interposition::settle()?;
     fs::create_dir_all(path.parent().unwrap_or(folder))?;
     let new = folder.join(RECORDS).join("new");
     remove(&new)?;
@@ -391,6 +395,7 @@ pub(crate) fn remove(path: &Path) -> io::Result<()> {
 /// Deletes the node's data. The marker that requests this is removed last, so that the next launcher starts
 /// over if this one is killed in the middle.
 fn wipe(folder: &Path) -> io::Result<()> {
+    interposition::settle()?;
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         if entry.file_name() != RECORDS && entry.file_name() != "lost+found" {

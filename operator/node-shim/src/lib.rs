@@ -18,6 +18,7 @@
 //! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `containers.rs` runs a sidecar in a container of its own.
+//! * `interposition.rs` attaches processes to their seccomp listener, and cuts the power, for both backends.
 //! * `exits.rs` decides which exit is a crash.
 //! * `subreaper.rs` runs a user's script, inside a node or on the host.
 //! * `patches.rs` decides when a file is patched after `init`.
@@ -32,6 +33,7 @@ pub mod exits;
 mod fault;
 pub mod frame;
 mod home;
+pub mod interposition;
 pub mod kernel;
 pub mod launch;
 pub mod launch_error;
@@ -57,6 +59,8 @@ pub mod upgrade;
 mod watched_log;
 
 use std::{collections::BTreeMap, fmt, str::FromStr, time::Duration};
+
+pub use netsplit_interposer as interposer;
 
 pub use self::{
     fault::{FaultAction, ProcessFault},
@@ -148,7 +152,9 @@ impl FromStr for Request {
             ["status"] => Ok(Self::Status),
             ["hold", fault, lease] => {
                 let fault = ProcessFault::from_word(fault).ok_or_else(|| {
-                    ProtocolError(format!("unknown hold {fault:?}: use kill, pause, restart or fail"))
+                    ProtocolError(format!(
+                        "unknown hold {fault:?}: use kill, pause, restart, fail, may-exit or power-off"
+                    ))
                 })?;
                 let millis = lease.parse().ok().map(Duration::from_millis);
                 let lease = millis.filter(|lease| !lease.is_zero() && *lease <= MAX_LEASE);
@@ -192,7 +198,7 @@ impl fmt::Display for Status {
         let Self { state, pid, paused, suspension, left, restarts, upgrade } = self;
         let pid = pid.map_or_else(|| "none".to_owned(), |pid| pid.to_string());
         let paused = if *paused { "yes" } else { "no" };
-        let fault = suspension.map_or("none", ProcessFault::word);
+        let fault = suspension.map_or_else(|| "none".to_owned(), ProcessFault::word);
         let left = left.as_millis();
         write!(
             f,
@@ -240,7 +246,8 @@ mod tests {
     fn requests_and_statuses_are_parsed_as_written() {
         let lease = Duration::from_secs(30);
         let requests = ProcessFault::ALL.map(|fault| Request::Suspend { fault, lease });
-        for request in requests.into_iter().chain([Request::Free, Request::Status]) {
+        let torn = Request::Suspend { fault: ProcessFault::PoweredOff { torn_seed: Some(u64::MAX) }, lease };
+        for request in requests.into_iter().chain([torn, Request::Free, Request::Status]) {
             assert_eq!(request.to_string().parse(), Ok(request));
         }
         let states = [State::Starting, State::Running, State::Exited(3), State::Killed(9)];
@@ -260,7 +267,10 @@ mod tests {
         for line in ["", "hold", "hold kill", "free now", " status", "GET / HTTP/1.1"] {
             assert!(error(line).starts_with("use `hold kill|pause|restart|fail LEASE_MS`"), "{line:?}");
         }
-        assert_eq!(error("hold maim 5"), "unknown hold \"maim\": use kill, pause, restart or fail");
+        assert_eq!(
+            error("hold maim 5"),
+            "unknown hold \"maim\": use kill, pause, restart, fail, may-exit or power-off"
+        );
         for lease in ["0", "-1", "3600001", "1e3", "99999999999999999999"] {
             assert_eq!(error(&format!("hold kill {lease}")), "a lease must be 1 to 3600000 milliseconds");
         }

@@ -3,10 +3,11 @@
 //! The kubelet restarts a container when its first process exits, and nothing else in a pod may stop a
 //! container. The shim is therefore the first process. It starts the node's launcher, and keeps the node down
 //! or paused on request. The requests come from the pod's link agent, over a socket in a folder that both
-//! containers mount.
+//! containers mount. If the node has a seccomp listener, that is the first process, and exits with the shim.
 
 mod args;
 mod node;
+mod power;
 mod program;
 mod script_socket;
 mod socket;
@@ -14,10 +15,10 @@ mod socket;
 use std::{fmt, os::fd::AsFd, process::ExitCode, time::Instant};
 
 use netsplit_node_shim::{
-    containers, cpu_wait::Meter, kernel::poll_until, launch, launch_error::LaunchError, patcher, subreaper,
+    containers, cpu_wait::Meter, interposition, kernel::poll_until, launch, launch_error::LaunchError,
+    patcher, subreaper,
 };
 use nix::{
-    errno::Errno,
     poll::{PollFd, PollFlags},
     sys::{
         prctl,
@@ -52,14 +53,20 @@ impl Failure {
         Self { code, why: why.into() }
     }
 
-    fn system(what: &str) -> impl FnOnce(Errno) -> Self {
-        move |errno| Self::new(Self::SYSTEM, format!("cannot {what}: {errno}"))
+    fn system<E: fmt::Display>(what: &str) -> impl FnOnce(E) -> Self {
+        move |error| Self::new(Self::SYSTEM, format!("cannot {what}: {error}"))
     }
 }
 
 fn main() -> ExitCode {
-    match run() {
-        Ok(code) => code.into(),
+    let mut words = std::env::args_os().skip(1);
+    let result = if words.next().is_some_and(|flag| flag == interposition::FLAG) {
+        interposition::serve(words).map_err(Failure::system("run the seccomp listener"))
+    } else {
+        run().map(ExitCode::from)
+    };
+    match result {
+        Ok(code) => code,
         Err(failure) => {
             say(&failure.why);
             failure.code.into()
@@ -77,6 +84,9 @@ fn run() -> Result<u8, Failure> {
     let not_started = |error: LaunchError| Failure::new(error.code, error.message);
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
         [flag] if flag == netsplit_node_shim::setup::EXIT_FLAG => return Ok(0),
+        [flag] if flag == interposition::TRIAL_FLAG => {
+            return interposition::trial().map(|()| 0).map_err(Failure::system("try the seccomp listener"));
+        }
         [flag, file] if flag == LAUNCH || flag == RUN => {
             return launch::run(file.as_ref(), patcher::ask).map_err(not_started);
         }
@@ -109,12 +119,13 @@ fn run() -> Result<u8, Failure> {
     // The shim reaps the node's orphans even if it is not process 1.
     prctl::set_child_subreaper(true).map_err(Failure::system("become the reaper of the node's orphans"))?;
     let folder = socket.parent().unwrap_or(&socket).to_owned();
+    let listeners = power::watch(&folder).map_err(Failure::system("watch the seccomp listeners"))?;
     let mut meter = Some(Meter::default());
     let mut scripts = ScriptSocket::open(&folder)?;
     let mut socket = Socket::open(&socket)?;
     // An earlier shim may have been killed while the sidecars were paused.
     containers::signal(Signal::SIGKILL);
-    let mut node = Node::new(program, Instant::now());
+    let mut node = Node::new(program, listeners, Instant::now());
     loop {
         while let Some(info) = signals.read_signal().map_err(Failure::system("receive signals"))? {
             // SIGCHLD only wakes the loop. The kernel merges several into one, so `advance` looks for all

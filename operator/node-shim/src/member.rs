@@ -25,7 +25,7 @@ use crate::{
     ProcessFault,
     command_line::CommandLine,
     containers::Container,
-    kernel,
+    interposition, kernel,
     launch::{MAIN_PROCESS, not_started},
     launch_error::LaunchError,
     node_log,
@@ -281,6 +281,9 @@ impl Member {
 /// Starts a child with both of its streams going to `output`. The caller reaps it, together with its orphans.
 pub(crate) fn spawn(mut command: Command, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
     tie_to_parent(&mut command);
+    if let Some(listener) = interposition::own_listener() {
+        listener.attach(&mut command).map_err(|error| error.to_string())?;
+    }
     let started = output
         .try_clone_to_owned()
         .and_then(|output| command.stdout(output.try_clone()?).stderr(output).spawn());
@@ -315,7 +318,7 @@ pub(crate) fn capture_output(command: &mut Command) -> io::Result<PipeReader> {
 }
 
 /// Sends a signal to each process. A failure is logged, and does not keep the signal from the others.
-pub(crate) fn send(pids: &[Pid], signal: Signal) {
+pub fn send(pids: &[Pid], signal: Signal) {
     for pid in pids {
         match kill(*pid, signal) {
             Ok(()) | Err(Errno::ESRCH) => {}

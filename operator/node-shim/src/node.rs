@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use netsplit_node_shim::{
     BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, containers, control,
-    kernel::is_stopped,
+    interposition::Listeners, kernel::is_stopped,
 };
 use nix::{
     errno::Errno,
@@ -17,6 +17,7 @@ use nix::{
 
 use super::{
     Failure,
+    power::{self, PowerOff, Step},
     program::{Program, Started},
     say,
 };
@@ -32,6 +33,7 @@ struct Suspension {
 }
 
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a separate fact about the node")]
 pub(super) struct Node {
     pub(super) program: Program,
     /// The running launcher, which exits with the status of the node.
@@ -58,10 +60,22 @@ pub(super) struct Node {
     kill_at: Option<Instant>,
     /// The signal by which the shim itself was asked to end.
     terminated_by: Option<Signal>,
+    listeners: Option<Listeners>,
+    power_off: Option<PowerOff>,
+    /// Whether the node has exited on a failing disk, and stays down until no fault is left.
+    awaits_release: bool,
+    /// Whether a listener has stopped or died. Only a new container can run the node again.
+    is_listener_lost: bool,
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.listeners.iter().for_each(power::close);
+    }
 }
 
 impl Node {
-    pub(super) fn new(program: Program, now: Instant) -> Self {
+    pub(super) fn new(program: Program, listeners: Option<Listeners>, now: Instant) -> Self {
         Self {
             program,
             child: None,
@@ -77,6 +91,10 @@ impl Node {
             is_ending: false,
             kill_at: None,
             terminated_by: None,
+            listeners,
+            power_off: None,
+            awaits_release: false,
+            is_listener_lost: false,
         }
     }
 
@@ -95,6 +113,7 @@ impl Node {
             // A renewal sends no signal: the status must show a node that another process has stopped or
             // resumed.
             if is_new {
+                self.begin_power_off()?;
                 self.apply_fault(now);
             }
             self.start_if_needed()?;
@@ -106,6 +125,31 @@ impl Node {
         self.suspension.as_ref().map(|suspension| suspension.fault)
     }
 
+    /// Begins a power loss if the current fault is one. A node that is down already loses data, too.
+    fn begin_power_off(&mut self) -> Result<(), Failure> {
+        if let Some(ProcessFault::PoweredOff { torn_seed }) = self.fault()
+            && let Some(listeners) = self.listeners.clone()
+            && self.power_off.is_none()
+        {
+            let begun = PowerOff::begin(listeners, torn_seed, self.child.is_some());
+            self.power_off = Some(begun.map_err(Failure::system("begin a power loss"))?);
+        }
+        Ok(())
+    }
+
+    /// Does what a power loss or a lost listener requires.
+    fn follow_listeners(&mut self, now: Instant) {
+        match self.power_off.as_mut().map(|power_off| power_off.advance(self.child.is_some())) {
+            Some(Step::Kill) => self.kill(now),
+            Some(Step::Finish) => self.power_off = None,
+            Some(Step::Wait) | None => {}
+        }
+        if !self.is_listener_lost && self.listeners.as_ref().and_then(Listeners::lost).is_some() {
+            self.is_listener_lost = true;
+            self.kill(now);
+        }
+    }
+
     /// Sends a running process the signals that bring it into the state that the current fault asks for.
     fn apply_fault(&mut self, now: Instant) {
         if self.child.is_none() {
@@ -114,22 +158,31 @@ impl Node {
         let action = self.fault().map(|fault| fault.action(self.program.is_launched()));
         self.must_wipe_data |= action == Some(FaultAction::ShutDownAndWipe);
         match action {
-            Some(FaultAction::Kill) => {
-                (self.needs_start, self.is_ending, self.kill_at) =
-                    (true, true, Some(now + control::KILL_TIME));
-                containers::freeze();
-                self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
+            Some(FaultAction::PowerOff { .. }) if self.power_off.is_some() => {
+                self.needs_start = true;
+                self.is_ending = true;
             }
+            Some(FaultAction::Kill | FaultAction::PowerOff { .. }) => self.kill(now),
             _ if self.is_ending => {}
             Some(FaultAction::ShutDown | FaultAction::ShutDownAndWipe) => self.end(now),
             // The node was meant to fail and has not exited yet, but may be about to. Restart it now.
-            None if self.needs_start => self.end(now),
+            None | Some(FaultAction::Resume) if self.needs_start => self.end(now),
             Some(FaultAction::AwaitExit) => {
                 self.needs_start = true;
                 self.signal(Signal::SIGCONT);
             }
             Some(FaultAction::Pause) => self.signal(Signal::SIGSTOP),
-            None => self.signal(Signal::SIGCONT),
+            None | Some(FaultAction::Resume) => self.signal(Signal::SIGCONT),
+        }
+    }
+
+    fn kill(&mut self, now: Instant) {
+        if self.child.is_some() {
+            self.needs_start = true;
+            self.is_ending = true;
+            self.kill_at = Some(now + control::KILL_TIME);
+            containers::freeze();
+            self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
         }
     }
 
@@ -148,7 +201,9 @@ impl Node {
 
     fn start_if_needed(&mut self) -> Result<(), Failure> {
         let may = self.child.is_none() && self.first_request_by.is_none() && self.terminated_by.is_none();
-        if !may || !self.needs_start || self.fault().is_some_and(ProcessFault::is_down) {
+        self.awaits_release &= self.suspension.is_some();
+        let is_blocked = self.awaits_release || self.power_off.is_some() || self.is_listener_lost;
+        if !may || is_blocked || !self.needs_start || self.fault().is_some_and(ProcessFault::is_down) {
             return Ok(());
         }
         if std::mem::take(&mut self.must_wipe_data) {
@@ -225,8 +280,18 @@ impl Node {
             self.signal(Signal::SIGKILL);
         }
         let has_ended = self.reap(other_children);
-        let is_wanted = self.terminated_by.is_none() && (self.needs_start || !has_ended);
-        if self.child.is_none() && !is_wanted {
+        if has_ended && let Some(listeners) = &self.listeners {
+            power::kill_orphans(other_children);
+            listeners.check_exit();
+        }
+        if has_ended && !self.needs_start && self.fault() == Some(ProcessFault::MayExit) {
+            self.needs_start = true;
+            self.awaits_release = true;
+        }
+        self.follow_listeners(now);
+        let is_wanted =
+            self.terminated_by.is_none() && !self.is_listener_lost && (self.needs_start || !has_ended);
+        if self.child.is_none() && self.power_off.is_none() && !is_wanted {
             return Ok(Some(self.exit_code()));
         }
         self.start_if_needed()?;
@@ -270,8 +335,9 @@ impl Node {
     fn status(&self, now: Instant) -> Status {
         let left = self.suspension.as_ref().map(|suspension| suspension.lease.remaining(now));
         let has_survivors = self.child.is_none() && self.pid.is_some() && !containers::are_empty();
+        let is_losing_power = self.power_off.as_ref().is_some_and(|power_off| power_off.ends_node);
         Status {
-            state: if has_survivors { State::Running } else { self.state },
+            state: if has_survivors || is_losing_power { State::Running } else { self.state },
             pid: self.pid.map(|pid| pid.as_raw().cast_unsigned()),
             paused: self
                 .child

@@ -86,7 +86,7 @@ pub(crate) fn write_states(folder: &Path, processes: &[Process]) -> io::Result<(
     let line = |process: &Process| {
         let Process { name, runs, is_stopped, has_lapsed, restarts, is_starting, resident_bytes, .. } =
             process;
-        let suspension = process.suspension.map_or("none", ProcessFault::word);
+        let suspension = process.suspension.map_or_else(|| "none".to_owned(), ProcessFault::word);
         let pid = process.pid.unwrap_or_default();
         let Started { upgrade, program, options } = &process.started;
         format!(

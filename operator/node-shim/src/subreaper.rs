@@ -3,7 +3,7 @@
 //! its own session, and kills them all when the script has exited or the client is gone.
 //!
 //! Inside a node, the subreaper is a sibling of the launcher. No signal of a fault reaches the script, and the
-//! launcher sees neither its output nor its exit.
+//! launcher sees neither its output nor its exit. The script does share the node's disk, so a power loss ends it.
 
 use std::{
     io::{self, ErrorKind, PipeReader, Read as _, Write as _},
@@ -15,8 +15,11 @@ use std::{
         },
     },
     process::{Command, Stdio},
+    thread,
+    time::Instant,
 };
 
+use netsplit_interposer::Client;
 use nix::{
     errno::Errno,
     libc::SIGKILL,
@@ -31,8 +34,9 @@ use nix::{
 };
 
 use crate::{
-    BY_SIGNAL, kernel,
+    BY_SIGNAL, interposition, kernel,
     launch::{self, Launch},
+    launcher::TICK,
     member, reaper,
     script::{Event, MAX_EVENT_BYTES, Script},
     upgrade::{self, Upgrade},
@@ -60,6 +64,10 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     // The command keeps the pipe's writing end, so the pipe is ready only if there is output.
     let output = member::capture_output(&mut command)?;
     member::tie_to_parent(&mut command);
+    let listener = interposition::own_listener().filter(|_| !arguments.is_empty());
+    if let Some(Err(error)) = listener.as_ref().map(|listener| attach(listener, &mut command)) {
+        return client.write_all(&Event::NotRun(error.to_string()).encode());
+    }
     let earlier_kills = kernel::out_of_memory_kills().filter(|_| !arguments.is_empty());
     let script = match command.stdin(Stdio::null()).process_group(0).spawn() {
         Ok(child) => Pid::from_raw(child.id().cast_signed()),
@@ -68,7 +76,7 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
             return client.write_all(&Event::NotRun(error.message).encode());
         }
     };
-    let mut subreaper = Subreaper { client, signals, script, output, earlier_kills };
+    let mut subreaper = Subreaper { client, signals, script, output, earlier_kills, listener };
     let reported = subreaper.supervise().and_then(|end| subreaper.send(&end));
     // Usually the group is empty.
     killpg(script, Signal::SIGKILL).ok();
@@ -76,6 +84,14 @@ pub fn run(arguments: &[String]) -> io::Result<()> {
     reported?;
     subreaper.relay_output()?;
     subreaper.send(&Event::Finished)
+}
+
+/// Attaches the script, after waiting for a power loss that is in progress.
+fn attach(listener: &Client, script: &mut Command) -> io::Result<()> {
+    while listener.check().map_err(io::Error::other)?.is_stalled {
+        thread::sleep(TICK);
+    }
+    listener.attach_command(script.env_remove(interposition::SOCKET_VARIABLE))
 }
 
 fn command(mut script: Script, arguments: &[String]) -> Result<Command, String> {
@@ -113,6 +129,7 @@ struct Subreaper {
     output: PipeReader,
     /// [`kernel::out_of_memory_kills`] at the start, if the script shares the memory of a node.
     earlier_kills: Option<u64>,
+    listener: Option<Client>,
 }
 
 impl Subreaper {
@@ -126,7 +143,7 @@ impl Subreaper {
         loop {
             let fds = [self.client.as_fd(), self.signals.as_fd(), self.output.as_fd()];
             let mut fds = fds.map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-            kernel::poll_until(&mut fds, None)?;
+            kernel::poll_until(&mut fds, self.listener.as_ref().map(|_| Instant::now() + TICK))?;
             // The client sends nothing after the script, so this is the end of its stream.
             let mut must_stop = fds[0].any().unwrap_or(true);
             while let Some(signal) = self.signals.read_signal()? {
@@ -135,8 +152,18 @@ impl Subreaper {
             if must_stop {
                 return Ok(Event::NotRun("the script was stopped before it had finished".to_owned()));
             }
-            if let Some((_, status)) = reaper::reap()?.exits.into_iter().find(|(pid, _)| *pid == self.script)
-            {
+            let exit = reaper::reap()?.exits.into_iter().find(|(pid, _)| *pid == self.script);
+            // This follows the reaping, so that an exit counts only if the listener has outlived the script.
+            match self.listener.as_ref().map(Client::check) {
+                Some(Err(cause)) => return Ok(Event::NotRun(cause.to_string())),
+                Some(Ok(status)) if status.is_stalled => {
+                    return Ok(Event::NotRun(
+                        "the node lost power before the script had finished".to_owned(),
+                    ));
+                }
+                _ => {}
+            }
+            if let Some((_, status)) = exit {
                 let code = status.code().unwrap_or(BY_SIGNAL + status.signal().unwrap_or_default());
                 let has_new_kills = |earlier| kernel::out_of_memory_kills() > Some(earlier);
                 if code == BY_SIGNAL + SIGKILL && self.earlier_kills.is_some_and(has_new_kills) {

@@ -4,6 +4,9 @@
 
 #[path = "shim/containers.rs"]
 mod containers;
+#[cfg(target_arch = "x86_64")]
+#[path = "shim/interposed.rs"]
+mod interposed;
 
 use std::{
     fs,

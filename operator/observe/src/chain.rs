@@ -38,9 +38,32 @@ pub(crate) struct ChainLog {
     forks: u64,
     /// The newest accusation of each node. It outlives its block, so that no reader can miss it.
     accusations: BTreeMap<Option<String>, Accusation>,
+    /// The highest block that a node has shown since all streams were broken at once. Only the blocks above it
+    /// may be replaced.
+    kept_height: Option<u64>,
+    /// The lowest height at which blocks were replaced in that way, until a reader takes it.
+    pub lost_from: Option<u64>,
 }
 
 impl ChainLog {
+    /// Lets new blocks replace those that no node shows again, without counting a fork. The verdict decides by
+    /// itself whether such a loss is excused.
+    pub fn allow_loss(&mut self) {
+        self.kept_height = Some(0);
+    }
+
+    fn forget_lost(&mut self, height: u64, id: Id) {
+        if self.kept_height.is_none_or(|kept| height <= kept) {
+            return;
+        }
+        self.kept_height = Some(height);
+        if self.blocks.get(&height).is_some_and(|known| known.id != id) {
+            self.blocks.retain(|known, _| *known < height);
+            self.rivals.retain(|known, _| *known < height);
+            self.lost_from = Some(self.lost_from.map_or(height, |earlier| earlier.min(height)));
+        }
+    }
+
     /// Records a block's evidence. Call this before readers can see the block, or a run could end in between.
     pub fn see_accusations(&mut self, block: &BlockSeen) {
         for accusation in &block.accusations {
@@ -56,6 +79,7 @@ impl ChainLog {
 
     pub fn see(&mut self, block: &BlockSeen, final_at_ms: u64) {
         let BlockSeen { height, id, transactions, .. } = *block;
+        self.forget_lost(height, id);
         let new = ChainBlock { height, id, transactions, final_at_ms, is_forked: false };
         let first = self.blocks.entry(height).or_insert(new);
         first.final_at_ms = first.final_at_ms.min(final_at_ms);
@@ -88,23 +112,38 @@ impl ChainLog {
 mod tests {
     use super::*;
 
+    fn block(height: u64, id: u8) -> BlockSeen {
+        BlockSeen {
+            height,
+            id: Id([id; 32]),
+            time_ms: 0,
+            final_at_ms: None,
+            poll_lag_ms: 0,
+            state_root: None,
+            accusations: Vec::new(),
+            transactions: 0,
+            transaction_ids: Vec::new(),
+            failed: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn blocks_are_replaced_without_a_fork_only_if_no_node_has_kept_them() {
+        for (kept, expected) in [(1, (0, Some(2))), (2, (1, None))] {
+            let mut log = ChainLog::default();
+            (1..=3).for_each(|height| log.see(&block(height, 1), 0));
+            log.allow_loss();
+            log.see(&block(kept, 1), 0);
+            log.see(&block(2, 2), 0);
+            assert_eq!((log.forks, log.lost_from), expected);
+        }
+    }
+
     #[test]
     fn a_height_with_different_blocks_is_one_fork() {
         let mut log = ChainLog::default();
         for (height, id, at_ms) in [(1, 1, 12), (1, 1, 10), (2, 2, 20), (2, 3, 21), (2, 4, 22)] {
-            let block = BlockSeen {
-                height,
-                id: Id([id; 32]),
-                time_ms: 0,
-                final_at_ms: None,
-                poll_lag_ms: 0,
-                state_root: None,
-                accusations: Vec::new(),
-                transactions: 0,
-                transaction_ids: Vec::new(),
-                failed: Vec::new(),
-            };
-            log.see(&block, at_ms);
+            log.see(&block(height, id), at_ms);
         }
         let ChainView { blocks, forks } = log.view(5);
         let seen: Vec<_> =

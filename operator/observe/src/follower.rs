@@ -69,7 +69,8 @@ impl Follower {
         if self.node.view().answered_at_ms.is_none() {
             request_status(&self.shared, &self.node, client).await;
         }
-        let mut before_break = self.last;
+        // On a chain that loses recent blocks, the stream itself goes back to the replaced ones.
+        let mut before_break = self.last.filter(|_| !self.shared.config.loses_recent_blocks);
         let from = StartAt::Height(self.next_height);
         let query = BlocksQuery { from, transaction_ids: false, state_roots: true };
         let mut blocks = client.blocks(query).await?;
@@ -80,11 +81,15 @@ impl Follower {
             let block = block?;
             self.shared.chain().see_accusations(&block);
             // A polling client sends a height again if the block at that height has changed.
+            let mut replaces = None;
             if block.height < self.next_height {
-                self.see_replaced(&block);
-                continue;
+                replaces = self.node.replaced_by(&block).filter(|_| self.shared.config.loses_recent_blocks);
+                if replaces.is_none() {
+                    self.see_replaced(&block);
+                    continue;
+                }
             }
-            let final_at_ms = self.node.block(&block, now_ms());
+            let final_at_ms = self.node.block(&block, replaces, now_ms());
             self.shared.chain().see(&block, final_at_ms);
             self.next_height = block.height + 1;
             self.backoff = self.shared.config.backoff;
@@ -137,6 +142,11 @@ impl Follower {
         }
         if self.connected {
             self.connected = false;
+            if self.shared.config.loses_recent_blocks
+                && self.shared.nodes.iter().all(|node| !node.view().following)
+            {
+                self.shared.chain().allow_loss();
+            }
             self.event(NodeEventKind::Disconnected { reason });
         }
         if matches!(ended, Err(ClientError::Pruned { .. })) {

@@ -28,6 +28,7 @@ pub(crate) struct Final {
     pub is_polled: bool,
     pub poll_lag_ms: u64,
     pub state_root: Option<Arc<str>>,
+    pub replaces: Option<Id>,
 }
 
 impl Final {
@@ -41,6 +42,7 @@ impl Final {
             is_polled: false,
             poll_lag_ms: block.poll_lag_ms,
             state_root,
+            replaces: None,
         }
     }
 }
@@ -196,6 +198,13 @@ impl Node {
         nearest.filter(|block| block.height == height).cloned()
     }
 
+    /// Returns the id that the node has last reported at this block's height, if that is a different one.
+    pub fn replaced_by(&self, block: &BlockSeen) -> Option<Id> {
+        let inner = self.inner.lock();
+        let earlier = inner.blocks.newest_first().find(|earlier| earlier.height == block.height)?;
+        Some(earlier.id).filter(|id| *id != block.id)
+    }
+
     pub fn news(&self, cursor: &mut NodeCursor) -> News {
         let inner = self.inner.lock();
         let (blocks, overflown) = inner.blocks.read(&mut cursor.blocks);
@@ -306,14 +315,14 @@ impl Node {
     ///
     /// That is the node's timestamp corrected by the offset of its clock, but no later than `now_ms`. It is
     /// `now_ms` if the node reports no timestamp, or if its timestamps are ignored.
-    pub fn block(&self, block: &BlockSeen, now_ms: u64) -> u64 {
+    pub fn block(&self, block: &BlockSeen, replaces: Option<Id>, now_ms: u64) -> u64 {
         let inner = &mut *self.inner.lock();
         let claimed_ms = block.final_at_ms.filter(|_| !inner.ignores_timestamps);
         let corrected = |claimed_ms| inner.offset.map_or(claimed_ms, |offset| offset.correct(claimed_ms));
         let at_ms = claimed_ms.map_or(now_ms, |claimed_ms| corrected(claimed_ms).min(now_ms));
         // If the node does not report its own time, the block's timestamp comes from its adapter's poll.
         let is_polled = inner.view.clock.is_none();
-        inner.blocks.push(Final { is_polled, ..Final::of(block, at_ms, claimed_ms.is_none()) });
+        inner.blocks.push(Final { is_polled, replaces, ..Final::of(block, at_ms, claimed_ms.is_none()) });
         inner.unread.retain(|reported| reported.height > block.height);
         inner.awaited = Awaited { height: block.height + 1, since_ms: now_ms };
         inner.held_chain = HeldChain::Followed;
@@ -330,7 +339,7 @@ impl Node {
         at_ms
     }
 
-    /// Records a different block at a height that the node has already reported.
+    /// Records a block at a height that the node has already reported.
     pub fn replaced(&self, block: &BlockSeen, now_ms: u64) {
         self.inner.lock().blocks.push(Final::of(block, now_ms, true));
     }
@@ -389,14 +398,14 @@ mod tests {
         node.connected(1, 0);
         report(0, 0);
         report(9, 100);
-        node.block(&block(1), 200);
+        node.block(&block(1), None, 200);
         report(9, 1_000);
         assert!(!lags());
         report(9, 1_500);
         assert!(lags());
         let news = node.news(&mut node.cursor());
         assert!(news.outruns_stream(1_500) && !news.outruns_stream(200 + BATCH_MS));
-        node.block(&block(9), 1_600);
+        node.block(&block(9), None, 1_600);
         assert!(!lags());
     }
 }

@@ -37,6 +37,8 @@ pub struct ObserverConfig {
     /// `backoff_limit`.
     pub backoff: Duration,
     pub backoff_limit: Duration,
+    /// Whether the nodes lose recent blocks in a crash by design, so that their streams may go back.
+    pub loses_recent_blocks: bool,
 }
 
 impl Default for ObserverConfig {
@@ -48,6 +50,7 @@ impl Default for ObserverConfig {
             status_every: Duration::from_millis(500),
             backoff: Duration::from_millis(50),
             backoff_limit: Duration::from_millis(500),
+            loses_recent_blocks: false,
         }
     }
 }
@@ -174,6 +177,12 @@ impl Observer {
         chains().all(|chain| chain != HeldChain::Followed) && chains().any(|chain| chain == HeldChain::Less)
     }
 
+    /// Returns the lowest height from which the nodes have replaced lost blocks since the last call. This
+    /// requires [`ObserverConfig::loses_recent_blocks`].
+    pub fn take_lost_height(&self) -> Option<u64> {
+        self.shared.chain().lost_from.take()
+    }
+
     /// Forgets all blocks, and follows each node again from its first block.
     pub fn follow_new_chain(&self) {
         self.shared.nodes.iter().for_each(|node| node.forget_blocks());
@@ -296,6 +305,7 @@ impl Watch {
         Observed {
             nodes: nodes.collect(),
             faults,
+            loses_recent_blocks: self.shared.config.loses_recent_blocks,
             host: self.host.as_mut().map(|host| host.sampler.pressure(&mut host.cursor)).unwrap_or_default(),
             ..Observed::default()
         }
@@ -305,5 +315,15 @@ impl Watch {
 fn final_block(block: &Final) -> FinalBlock {
     let state_root = block.state_root.as_deref().map(str::to_owned);
     let Final { height, id, at_ms, is_timed_on_arrival, is_polled, poll_lag_ms, .. } = *block;
-    FinalBlock { height, id: id.to_string(), at_ms, is_timed_on_arrival, is_polled, poll_lag_ms, state_root }
+    let replaces = block.replaces.map(|id| id.to_string());
+    FinalBlock {
+        height,
+        id: id.to_string(),
+        at_ms,
+        is_timed_on_arrival,
+        is_polled,
+        poll_lag_ms,
+        state_root,
+        replaces,
+    }
 }

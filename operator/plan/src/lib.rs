@@ -16,6 +16,7 @@
 //! * `experiment/evidence.rs` and `experiment/final_audit.rs` define what it takes to pass.
 //! * `experiment/laggards.rs` decides when a node has stopped following the chain.
 //! * `experiment/proven_misses.rs` decides when a miss stays Failed after a later problem.
+//! * `experiment/listeners.rs` decides when the interception of system calls makes a run Invalid.
 //! * `experiment/send_errors.rs` decides which refused transactions count against the chain.
 //! * `experiment/acceptance.rs` decides whether the load has reached the chain.
 //! * `experiment/verdict.rs` maps a verdict to its exit code.

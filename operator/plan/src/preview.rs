@@ -59,7 +59,7 @@ impl<'a> Timed<'a> {
         let acts_on = if let Some(rule) = LinkRule::of(fault, nodes) {
             Subject::Links(Arc::new(rule))
         } else {
-            let effect = Effect::of(&fault.kind, fault.ramp);
+            let effect = Effect::of_valid(fault, &fault.kind);
             let other =
                 effect.kind().on_node().map(|does| OnNodes { nodes: effect.kind().nodes().into(), does });
             Subject::Nodes { effect, other }

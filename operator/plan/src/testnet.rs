@@ -167,6 +167,11 @@ impl TestnetPlan {
         node.chain.as_ref().unwrap_or(&self.chain)
     }
 
+    /// Returns whether the Chain of every node has `losesRecentBlocks`.
+    pub fn loses_recent_blocks(&self) -> bool {
+        self.nodes.iter().all(|node| self.declaration_of(node).is_some_and(|chain| chain.loses_recent_blocks))
+    }
+
     /// Returns the [completed](Testnet::completed) declaration of the chain that a node runs.
     pub fn declaration_of<'a>(&'a self, node: &'a PlannedNode) -> Option<&'a Arc<Declaration>> {
         if node.chain.is_some() { node.declaration.as_ref() } else { self.declaration.as_ref() }

@@ -9,6 +9,8 @@ spec:
   # Each signer of a cut-off minority can still sign one block.
   finality: {depth: 4, perValidator: 50%}
   quorum: 1/2
+  # After a crash, geth rewinds to the last block whose state it has written to disk.
+  losesRecentBlocks: true
   keys: {key: secp256k1}
   files:
     key: {template: "{{ node.key.secret }}", secret: true}

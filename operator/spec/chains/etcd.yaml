@@ -26,3 +26,5 @@ spec:
   identity: post('/v3/maintenance/status', {}).header.member_id
   version: post('/v3/maintenance/status', {}).version
   send: "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64}) and unique | base64"
+  # A member answers a write only after a majority has stored it.
+  sendIsFinal: true

@@ -31,6 +31,8 @@ spec:
   keys: {p2p: secp256k1, jwt: secp256k1}
   env:
     LODESTAR_PRESET: minimal
+    # netsplit cannot see the syncs that Node.js makes through io_uring.
+    UV_USE_IO_URING: "0"
     # The use of `node` keeps this variable from the ceremony, which lacks the file.
     NODE_OPTIONS: "{{ '--require ./no-scoring.cjs' if node.name and not parameters.peerScoring else '' }}"
   files:

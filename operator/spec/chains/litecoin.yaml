@@ -7,6 +7,8 @@ spec:
   install: install it with `apt-get install litecoind`
   auth: "t:t"
   finality: {depth: 12}
+  # The node writes its block index to disk only from time to time.
+  losesRecentBlocks: true
   # Without -vbparams it mines no block above 431; without -whitelist a transaction takes 10 s to spread.
   command: >-
     litecoind -regtest -datadir=data -printtoconsole -listen=1 -port=26600 -dnsseed=0 -discover=0 -upnp=0 -listenonion=0

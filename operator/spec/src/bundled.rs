@@ -33,12 +33,17 @@ pub static ALL: [Bundled; 9] = bundled!(
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
 /// chain, add its old digest here, so that the files of existing testnets still fit them.
-const EARLIER_DIGESTS: [(&str, &str); 5] = [
+const EARLIER_DIGESTS: [(&str, &str); 10] = [
     ("cosmos", "eb83c73b"),
     ("cosmos", "f4a5c2f3"),
     ("etcd", "606d29ff"),
     ("clique", "d8dd2887"),
     ("litecoin", "b51306d0"),
+    ("etcd", "73a2ef8f"),
+    ("bitcoin", "38456699"),
+    ("litecoin", "5b768bc4"),
+    ("clique", "7dddce24"),
+    ("ethereum", "b224faee"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -23,6 +23,7 @@ pub(crate) const MAX_ITEMS: usize = 64;
 /// A `kind: Chain` document. It is serialized in the form in which a user writes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent field of the YAML")]
 pub struct Declaration {
     #[field(skip)]
     pub name: String,
@@ -84,6 +85,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub staked: bool,
+    /// If true, a node that crashes loses its latest blocks by design. This excuses a loss of final blocks only
+    /// if all nodes were down at once, and never a fork between nodes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub loses_recent_blocks: bool,
     /// The faults and roles that netsplit refuses for this chain, each with a reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsupported: Option<Unsupported>,
@@ -182,6 +188,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub send: Option<String>,
+    /// If true, a transaction is final as soon as `send` returns, so `durability` covers each acknowledged one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub send_is_final: bool,
     /// The transfers that netsplit signs itself for the load, as an alternative to `send`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfers: Option<crate::transfers::Transfers>,

@@ -10,6 +10,7 @@ use crate::checks::fault_name;
 use crate::crd::rules;
 use crate::expectation::Expectation;
 use crate::form::{HasForm as _, Written, at_least, between, label, list, selectors, some_name};
+use crate::interpose::DiskErrors;
 use crate::links::LinkChange;
 use crate::problem::Origin;
 use crate::read;
@@ -284,6 +285,14 @@ pub enum FaultKind<N = String> {
         /// These nodes are killed, and restarted with their data after the fault.
         kill: Vec<N>,
     },
+    PowerOff {
+        /// These nodes are killed, lose what they have not synced, and are restarted after the fault.
+        #[serde(rename = "powerOff")]
+        power_off: Vec<N>,
+        /// Whether a part of the unsynced changes survives, as the seed determines.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        torn: bool,
+    },
     Pause {
         /// These nodes are paused, and resumed after the fault.
         pause: Vec<N>,
@@ -307,26 +316,31 @@ pub enum FaultKind<N = String> {
         offset: Offset,
     },
     SlowDisk {
-        /// Each write to these nodes' consensus logs is delayed during the fault.
+        /// These nodes' syncs are delayed. On the built-in chain, the writes to their consensus logs are.
         disk: Vec<N>,
         #[serde(with = "units::serde_duration")]
         delay: Duration,
     },
     FullDisk {
-        /// Each write to these nodes' consensus logs fails, so the nodes exit. They are restarted with their
-        /// data after the fault.
+        /// These nodes' disks have no space. A node that exits is restarted with its data after the fault.
         disk: Vec<N>,
         /// This field is always true.
         full: bool,
+    },
+    FailingDisk {
+        /// These nodes get I/O errors. A node that exits is restarted with its data after the fault.
+        disk: Vec<N>,
+        errors: DiskErrors,
     },
 }
 
 impl<N> FaultKind<N> {
     /// Returns how the fault suspends nodes, and which nodes. Returns `None` if it suspends no node as a
-    /// whole.
+    /// whole. A full disk is certain to end only a node of the built-in chain.
     pub fn of_nodes(&self) -> Option<(NodeFault, &[N])> {
         match self {
             Self::Kill { kill } => Some((NodeFault::Kill, kill)),
+            Self::PowerOff { power_off, .. } => Some((NodeFault::PowerOff, power_off)),
             Self::Pause { pause } => Some((NodeFault::Pause, pause)),
             Self::Restart { restart } => Some((NodeFault::Restart, restart)),
             Self::Leave { leave } => Some((NodeFault::Leave, leave)),
@@ -341,7 +355,8 @@ impl<N> FaultKind<N> {
             | Self::Cut { .. }
             | Self::Link { .. }
             | Self::Clock { .. }
-            | Self::SlowDisk { .. } => None,
+            | Self::SlowDisk { .. }
+            | Self::FailingDisk { .. } => None,
         }
     }
 }
@@ -350,6 +365,8 @@ impl<N> FaultKind<N> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NodeFault {
+    /// The disk of a declared chain's node is full or returns errors. The node may exit, or keep running.
+    FailingDisk,
     /// The node is paused (SIGSTOP).
     Pause,
     /// The node exits because it cannot write.
@@ -364,12 +381,15 @@ pub enum NodeFault {
     Restart,
     /// The node is killed (SIGKILL).
     Kill,
+    /// The node is killed, and loses what it has not synced.
+    PowerOff,
 }
 
 impl NodeFault {
     /// Returns the name that messages use.
     pub fn as_str(self) -> &'static str {
         match self {
+            Self::FailingDisk => "failing disk",
             Self::Pause => "pause",
             Self::FullDisk => "full disk",
             Self::Restart => "restart",
@@ -377,17 +397,24 @@ impl NodeFault {
             Self::Leave => "leave",
             Self::Join => "join",
             Self::Kill => "kill",
+            Self::PowerOff => "power off",
         }
     }
 
     /// Returns the state of the process during the fault, as `status` shows it.
     pub fn state(self) -> &'static str {
         match self {
+            Self::FailingDisk => "running or exited",
             Self::Pause => "paused",
             Self::FullDisk => "exited (1)",
             Self::Restart | Self::Upgrade | Self::Leave | Self::Join => "exited",
-            Self::Kill => "killed (9)",
+            Self::Kill | Self::PowerOff => "killed (9)",
         }
+    }
+
+    /// Returns whether the fault ends the node with SIGKILL.
+    pub fn is_kill(self) -> bool {
+        matches!(self, Self::Kill | Self::PowerOff)
     }
 
     /// Returns whether the fault asks the node to shut down. The `for` of such a fault counts from the moment
@@ -399,8 +426,10 @@ impl NodeFault {
     /// Returns whether the process can take a while to exit.
     pub fn is_gradual(self) -> bool {
         match self {
-            Self::Pause | Self::Kill => false,
-            Self::FullDisk | Self::Restart | Self::Upgrade | Self::Leave | Self::Join => true,
+            Self::Pause | Self::Kill | Self::PowerOff => false,
+            Self::FailingDisk | Self::FullDisk | Self::Restart | Self::Upgrade | Self::Leave | Self::Join => {
+                true
+            }
         }
     }
 }

@@ -34,6 +34,7 @@ mod experiment;
 mod files;
 mod form;
 mod implementations;
+mod interpose;
 pub mod lifecycle;
 mod links;
 pub mod misbehaviour;
@@ -72,6 +73,7 @@ pub use discovery::{Discovery, DiscoveryMethod};
 pub use expectation::{Expectation, ForkLimits, LatencyLimits};
 pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, Rest};
 pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, is_spec, named_chains, named_files};
+pub use interpose::{DiskErrors, Interpose, Renames};
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use overrides::{Override, OverrideError, Overrides};
 pub use parameters::{Parameter, ParameterType, ParameterValue};
@@ -145,7 +147,7 @@ pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Valu
 }
 
 /// Checks an experiment against its testnet and resolves the names of nodes. The testnet must have passed
-/// [`parse()`] or [`validate_testnet`].
+/// [`parse()`] or [`validate_testnet`]. If it has yet to be started, pass the result of [`Testnet::started_for`].
 pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment, Problems> {
     let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
     if experiment.name.is_empty() {
@@ -170,6 +172,9 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         load: testnet.load.map(|load| load.transfers_per_second),
     }
     .check(&mut report, experiment);
+    if valid.is_some() {
+        interpose::check_faults(&mut report, experiment, testnet);
+    }
     match valid {
         Some(valid) if report.problems.is_empty() => Ok(valid),
         _ => Err(Problems::of(report.take_problems())),

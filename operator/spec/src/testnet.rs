@@ -12,6 +12,7 @@ use crate::crd::rules;
 use crate::declaration::Declaration;
 use crate::discovery::Discovery;
 use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, switch, text, words};
+use crate::interpose::{Interpose, is_default};
 use crate::links::BaseLinks;
 use crate::parameters::ParameterValue;
 use crate::pods::PodFields;
@@ -100,6 +101,11 @@ pub struct Testnet {
     #[serde(default = "yes", skip_serializing_if = "is_yes")]
     #[field(form = switch(), or = true)]
     pub faults: bool,
+    /// Intercepts system calls of the nodes, for `powerOff` and for a declared chain's `disk` and `clock` faults.
+    /// A change restarts the nodes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[field(or = Interpose::default())]
+    pub interpose: Interpose,
     /// Keeps each node's data on a volume of this size, such as 1Gi. Without it, the data is deleted with the
     /// pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -8,13 +8,12 @@ use crate::capabilities::Capabilities;
 use crate::experiment::FaultKind;
 use crate::form::Written;
 use crate::read::declaration::{named, source};
+use crate::read::fault::FAULT_KINDS;
 use crate::report::Report;
 use crate::suggest;
 use crate::testnet::Testnet;
 use crate::units::clip;
 
-const FAULTS: [&str; 11] =
-    ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "upgrade", "clock", "disk"];
 /// Every testnet needs validators, and no declared chain has the remaining roles.
 const ROLES: [&str; 1] = ["full"];
 
@@ -33,7 +32,8 @@ pub struct Unsupported {
 
 impl Unsupported {
     pub(crate) fn check(&self, report: &mut Report) {
-        for (what, given, known) in [("fault", &self.faults, &FAULTS[..]), ("role", &self.roles, &ROLES[..])]
+        for (what, given, known) in
+            [("fault", &self.faults, &FAULT_KINDS[..]), ("role", &self.roles, &ROLES[..])]
         {
             for (name, reason) in given {
                 let path = format!("spec.unsupported.{what}s.{}", clip(name));
@@ -48,12 +48,15 @@ impl Unsupported {
 }
 
 impl<N> FaultKind<N> {
-    /// Returns the nodes whose processes the fault stops, or `None` for other kinds of fault.
+    /// Returns the nodes that the fault acts on, or `None` for a fault of links.
     pub(crate) fn targets(&self) -> Option<&[N]> {
         match self {
             Self::KillOne { kill: nodes, .. }
             | Self::PauseOne { pause: nodes, .. }
             | Self::RestartOne { restart: nodes, .. }
+            | Self::Clock { clock: nodes, .. }
+            | Self::SlowDisk { disk: nodes, .. }
+            | Self::FailingDisk { disk: nodes, .. }
             | Self::Upgrade { upgrade: nodes, .. } => Some(nodes),
             _ => self.of_nodes().map(|(_, nodes)| nodes),
         }
@@ -66,13 +69,14 @@ impl<N> FaultKind<N> {
             Self::Cut { .. } => "cut",
             Self::Link { .. } => "link",
             Self::Kill { .. } | Self::KillOne { .. } => "kill",
+            Self::PowerOff { .. } => "powerOff",
             Self::Pause { .. } | Self::PauseOne { .. } => "pause",
             Self::Restart { .. } | Self::RestartOne { .. } => "restart",
             Self::Leave { .. } => "leave",
             Self::Join { .. } => "join",
             Self::Upgrade { .. } => "upgrade",
             Self::Clock { .. } => "clock",
-            Self::SlowDisk { .. } | Self::FullDisk { .. } => "disk",
+            Self::SlowDisk { .. } | Self::FullDisk { .. } | Self::FailingDisk { .. } => "disk",
         }
     }
 }
@@ -81,11 +85,27 @@ impl Capabilities {
     /// Checks that no Chain refuses the faults with this [key](FaultKind::key). The error is a message for the
     /// user.
     pub fn allows_fault(&self, key: &str) -> Result<(), String> {
-        self.allows_fault_of(key, None)
+        self.allows_key_of(key, None)
     }
 
-    /// Works like [`Self::allows_fault`], but if `nodes` are given, only their Chains count.
-    pub(crate) fn allows_fault_of(&self, key: &str, nodes: Option<&[usize]>) -> Result<(), String> {
+    /// Checks that no Chain refuses this fault. If `nodes` are given, only their Chains count.
+    pub(crate) fn allows_fault_of<N>(
+        &self,
+        kind: &FaultKind<N>,
+        nodes: Option<&[usize]>,
+    ) -> Result<(), String> {
+        self.allows_key_of(kind.key(), nodes)?;
+        if matches!(
+            kind,
+            FaultKind::PowerOff { .. } | FaultKind::FullDisk { .. } | FaultKind::FailingDisk { .. }
+        ) {
+            self.allows_key_of("kill", nodes)
+                .map_err(|why| format!("this fault can crash a node, but {why}"))?;
+        }
+        Ok(())
+    }
+
+    fn allows_key_of(&self, key: &str, nodes: Option<&[usize]>) -> Result<(), String> {
         let mut members = 0..0;
         for (count, chain) in &self.groups {
             members = members.end..members.end + count;
@@ -101,12 +121,13 @@ impl Capabilities {
 }
 
 impl Testnet {
-    /// Checks that the Chains of a manual fault's nodes do not refuse it. The error is a message for the user.
+    /// Checks that the testnet and the nodes' Chains allow a manual fault. The error is a message for the user.
     pub fn allows_fault(&self, kind: &FaultKind) -> Result<(), String> {
         let names = crate::node_names(self);
         let index = |name: &String| names.iter().position(|one| one == name);
         let nodes: Option<Vec<usize>> = kind.targets().and_then(|nodes| nodes.iter().map(index).collect());
-        self.capabilities().allows_fault_of(kind.key(), nodes.as_deref())
+        self.capabilities().allows_fault_of(kind, nodes.as_deref())?;
+        self.check_interpose(kind)
     }
 }
 
@@ -159,6 +180,8 @@ spec: {testnet: t, faults: [{at: 5s, for: 5s, pause: [a]}], expect: [{agreement:
                 "role: full",
                 "nodes[1].role: the Chain `mine` does not support `role: full`",
             ),
+            ("pause:", "powerOff:", "powerOff: this fault can crash a node, but the Chain `mine`"),
+            ("pause:", "errors: all, disk:", "disk: this fault can crash a node"),
             ("kill:", "kil:", "unknown fault `kil`, did you mean `kill`?"),
             ("full:", "validator:", "spec.unsupported.roles.validator"),
             ("it has no log", "' '", "write the reason"),

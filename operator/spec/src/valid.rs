@@ -109,6 +109,10 @@ pub struct ValidFault {
     /// This is set if the fault's nodes are only known when it begins. Until then, `kind` is an assumption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub live: Option<LiveFault>,
+    /// Whether the fault works by intercepting the nodes' calls. The built-in node applies `disk` and `clock`
+    /// to itself instead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_interposed: bool,
 }
 
 /// The event that starts a fault whose time is not known in advance.

@@ -7,6 +7,7 @@ use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::{Ceremony, Chain, NodeArtifacts, NodeHost};
 use netsplit_engine::for_backend;
 use netsplit_plan::TestnetPlan;
+use netsplit_spec::Interpose;
 
 use crate::{ceremony, programs};
 
@@ -15,6 +16,7 @@ use crate::{ceremony, programs};
 pub async fn artifacts(
     chain: &dyn Chain,
     plan: &TestnetPlan,
+    interpose: Interpose,
     places: &[NodePlace],
     config: &LocalConfig,
 ) -> Result<Vec<netsplit_backend::NodeArtifacts>> {
@@ -36,5 +38,5 @@ pub async fn artifacts(
     if let Some(ceremony) = ceremony {
         ceremony::complete(&ceremony, &mut nodes, config).await?;
     }
-    Ok(nodes.into_iter().map(for_backend).collect())
+    Ok(nodes.into_iter().map(|node| for_backend(node, interpose)).collect())
 }

@@ -54,9 +54,9 @@ impl Members {
     }
 
     pub async fn start_nodes(&self, dir: &TestnetDir) -> Result<()> {
-        let Session { plan, chain, backend, .. } = &*self.session;
-        let artifacts =
-            launch::artifacts(&**chain, plan, &self.places, &LocalConfig::new(dir.root.clone())?).await?;
+        let Session { spec, plan, chain, backend, .. } = &*self.session;
+        let config = LocalConfig::new(dir.root.clone())?;
+        let artifacts = launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config).await?;
         // Set up the links before the nodes send their first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;

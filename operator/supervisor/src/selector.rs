@@ -15,6 +15,7 @@ pub fn shape(testnet: &Testnet, selector: &Selector) -> Result<Shape, String> {
     match selector {
         Selector { pause: Some(side), .. } => Shape::pause(testnet, &side.nodes),
         Selector { kill: Some(side), .. } => Shape::kill(testnet, &side.nodes),
+        Selector { power_off: Some(side), torn, .. } => Shape::power_off(testnet, &side.nodes, *torn),
         Selector { from: Some(from), to: Some(to), one_way, .. } => {
             Shape::cut(testnet, &from.nodes, &to.nodes, *one_way)
         }

@@ -114,9 +114,9 @@ impl NodeSuspension {
 
 /// A node's answer on its admin socket.
 pub use netsplit_proto::admin::Clock as NodeReport;
-/// The settings that faults apply to a node over its admin socket, such as the offset of its clock. Backends
-/// do not read the fields, so a new field needs no change here. `lease_ms` is 0 until the request is sent to
-/// the node.
+/// The settings that faults apply to a node, such as the offset of its clock. An admin socket receives them
+/// unread, and `settings/listeners.rs` translates them for seccomp listeners. `lease_ms` is 0 until the request
+/// is sent to the node.
 pub use netsplit_proto::admin::SetClockRequest as Setting;
 
 /// The desired settings, by node name. Nodes with default settings are left out.

@@ -9,7 +9,7 @@
 //! It also contains the code that both implementations use:
 //!
 //! * [`Applier`] applies the parts of a desired state in the right order.
-//! * [`NodeSetting`] applies a fault's settings to a node over its admin socket.
+//! * [`NodeSetting`] applies a fault's settings to a node, over its admin socket or through its listeners.
 //! * [`rpc`] exchanges messages with a link agent or a sandbox.
 //! * [`subreaper`] runs a user's script over a connection to its parent process.
 //! * [`translate`] converts between node names and the addresses that link agents use.
@@ -39,10 +39,12 @@ pub use checks::{
     LOG_BEGINNING_BYTES, LogAsks, LogSink, PortKind, ScriptExit, ScriptPort, ScriptRequest, ScriptSink,
 };
 pub use desired::{Applier, Desired, Ends, Observed, Parts};
+pub use netsplit_interposer as interposer;
 pub use netsplit_node_shim::{
     ProcessFault,
     cpu_wait::CpuWait,
     exits::{Cause as ExitCause, Exit},
+    interposition::{Evidence, Interposition},
     launch::{Patch, Sidecar},
     node_log::split_tag,
     redirection::{INCOMPLETE_LOG, REMINDER, REPEATING_LOG, TAIL_RESTARTS},

@@ -8,10 +8,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "ProcessFault", rename_all = "camelCase")]
 pub(crate) enum ProcessFaultDef {
+    MayExit,
     Paused,
     Failed,
     Ended,
     Killed,
+    #[serde(rename_all = "camelCase")]
+    PoweredOff {
+        torn_seed: Option<u64>,
+    },
 }
 
 /// Serializes a field of type `Option<ProcessFault>`.
@@ -51,7 +56,8 @@ mod tests {
     use super::{ProcessFault, ProcessFaultDef};
     use crate::{NodeSuspension, ProcessStatus};
 
-    const NAMED: [(&str, ProcessFault); 4] = [
+    const NAMED: [(&str, ProcessFault); 5] = [
+        ("mayExit", ProcessFault::MayExit),
         ("paused", ProcessFault::Paused),
         ("failed", ProcessFault::Failed),
         ("ended", ProcessFault::Ended),
@@ -67,7 +73,8 @@ mod tests {
 
     #[test]
     fn faults_survive_encoding() {
-        for (_, fault) in NAMED {
+        let power_losses = [None, Some(7)].map(|torn_seed| ProcessFault::PoweredOff { torn_seed });
+        for fault in NAMED.into_iter().map(|(_, fault)| fault).chain(power_losses) {
             let request = NodeSuspension { node: "a".to_owned(), fault };
             assert_eq!(decode::<NodeSuspension>(&encode(&request).unwrap()).unwrap(), request);
         }

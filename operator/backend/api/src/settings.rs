@@ -1,34 +1,21 @@
-//! Applies a fault's settings to a node, such as the offset of its clock, over the Unix socket on which the
-//! node serves `netsplit.admin.v1`. The local backend does this in the supervisor, and the Kubernetes backend
-//! in the agent of the node's pod.
+//! Applies a fault's settings to a node, such as the offset of its clock. The built-in node receives them over
+//! its admin socket, and seccomp listeners act for any other node. The local backend does this in the
+//! supervisor, and the Kubernetes backend in the agent of the node's pod.
 //!
 //! The node enforces the lease. The lease is renewed only when the caller renews the setting, and only while
 //! the node still has that setting: a lost setting must be observed, not silently applied again. The same is
 //! true when a busy node answers late and the connection has to be opened again.
 
+mod admin;
+mod listeners;
+
 use std::{
-    fs, io,
-    os::{
-        fd::AsRawFd as _,
-        unix::fs::{MetadataExt as _, OpenOptionsExt as _},
-    },
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::{Duration, Instant},
 };
 
-use hyper_util::rt::TokioIo;
-use netsplit_proto::admin::{self as wire, GetClockRequest, admin_client::AdminClient};
-use tokio::{
-    net::UnixStream,
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::{sync::watch, time::sleep};
 use tokio_util::task::AbortOnDropHandle;
-use tonic::{
-    Response, Status,
-    transport::{Channel, Endpoint, Uri},
-};
-use tower::service_fn;
 
 use crate::backend::{Setting, SettingSeen};
 
@@ -40,8 +27,6 @@ const CALL_LIMIT: Duration = Duration::from_secs(1);
 const BUSY: Duration = Duration::from_millis(100);
 /// The polling interval before any setting is desired.
 const IDLE: Duration = Duration::from_secs(1);
-/// The maximum size of the node's answer, which contains only a few numbers.
-const ANSWER_BYTES: usize = 4 << 10;
 /// The shortest lease that a node accepts.
 const LEAST_LEASE: Duration = Duration::from_millis(1);
 
@@ -71,9 +56,21 @@ pub struct NodeSetting {
 impl NodeSetting {
     /// Starts a task that follows the node at this admin socket. It must be called inside a Tokio runtime.
     pub fn follow(socket: PathBuf) -> Self {
+        Self::spawn(|desired, seen| admin::follow(socket, desired, seen))
+    }
+
+    /// Works like [`Self::follow`] for a node whose listeners have their sockets in this folder. They answer
+    /// even while the node is paused or down.
+    pub fn follow_listeners(folder: PathBuf) -> Self {
+        Self::spawn(|desired, seen| listeners::follow(folder, desired, seen))
+    }
+
+    fn spawn<F: Future<Output = ()> + Send + 'static>(
+        follow: impl FnOnce(watch::Receiver<Option<Desired>>, watch::Sender<Option<SettingSeen>>) -> F,
+    ) -> Self {
         let (desired, changes) = watch::channel(None);
         let (seen_sender, seen) = watch::channel(None);
-        let task = tokio::spawn(follow(socket, changes, seen_sender));
+        let task = tokio::spawn(follow(changes, seen_sender));
         Self { desired, seen, _task: AbortOnDropHandle::new(task) }
     }
 
@@ -106,44 +103,6 @@ impl NodeSetting {
     }
 }
 
-async fn follow(
-    socket: PathBuf,
-    mut desired: watch::Receiver<Option<Desired>>,
-    seen_sender: watch::Sender<Option<SettingSeen>>,
-) {
-    let mut last: Option<(SocketFile, Applied)> = None;
-    loop {
-        // Connecting fails until the node is running.
-        if let Ok((file, stream)) = SocketFile::connect(&socket).await {
-            let of_same_process = last.take().filter(|(earlier, _)| earlier.inode == file.inode);
-            let mut applied = of_same_process.map(|(_, applied)| applied).unwrap_or_default();
-            if let Err(error) = poll_process(stream, &mut applied, &mut desired, &seen_sender).await {
-                tracing::debug!(%error, "the node's admin socket does not answer");
-            }
-            last = Some((file, applied));
-            seen_sender.send_if_modified(|seen| seen.take().is_some());
-        }
-        sleep(CONNECT_PAUSE).await;
-    }
-}
-
-/// Identifies a process of the node, because each one creates its own socket.
-struct SocketFile {
-    inode: u64,
-    /// The open socket file. Keeping it open prevents the next process's socket from reusing the inode
-    /// number.
-    _open: fs::File,
-}
-
-impl SocketFile {
-    /// Connects through a descriptor of the file, since a socket's address is limited to 107 bytes.
-    async fn connect(socket: &Path) -> io::Result<(Self, UnixStream)> {
-        let file = fs::File::options().read(true).custom_flags(libc::O_PATH).open(socket)?;
-        let stream = UnixStream::connect(format!("/proc/self/fd/{}", file.as_raw_fd())).await?;
-        Ok((Self { inode: file.metadata()?.ino(), _open: file }, stream))
-    }
-}
-
 /// What is known about the setting of one process. It outlives a connection.
 #[derive(Default)]
 struct Applied {
@@ -152,41 +111,29 @@ struct Applied {
     strayed: bool,
 }
 
-/// A client for one process of the node, over one connection.
-struct AdminSession<'a> {
-    admin: AdminClient<Channel>,
-    applied: &'a mut Applied,
+/// A way to read and replace the setting of a node. Both calls return the setting that is then in force.
+trait Transport {
+    type Error;
+
+    async fn read(&mut self) -> Result<SettingSeen, Self::Error>;
+
+    async fn set(&mut self, setting: Setting, lease: Duration) -> Result<SettingSeen, Self::Error>;
 }
 
-/// Polls and updates one process until it is gone or answers too late.
-async fn poll_process(
-    stream: UnixStream,
+/// Polls and updates a node until it is gone or answers too late.
+async fn poll<T: Transport>(
+    node: &mut T,
     applied: &mut Applied,
     desired: &mut watch::Receiver<Option<Desired>>,
     seen_sender: &watch::Sender<Option<SettingSeen>>,
-) -> Result<(), Status> {
-    let mut stream = Some(stream);
-    // The connector works only once, since a second connection could reach a new process that has no setting
-    // yet.
-    let connector = service_fn(move |_: Uri| {
-        let stream = stream.take().map(TokioIo::new);
-        async move { stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)) }
-    });
-    // The address is not used.
-    let endpoint = Endpoint::from_static("http://node");
-    let channel = timeout(CALL_LIMIT, endpoint.connect_with_connector(connector))
-        .await
-        .map_err(|_| Status::deadline_exceeded("no connection"))?
-        .map_err(|error| Status::unavailable(error.to_string()))?;
-    let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES);
-    let mut node = AdminSession { admin, applied };
+) -> Result<(), T::Error> {
     loop {
         let now = *desired.borrow_and_update();
         let shown = match now {
             None => node.read().await?,
-            Some(now) => node.enforce(now).await?,
+            Some(now) => applied.enforce(node, now).await?,
         };
-        let shown = Some(SettingSeen { strayed: node.applied.strayed, ..shown });
+        let shown = Some(SettingSeen { strayed: applied.strayed, ..shown });
         seen_sender.send_if_modified(|seen| std::mem::replace(seen, shown) != shown);
         // A node without settings keeps the defaults even after a restart, so it is not polled until a
         // setting is desired.
@@ -206,57 +153,46 @@ async fn poll_process(
     }
 }
 
-impl AdminSession<'_> {
+impl Applied {
     /// Applies the desired setting unless the node has lost it, and returns the setting that the node has.
-    async fn enforce(&mut self, desired: Desired) -> Result<SettingSeen, Status> {
+    async fn enforce<T: Transport>(
+        &mut self,
+        node: &mut T,
+        desired: Desired,
+    ) -> Result<SettingSeen, T::Error> {
         let left = desired.until.saturating_duration_since(Instant::now());
         let may_set = desired.setting == Setting::default() || left >= LEAST_LEASE;
-        let is_sent = self.applied.sent.is_some_and(|sent| sent.setting == desired.setting);
+        let is_sent = self.sent.is_some_and(|sent| sent.setting == desired.setting);
         let shown = if is_sent {
-            let shown = self.read().await?;
+            let shown = node.read().await?;
             let has_setting = shown.setting() == desired.setting;
             if has_setting && !may_set {
                 // The node's own lease stands still while it is paused, so it can outlast this one.
-                self.set(Setting::default(), Duration::ZERO).await?
-            } else if has_setting && self.applied.sent != Some(desired) && !self.applied.strayed {
-                self.set(desired.setting, left).await?
+                node.set(Setting::default(), Duration::ZERO).await?
+            } else if has_setting && self.sent != Some(desired) && !self.strayed {
+                node.set(desired.setting, left).await?
             } else {
                 shown
             }
         } else {
-            self.retire_sent().await?;
-            if may_set { self.set(desired.setting, left).await? } else { self.read().await? }
+            self.retire_sent(node).await?;
+            if may_set { node.set(desired.setting, left).await? } else { node.read().await? }
         };
-        self.applied.sent = Some(desired);
-        self.applied.strayed |= shown.setting() != desired.setting;
+        self.sent = Some(desired);
+        self.strayed |= shown.setting() != desired.setting;
         Ok(shown)
     }
 
     /// Reads the current setting once more before it is replaced. If it was lost, the loss is reported until
     /// the node has returned to the default setting. This is needed because the engine does not observe the
     /// node while it changes a setting, and may undo that change at once.
-    async fn retire_sent(&mut self) -> Result<(), Status> {
-        let Some(sent) = self.applied.sent else { return Ok(()) };
+    async fn retire_sent<T: Transport>(&mut self, node: &mut T) -> Result<(), T::Error> {
+        let Some(sent) = self.sent else { return Ok(()) };
         let is_lost = sent.setting != Setting::default()
-            && (self.applied.strayed || (self.read().await?.setting() != sent.setting && sent.is_leased()));
-        *self.applied = Applied { sent: None, strayed: is_lost };
+            && (self.strayed || (node.read().await?.setting() != sent.setting && sent.is_leased()));
+        *self = Self { sent: None, strayed: is_lost };
         Ok(())
     }
-
-    async fn read(&mut self) -> Result<SettingSeen, Status> {
-        answer(self.admin.get_clock(GetClockRequest {})).await
-    }
-
-    async fn set(&mut self, setting: Setting, lease: Duration) -> Result<SettingSeen, Status> {
-        answer(self.admin.set_clock(Setting { lease_ms: lease.as_millis() as u64, ..setting })).await
-    }
-}
-
-async fn answer(
-    call: impl Future<Output = Result<Response<wire::Clock>, Status>>,
-) -> Result<SettingSeen, Status> {
-    let answered = timeout(CALL_LIMIT, call).await.map_err(|_| Status::deadline_exceeded("no answer"))??;
-    Ok(SettingSeen::new(answered.into_inner(), false))
 }
 
 #[cfg(test)]

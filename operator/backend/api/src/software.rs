@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 use netsplit_node_shim::{
     ProcessFault,
     exits::{self, Exit},
+    interposition::Evidence,
     launch::MAIN_PROCESS,
     processes, upgrade,
 };
@@ -67,6 +68,9 @@ pub struct Runs {
     /// Whether the pod's agent has yet to report the exits, so that earlier ones may be missing from `exits`.
     #[serde(skip)]
     pub are_exits_unknown: bool,
+    /// What the node's seccomp listeners have reported. It is `None` if there are none, or if it is unreadable.
+    #[serde(skip)]
+    pub interposed: Option<Evidence>,
     /// Whether the node's container has exited, so that only the kubelet can start the node again.
     #[serde(skip)]
     pub awaits_kubelet: bool,

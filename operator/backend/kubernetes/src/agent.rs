@@ -52,6 +52,8 @@ pub struct AgentOptions {
     pub shim: PathBuf,
     /// The socket on which the node serves `netsplit.admin.v1`, if it does.
     pub admin: Option<PathBuf>,
+    /// The folder with the sockets of the pod's listeners, which apply the settings of a node without `admin`.
+    pub listeners: Option<PathBuf>,
     /// The address at which `GET /startup` is answered. Port 0 selects any free port.
     pub startup: SocketAddr,
 }
@@ -96,7 +98,7 @@ pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
         Err(links::StartError::Thread(source)) => return Err(PodAgentError::Thread(source)),
     };
     let shim = NodeShim::follow(options.shim.clone());
-    let setting = PodSetting::follow(options.admin.clone());
+    let setting = PodSetting::follow(&options);
     let follower = Follower::new(&options, links, shim, setting, limitations, ready, leader)?;
     tokio::select! {
         error = follower.run() => Err(error),

@@ -26,7 +26,7 @@ use k8s_openapi::{
     },
 };
 use kube::ResourceExt as _;
-use netsplit_backend::{NodeArtifacts, NodeFile};
+use netsplit_backend::{Interposition, NodeArtifacts, NodeFile};
 
 pub(crate) use self::files::MAX_OBJECT;
 pub(crate) use self::pod::pull_pod;
@@ -104,6 +104,8 @@ struct GroupFiles<'a> {
     environment: &'a [(String, String)],
     /// The path of the admin socket in the node's container. The agent finds it at the same path.
     admin_socket: Option<&'a Path>,
+    /// What the listeners of the pod intercept, if it has any.
+    interposition: Option<Interposition>,
     /// The time limit of a shutdown, if the chain has set a grace period.
     shutdown_limit: Option<Duration>,
     /// A digest that changes when a file changes.
@@ -199,6 +201,9 @@ fn group_files<'a>(
         if other.admin_socket != first.admin_socket {
             return Err(uneven("their admin sockets"));
         }
+        if other.interposition != first.interposition {
+            return Err(uneven("their listeners"));
+        }
     }
     let (shared, own) = all.into_iter().partition(|(_, key)| shared.contains_key(key));
     let (program, args) = match first.command.split_first() {
@@ -223,6 +228,7 @@ fn group_files<'a>(
         args,
         environment,
         admin_socket,
+        interposition: first.interposition,
         shutdown_limit,
         digest,
     }))
@@ -362,10 +368,7 @@ fn stateful_set(
                 match_labels: Some(selector(config, Some(group))),
                 ..LabelSelector::default()
             },
-            template: pod::with_sidecar_containers(
-                pod::template(config, group, files, parts),
-                &files.sidecar_images,
-            ),
+            template: pod::template(config, group, files, parts),
             volume_claim_templates: config.storage.as_ref().map(|quantity| vec![claim(quantity)]),
             // The data is deleted with the testnet, but kept when nodes are scaled down.
             persistent_volume_claim_retention_policy: Some(StatefulSetPersistentVolumeClaimRetentionPolicy {

@@ -79,6 +79,7 @@ fn node(name: &str) -> NodeArtifacts {
         environment: Vec::new(),
         admin_socket: None,
         is_launched: false,
+        interposition: None,
     }
 }
 
@@ -381,5 +382,39 @@ fn a_sidecar_with_an_image_shares_the_processes_the_user_and_the_folders_of_its_
     assert_eq!(sidecar.volume_mounts, node.volume_mounts);
     for security in [sidecar, node].map(|container| container.security_context.unwrap()) {
         assert_eq!([security.run_as_user, security.run_as_group], [Some(65_532); 2]);
+    }
+}
+
+#[test]
+fn each_container_gets_its_own_listener_on_the_nodes_volume_and_no_new_right() {
+    use netsplit_backend::{Interposition, Sidecar};
+    use netsplit_node_shim::interposer::{Config, model::NameRules, protocol::Features};
+
+    for own_image in [None, Some(OwnImage { user: None, metrics_path: None })] {
+        let config = KubernetesConfig { own_image, ..config() };
+        let pod = |interposition| {
+            let with_sidecar = |node: NodeArtifacts| {
+                let sidecar =
+                    Sidecar { name: "app".into(), image: Some("app:1".into()), ..Sidecar::default() };
+                NodeArtifacts { interposition, ..node.beside(vec![sidecar]) }
+            };
+            let nodes: Vec<_> = nodes(&config).into_iter().map(with_sidecar).collect();
+            render(&config, &nodes).unwrap().stateful_sets.remove(0).spec.template.spec.unwrap()
+        };
+        let features = Features { disk: true, clock: true };
+        let interposed = pod(Some(Interposition { features, names: NameRules::Strict }));
+        assert!(json(&interposed.init_containers).to_string().contains("--listeners"));
+        let mut names = Vec::new();
+        for (container, plain) in interposed.containers.into_iter().zip(pod(None).containers) {
+            let listener =
+                Config::from_args(container.command.iter().flatten().skip(2).map(Into::into)).unwrap();
+            let volume = plain.volume_mounts.iter().flatten().find(|mount| mount.name == "data").unwrap();
+            assert_eq!(listener.data, Some(volume.mount_path.clone().into()));
+            assert!(listener.state.starts_with(&volume.mount_path));
+            let owner = listener.owner.into_iter().map(|word| word.into_string().unwrap()).collect();
+            assert_eq!(Container { command: Some(owner), env: plain.env.clone(), ..container }, plain);
+            names.push(listener.name);
+        }
+        assert_eq!(names, ["app", "node"]);
     }
 }

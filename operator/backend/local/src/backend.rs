@@ -1,7 +1,7 @@
 //! The part of the local backend that runs in the supervisor. It is a client of the sandbox.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs, io,
     os::fd::OwnedFd,
     path::{Path, PathBuf},
@@ -42,10 +42,10 @@ use super::{
     cpu_waits::Meters,
     files::{is_file_name, write_files},
     network::{MAX_NODES, Network},
-    settings::AllSettings,
+    settings::{AllSettings, Recipient},
     software::Software,
     uplink::{self, Uplink},
-    wire::{Hello, NodeSpec, Opening, Request, Response, Startup},
+    wire::{Hello, Interposed, NodeSpec, Opening, Request, Response, Startup},
 };
 
 /// How long the sandbox may take to enter its namespaces.
@@ -214,7 +214,8 @@ impl LocalBackend {
         let sidecars = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| &sidecar.command);
         let commands = [own].into_iter().chain(sidecars).cloned().collect();
         let names = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| sidecar.name.clone());
-        let upgrade = self.software.place(name, &directory, &program, commands, names.collect())?;
+        let interposed = artifacts.interposition.map(Interposed);
+        let upgrade = self.software.place(artifacts, &directory, &program, commands, names.collect())?;
         let has_launcher = launch.is_some();
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
@@ -225,7 +226,15 @@ impl LocalBackend {
             directory,
             log: self.log_path(name),
             is_launched: artifacts.is_launched,
-            startup: Startup { command, environment, has_launcher, program, upgrade, shutdown_limit },
+            startup: Startup {
+                command,
+                environment,
+                has_launcher,
+                program,
+                upgrade,
+                shutdown_limit,
+                interposed,
+            },
         })
     }
 
@@ -349,10 +358,10 @@ impl Backend for LocalBackend {
     async fn start(&self, nodes: Vec<NodeArtifacts>) -> Result<(), BackendError> {
         self.places(&nodes.iter().map(|artifacts| artifacts.node.clone()).collect::<Vec<_>>())?;
         let specs = nodes.iter().map(|artifacts| self.prepare(artifacts)).collect::<Result<Vec<_>, _>>()?;
-        let socket = |(artifacts, spec): (&NodeArtifacts, &NodeSpec)| {
-            Some((spec.name.clone(), spec.directory.join(artifacts.admin_socket.as_ref()?)))
+        let recipient = |(artifacts, spec): (&NodeArtifacts, &NodeSpec)| {
+            Some((spec.name.clone(), Recipient::of(artifacts, &spec.directory)?))
         };
-        self.settings.place(nodes.iter().zip(&specs).filter_map(socket).collect());
+        self.settings.place(nodes.iter().zip(&specs).filter_map(recipient).collect());
         self.done(Request::Start {
             network: self.network,
             uplink: self.uplink.is_ok(),
@@ -372,14 +381,12 @@ impl Backend for LocalBackend {
         }
     }
 
-    async fn memory(&self, nodes: &[NodeStatus]) -> Option<std::collections::BTreeMap<String, u64>> {
+    async fn memory(&self, nodes: &[NodeStatus]) -> Option<BTreeMap<String, u64>> {
         let nodes = nodes.to_vec();
         tokio::task::spawn_blocking(move || super::memory::of(&nodes)).await.ok()
     }
 
-    async fn cpu_waits(
-        &self,
-    ) -> Result<std::collections::BTreeMap<String, netsplit_backend::CpuWait>, BackendError> {
+    async fn cpu_waits(&self) -> Result<BTreeMap<String, netsplit_backend::CpuWait>, BackendError> {
         self.meters.sample(self.nodes().await?).await
     }
 

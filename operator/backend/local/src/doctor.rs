@@ -12,6 +12,7 @@ use super::{
     backend::LocalBackend,
     config::LocalConfig,
     limits::{self, Limits},
+    listener,
     network::Network,
     topology::Hub,
     trials,
@@ -175,6 +176,8 @@ pub(super) async fn checks_in_hub() -> Vec<Check> {
     }
     checks.push(tried("IPv6", ipv6().await, Warn));
     checks.push(shaping());
+    let listens = listener::trial().map(|()| "any node can have power losses, disk faults and clock faults");
+    checks.push(tried("seccomp listener", listens, Warn));
     checks
 }
 

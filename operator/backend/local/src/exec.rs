@@ -37,13 +37,15 @@ pub(super) async fn exec(
     let namespace =
         namespace.map_err(|error| Failure::Failed(format!("cannot share the namespace: {error}")))?;
     confine(&mut command, namespace, if tty { Group::Terminal } else { Group::Own });
-    let mut command = tokio::process::Command::from(command);
+    let power = node.keep_power().await;
+    let mut command = tokio::process::Command::from(node.attach(command).await.map_err(Failure::Failed)?);
     let mut child = command
         .kill_on_drop(true)
         .spawn()
         .map_err(|error| Failure::Failed(format!("cannot start {:?}: {error}", argv[0])))?;
     // This closes our copies of the streams, so that the reader at the other end sees the end of the file.
     drop(command);
+    drop(power);
     let group = ProcessGroupGuard(child.id());
     let status = child
         .wait()
@@ -54,7 +56,7 @@ pub(super) async fn exec(
 }
 
 /// Starts the parent of a script inside the node. `fds` contains the socket that it serves.
-pub(super) fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), String> {
+pub(super) async fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), String> {
     let socket = fds.pop().ok_or("a script needs a socket")?;
     let startup = node.startup();
     let [kind, value] =
@@ -62,6 +64,8 @@ pub(super) fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), String
     let mut command =
         node.command(&["/proc/self/exe", SCRIPT_COMMAND, "--", kind, value].map(str::to_owned))?;
     command.env(upgrade::VARIABLE, startup.upgrade.of_command().encode());
+    let _power = node.keep_power().await;
+    node.pass_listener(&mut command);
     let started = node.namespace.try_clone().and_then(|namespace| {
         confine(&mut command, namespace, Group::Own);
         start_subreaper(command, socket)

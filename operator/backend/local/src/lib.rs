@@ -8,6 +8,8 @@
 //! - The *link agent* ([`run_agent`]) is a child of the sandbox, which restarts it when it dies.
 //! - The *watchdog* ([`run_watchdog`]), another child, starts when a node is first paused. It resumes paused
 //!   nodes when the sandbox hangs.
+//! - A *listener* ([`run_listener`]), also a child, answers the system calls of one node if the testnet enables
+//!   power losses, disk faults or clock faults.
 //! - The *orphan killer* ([`run_orphan_killer`]) outlives the sandbox by a moment, and kills what is left in
 //!   the nodes' namespaces.
 //!
@@ -21,6 +23,7 @@
 //! # Where to change what
 //!
 //! * `suspensions.rs` suspends nodes, which means that it kills or pauses them.
+//! * `listener.rs` runs a node's listener, and `process/interposed.rs` cuts the node's power.
 //! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
 //! * `follow.rs` follows the nodes' logs.
 //! * `script.rs` runs a user's script.
@@ -37,6 +40,7 @@ mod families;
 mod files;
 mod follow;
 mod limits;
+mod listener;
 mod logs;
 mod memory;
 mod named_files;
@@ -70,6 +74,7 @@ pub use config::LocalConfig;
 pub use doctor::{Check, CheckStatus, doctor};
 pub use files::is_program;
 pub use limits::raise_open_files;
+pub use listener::run_listener;
 pub use network::MAX_NODES;
 pub use orphan_killer::run_orphan_killer;
 pub use preflight::{Demand, preflight};
@@ -91,6 +96,8 @@ pub const SCRIPT_COMMAND: &str = "__script";
 pub const LAUNCH_COMMAND: &str = "__launch";
 /// The hidden subcommand that must call [`run_isolated`] with the arguments after `--`.
 pub const ISOLATED_COMMAND: &str = "__isolated";
+/// The hidden subcommand that must call [`run_listener`] with the arguments after `--`.
+pub const LISTENER_COMMAND: &str = "__listener";
 
 /// The error with which a helper process, such as the sandbox, the link agent or the watchdog, exits.
 #[derive(Debug, thiserror::Error)]

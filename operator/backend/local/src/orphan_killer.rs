@@ -8,7 +8,7 @@
 use std::{
     fs, io,
     os::{
-        fd::{AsFd as _, BorrowedFd, OwnedFd},
+        fd::{AsFd, BorrowedFd, OwnedFd},
         unix::{fs::MetadataExt as _, process::CommandExt as _},
     },
     process::Stdio,
@@ -17,7 +17,10 @@ use std::{
 
 use netsplit_links::frame;
 use nix::{
-    sys::signal::{Signal, kill},
+    sys::{
+        signal::{Signal, kill},
+        stat::fstat,
+    },
     unistd::Pid,
 };
 use tokio::process::{Child, Command};
@@ -65,14 +68,17 @@ pub fn run_orphan_killer() -> Result<(), LocalError> {
     let mut held = Vec::new();
     // An error also means that the sandbox is gone.
     while let Ok(Some(frame)) = frame::receive(&control) {
-        held.extend(frame.fds.into_iter().map(fs::File::from));
+        held.extend(frame.fds);
     }
-    let numbers = held.iter().map(|namespace| Ok(namespace.metadata()?.ino()));
-    let numbers: Vec<u64> =
-        numbers.collect::<io::Result<_>>().map_err(LocalError::system("read a namespace"))?;
+    kill_all_in(&held).map_err(LocalError::system("kill the processes in the nodes' namespaces"))
+}
+
+/// Kills every process in these network namespaces, and blocks until they have exited or [`KILL_LIMIT`] is over.
+pub(super) fn kill_all_in(namespaces: &[impl AsFd]) -> io::Result<()> {
+    let numbers = namespaces.iter().map(|namespace| Ok(fstat(namespace)?.st_ino));
+    let numbers: Vec<u64> = numbers.collect::<io::Result<_>>()?;
     let until = Instant::now() + KILL_LIMIT;
-    while kill_orphans(&numbers).map_err(LocalError::system("list processes"))? > 0 && Instant::now() < until
-    {
+    while kill_orphans(&numbers)? > 0 && Instant::now() < until {
         std::thread::sleep(AGAIN);
     }
     Ok(())

@@ -35,6 +35,8 @@ pub struct Demand {
     pub family: Family,
     /// Whether links have latency, loss or a rate.
     pub links: bool,
+    /// Whether the nodes run under seccomp listeners.
+    pub listeners: bool,
 }
 
 /// Tests the features that such a testnet needs, in namespaces that are removed before this returns.

@@ -1,7 +1,9 @@
 //! Starts, signals, shuts down and restarts the nodes' processes.
 
+mod interposed;
+mod nodes;
+
 use std::{
-    collections::BTreeMap,
     fs,
     os::fd::OwnedFd,
     os::unix::process::ExitStatusExt,
@@ -26,9 +28,11 @@ use nix::{
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::timeout};
 
+pub(super) use self::nodes::Nodes;
 use super::{
     LAUNCH_COMMAND,
     files::is_script,
+    listener::NodeListener,
     spawn::{Group, confine},
     wire::{Failure, NodeSpec, Startup},
 };
@@ -45,6 +49,8 @@ pub(super) struct Node {
     current: Mutex<Current>,
     /// The lock that serializes restarts and the changes that faults make.
     changing: tokio::sync::Mutex<()>,
+    /// The lock that a power loss takes for writing, so that no process starts before its files are restored.
+    power: tokio::sync::RwLock<()>,
 }
 
 #[derive(Debug)]
@@ -67,10 +73,38 @@ struct Current {
     needs_wipe: bool,
     /// The way in which the latest process was asked to exit, if it was.
     ending: Option<Cause>,
+    /// The seccomp listener, which outlives the node's restarts.
+    listener: Option<NodeListener>,
+    /// The power loss that has yet to begin. It takes place even if its fault has ended by then.
+    power_loss: Option<ProcessFault>,
     state: watch::Sender<NodeState>,
 }
 
 impl Node {
+    fn new(spec: NodeSpec, namespace: OwnedFd) -> Self {
+        Self {
+            namespace,
+            current: Mutex::new(Current {
+                pid: None,
+                is_launcher: false,
+                output: DirectOutput::default(),
+                restarts: 0,
+                startup: spec.startup.clone(),
+                runs: Runs::default(),
+                suspension: None,
+                needs_restart: false,
+                needs_wipe: false,
+                ending: None,
+                listener: None,
+                power_loss: None,
+                state: watch::Sender::new(NodeState::Starting),
+            }),
+            changing: tokio::sync::Mutex::default(),
+            power: tokio::sync::RwLock::default(),
+            spec,
+        }
+    }
+
     fn status(&self) -> NodeStatus {
         let current = self.current.lock();
         let pid = current.pid.map(|pid| Pid::from_raw(pid.cast_signed()));
@@ -121,12 +155,20 @@ impl Node {
 
     /// Sets the suspension that [`settle`] applies, and returns whether it has changed.
     pub(super) fn set_suspension(&self, suspension: Option<ProcessFault>) -> bool {
-        std::mem::replace(&mut self.current.lock().suspension, suspension) != suspension
+        let mut current = self.current.lock();
+        let before = std::mem::replace(&mut current.suspension, suspension);
+        let is_off = |fault| matches!(fault, Some(ProcessFault::PoweredOff { .. }));
+        if is_off(suspension) && !is_off(before) {
+            current.power_loss = suspension;
+        }
+        current.needs_restart |= before == Some(ProcessFault::MayExit) && current.running().is_none();
+        before != suspension
     }
 
     /// Starts the program. A failure is also stored as the node's state.
-    fn spawn(self: &Arc<Self>) -> Result<(), String> {
-        let result = self.try_spawn();
+    async fn spawn(self: &Arc<Self>) -> Result<(), String> {
+        let _power = self.keep_power().await;
+        let result = self.ensure_listener().and_then(|()| self.try_spawn());
         if let Err(reason) = &result {
             self.current.lock().state.send_replace(NodeState::Failed { reason: reason.clone() });
         }
@@ -147,10 +189,11 @@ impl Node {
         let upgrade = startup.upgrade.of_command();
         let mut words =
             if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
-        // A start script needs a launcher to track its children. Other programs run without one, which saves
-        // memory.
+        // A launcher tracks the children of a start script, and attaches a node to its listener. Other programs
+        // run without one, which saves memory.
         let is_wrapped = !startup.has_launcher
-            && words.first().is_some_and(|program| is_script(&spec.directory.join(program)));
+            && (startup.interposed.is_some()
+                || words.first().is_some_and(|program| is_script(&spec.directory.join(program))));
         if is_wrapped {
             words = ["/proc/self/exe", LAUNCH_COMMAND, "--"]
                 .map(str::to_owned)
@@ -167,6 +210,7 @@ impl Node {
         }
         if is_launcher {
             command.env(processes::FOLDER_VARIABLE, self.records());
+            self.pass_listener(&mut command);
         }
         let output = DirectOutput::begin(&spec.log);
         command.stdin(Stdio::null()).stdout(log).stderr(errors);
@@ -338,91 +382,11 @@ fn exit(status: ExitStatus) -> ExecExit {
     ExecExit { code: status.code(), signal: status.signal() }
 }
 
-/// All nodes, by name.
-#[derive(Debug, Default)]
-pub(super) struct Nodes {
-    members: BTreeMap<String, Arc<Node>>,
-    /// The nodes that have a namespace, but are currently not part of the testnet.
-    spare: BTreeMap<String, Arc<Node>>,
-}
-
-impl Nodes {
-    pub(super) fn knows(&self, name: &str) -> bool {
-        self.members.contains_key(name) || self.spare.contains_key(name)
-    }
-
-    pub(super) fn add(&mut self, spec: NodeSpec, namespace: OwnedFd) {
-        let node = Node {
-            namespace,
-            current: Mutex::new(Current {
-                pid: None,
-                is_launcher: false,
-                output: DirectOutput::default(),
-                restarts: 0,
-                startup: spec.startup.clone(),
-                runs: Runs::default(),
-                suspension: None,
-                needs_restart: false,
-                needs_wipe: false,
-                ending: None,
-                state: watch::Sender::new(NodeState::Starting),
-            }),
-            changing: tokio::sync::Mutex::default(),
-            spec,
-        };
-        self.spare.insert(node.spec.name.clone(), Arc::new(node));
-    }
-
-    pub(super) fn get(&self, name: &str) -> Result<Arc<Node>, Failure> {
-        self.members.get(name).cloned().ok_or_else(|| Failure::UnknownNode(name.to_owned()))
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Node>> {
-        self.members.values()
-    }
-
-    /// Makes the testnet consist of exactly these nodes, which must have been added. Members whose files and
-    /// commands are unchanged are left alone.
-    pub(super) async fn run_only(&mut self, specs: &[NodeSpec], grace: Duration) -> Result<(), Failure> {
-        let stays = |node: &Node| {
-            let is_same = |spec: &NodeSpec| !spec.is_changed && spec.startup == node.current.lock().startup;
-            specs.iter().any(|spec| spec.name == node.spec.name && is_same(spec))
-        };
-        self.spare.extend(self.members.extract_if(.., |_, node| !stays(node)));
-        end_together(self.spare.values(), grace).await?;
-        for spec in specs {
-            let Some(node) = self.spare.remove(&spec.name) else { continue };
-            node.current.lock().startup = spec.startup.clone();
-            self.members.entry(spec.name.clone()).or_insert(node).spawn().map_err(Failure::Failed)?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn statuses(&self) -> Vec<NodeStatus> {
-        self.iter().map(|node| node.status()).collect()
-    }
-
-    /// Shuts all nodes down concurrently. A node that is still running after `limit` is killed, even if its
-    /// grace period is not over.
-    pub(super) async fn end_all(&self, grace: Duration, limit: Option<Duration>) -> Result<(), Failure> {
-        if let Ok(ended) = timeout(limit.unwrap_or(Duration::MAX), end_together(self.iter(), grace)).await {
-            return ended;
-        }
-        let kills = futures::future::join_all(self.iter().map(|node| node.kill_group(Cause::Killed))).await;
-        kills.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
-    }
-}
-
-async fn end_together(nodes: impl Iterator<Item = &Arc<Node>>, grace: Duration) -> Result<(), Failure> {
-    let ends = futures::future::join_all(nodes.map(|node| node.end(grace))).await;
-    ends.into_iter().collect::<Result<(), _>>().map_err(Failure::Failed)
-}
-
 pub(super) async fn restart(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     let _changing = node.changing.lock().await;
     ensure_not_suspended(node)?;
     node.end(grace).await.map_err(Failure::Failed)?;
-    node.spawn().map_err(Failure::Failed)
+    node.spawn().await.map_err(Failure::Failed)
 }
 
 /// Fails if the node is suspended, since only the heal may release it.
@@ -451,6 +415,7 @@ pub(super) fn signal(node: &Node, signal: NodeSignal) -> Result<(), Failure> {
 /// several calls are waiting, the first one applies the newest suspension.
 pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Failure> {
     // A shutdown keeps the lock for as long as it takes, and a kill must not wait for that.
+    node.finish_power_loss().await.map_err(Failure::Failed)?;
     let is_to_be_killed = node.current.lock().suspension == Some(ProcessFault::Killed);
     if is_to_be_killed && node.is_shutting_down() {
         node.request_kill().map_err(Failure::Failed)?;
@@ -465,7 +430,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
             current.needs_wipe |= action == FaultAction::ShutDownAndWipe;
         }
         let ended = match action {
-            FaultAction::Kill => node.crash().await,
+            FaultAction::Kill | FaultAction::PowerOff { .. } => node.crash().await,
             FaultAction::AwaitExit => node.kill(Signal::SIGCONT).map(drop),
             _ => node.end(grace).await,
         };
@@ -480,7 +445,10 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
                 |error| Failure::Failed(format!("cannot delete the data of {}: {error}", node.spec.name));
             launch::forget(&node.spec.directory).map_err(cannot)?;
         }
-        node.spawn().map_err(Failure::Failed)?;
+        if suspension.is_none() {
+            node.await_working_disk().await;
+        }
+        node.spawn().await.map_err(Failure::Failed)?;
     }
     let signal = if suspension == Some(ProcessFault::Paused) { Signal::SIGSTOP } else { Signal::SIGCONT };
     node.kill(signal).map(drop).map_err(Failure::Failed)

@@ -198,7 +198,7 @@ impl Sandbox {
             }
             Request::Subreaper { node } => {
                 let node = self.nodes.lock().await.get(&node)?;
-                super::exec::subreaper(&node, fds).map(|()| Response::Done).map_err(Failure::Failed)?
+                super::exec::subreaper(&node, fds).await.map(|()| Response::Done).map_err(Failure::Failed)?
             }
             Request::Signal { node, signal } => {
                 let node = self.nodes.lock().await.get(&node)?;

@@ -1,18 +1,44 @@
-//! Applies the settings of faults to all nodes, over admin sockets that only this user can open.
+//! Applies the settings of faults to all nodes, over Unix sockets that only this user can open.
 
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::{Duration, Instant},
 };
 
 use futures::future::join_all;
-use netsplit_backend::{BackendError, NodeSetting, Setting, Settings, SettingsSeen};
+use netsplit_backend::{BackendError, NodeArtifacts, NodeSetting, Setting, Settings, SettingsSeen};
+use netsplit_node_shim::launch::RECORDS;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
 /// The time within which a node must report its new setting. Otherwise the setting counts as not applied.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Where the settings of a node are sent.
+#[derive(Debug)]
+pub(super) enum Recipient {
+    AdminSocket(PathBuf),
+    /// The folder with the socket of the node's listener.
+    Listener(PathBuf),
+}
+
+impl Recipient {
+    /// A node with an admin socket applies its settings itself, even if it has a listener for power losses.
+    pub(super) fn of(node: &NodeArtifacts, directory: &Path) -> Option<Self> {
+        match &node.admin_socket {
+            Some(socket) => Some(Self::AdminSocket(directory.join(socket))),
+            None => node.interposition.map(|_| Self::Listener(directory.join(RECORDS))),
+        }
+    }
+
+    fn follow(&self) -> NodeSetting {
+        match self {
+            Self::AdminSocket(socket) => NodeSetting::follow(socket.clone()),
+            Self::Listener(folder) => NodeSetting::follow_listeners(folder.clone()),
+        }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(super) struct AllSettings {
@@ -23,7 +49,7 @@ pub(super) struct AllSettings {
 
 #[derive(Debug, Default)]
 struct State {
-    sockets: BTreeMap<String, PathBuf>,
+    recipients: BTreeMap<String, Recipient>,
     /// Every node that ever had a setting.
     nodes: BTreeMap<String, NodeSetting>,
     desired: Settings,
@@ -36,8 +62,8 @@ impl State {
     /// Applies the whole desired state to all nodes.
     fn apply(&mut self, desired: Settings, lease: Duration) {
         for node in desired.keys() {
-            if let (false, Some(socket)) = (self.nodes.contains_key(node), self.sockets.get(node)) {
-                self.nodes.insert(node.clone(), NodeSetting::follow(socket.clone()));
+            if let (false, Some(recipient)) = (self.nodes.contains_key(node), self.recipients.get(node)) {
+                self.nodes.insert(node.clone(), recipient.follow());
             }
         }
         for (name, node) in &self.nodes {
@@ -48,13 +74,12 @@ impl State {
 }
 
 impl AllSettings {
-    /// Sets the paths of the nodes' admin sockets.
-    pub(super) fn place(&self, sockets: BTreeMap<String, PathBuf>) {
-        self.state.lock().sockets = sockets;
+    pub(super) fn place(&self, recipients: BTreeMap<String, Recipient>) {
+        self.state.lock().recipients = recipients;
     }
 
     /// Implements [`Parts::set_settings`](netsplit_backend::Parts::set_settings). It waits only for the nodes
-    /// for which `answers` returns `true`.
+    /// for which `answers` returns `true`, and for listeners.
     pub(super) async fn set(
         &self,
         settings: Settings,
@@ -64,14 +89,15 @@ impl AllSettings {
         let _changing = self.changing.lock().await;
         let (before, new) = {
             let mut state = self.state.lock();
-            if let Some(node) = settings.keys().find(|node| !state.sockets.contains_key(*node)) {
+            if let Some(node) = settings.keys().find(|node| !state.recipients.contains_key(*node)) {
                 return Err(BackendError::Invalid(format!(
-                    "{node} has no admin socket, which this fault needs"
+                    "{node} has no admin socket, so this fault needs `spec.interpose` in the testnet"
                 )));
             }
             let before = (state.desired.clone(), state.lasts);
             let is_new = |(node, setting): &(&String, &Setting)| {
-                before.0.get(*node) != Some(*setting) && answers(node.as_str())
+                let is_listener = matches!(state.recipients.get(*node), Some(Recipient::Listener(_)));
+                before.0.get(*node) != Some(*setting) && (is_listener || answers(node.as_str()))
             };
             let new: Settings =
                 settings.iter().filter(is_new).map(|(node, setting)| (node.clone(), *setting)).collect();

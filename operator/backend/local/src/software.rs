@@ -16,10 +16,11 @@ use std::{
 };
 
 use netsplit_backend::{
-    BackendError, NodeState, NodeStatus, ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits,
+    BackendError, Evidence, NodeArtifacts, NodeState, NodeStatus, ProcessStatus, ProcessSuspension, Runs,
+    Upgrade, decode_exits,
 };
 use netsplit_node_shim::{
-    exits,
+    exits, interposition,
     launch::{MAIN_PROCESS, RECORDS},
     processes,
 };
@@ -56,6 +57,7 @@ struct Placed {
     commands: Arc<[Vec<String>]>,
     /// The names of the sidecars, in the same order.
     sidecars: Arc<[String]>,
+    is_interposed: bool,
 }
 
 impl Placed {
@@ -68,6 +70,7 @@ impl Placed {
             program: command.first()?.clone(),
             commands: [command.clone()].into(),
             sidecars: Arc::default(),
+            is_interposed: self.is_interposed,
         })
     }
 
@@ -122,14 +125,20 @@ impl Software {
     /// Registers a node, and returns its stored upgrade. This must be called before the node is started.
     pub(super) fn place(
         &self,
-        node: &str,
+        artifacts: &NodeArtifacts,
         directory: &Path,
         program: &str,
         commands: Arc<[Vec<String>]>,
         sidecars: Arc<[String]>,
     ) -> Result<Upgrade, BackendError> {
-        let placed =
-            Placed { directory: directory.to_owned(), program: program.to_owned(), commands, sidecars };
+        let node = artifacts.node.as_str();
+        let placed = Placed {
+            directory: directory.to_owned(),
+            program: program.to_owned(),
+            commands,
+            sidecars,
+            is_interposed: artifacts.interposition.is_some(),
+        };
         process_upgrades::update(&placed, None)
             .map_err(io_error(format!("read the upgrades of the processes of {node}")))?;
         // An earlier supervisor may have left suspensions behind.
@@ -198,7 +207,8 @@ impl Software {
         })
     }
 
-    /// Adds the digests of each node's programs and scripts, its processes and their exits.
+    /// Adds the digests of each node's programs and scripts, its processes, their exits, and its listener's
+    /// evidence.
     pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
         let mut digests = self.digests.lock().await;
         for status in nodes {
@@ -215,6 +225,12 @@ impl Software {
             match exits::read(&placed.directory.join(RECORDS)) {
                 Ok(text) => status.runs.exits = decode_exits(&text),
                 Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's exits"),
+            }
+            if placed.is_interposed {
+                match interposition::read_evidence(&placed.directory.join(RECORDS)) {
+                    Ok(text) => status.runs.interposed = Evidence::decode(&text),
+                    Err(error) => tracing::debug!(node = status.name, %error, "cannot read the evidence"),
+                }
             }
             if placed.has_sidecars() && status.state == NodeState::Running {
                 match processes::read_states(&placed.directory.join(RECORDS)) {
@@ -343,6 +359,7 @@ mod tests {
             program,
             commands,
             sidecars: ["app".to_owned()].into(),
+            is_interposed: false,
         };
         let mut digests = Digests::default();
         let first = digests.of_node("a", 7, &placed, &runs).await.unwrap().files;

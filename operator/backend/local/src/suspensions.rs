@@ -51,6 +51,11 @@ impl Suspensions {
     ) -> Result<Vec<Arc<Node>>, Failure> {
         for NodeSuspension { node, fault } in &suspensions {
             let found = nodes.get(node)?;
+            if matches!(fault, ProcessFault::PoweredOff { .. }) && !found.can_lose_power() {
+                return Err(Failure::Invalid(format!(
+                    "{node} cannot lose power: set `spec.interpose.disk` in the testnet"
+                )));
+            }
             // An upgrade keeps a node down that may already have exited at its halt.
             if *fault != ProcessFault::Ended && !found.is_suspended() && !found.is_running() {
                 return Err(Failure::Invalid(format!("{node} has no running process")));

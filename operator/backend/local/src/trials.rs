@@ -11,6 +11,7 @@ use netsplit_links::{
 };
 
 use super::{
+    listener,
     network::Network,
     preflight::Demand,
     topology::{self, Hub, TopologyError},
@@ -22,6 +23,9 @@ pub(super) async fn all(demand: Demand) -> Result<(), Refusal> {
     cuts(demand.family)?;
     let hub = hub(network).await?;
     node(&hub, network, 0).await?;
+    if demand.listeners {
+        listener::trial()?;
+    }
     if demand.links { shaping(demand.family).map(drop) } else { Ok(()) }
 }
 

@@ -2,7 +2,10 @@
 
 use std::{net::IpAddr, path::PathBuf, time::Duration};
 
-use netsplit_backend::{ExecExit, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade};
+use netsplit_backend::{
+    ExecExit, Interposition, NodeSignal, NodeStatus, NodeSuspension, Refusal, Upgrade,
+    interposer::{model::NameRules, protocol::Features},
+};
 use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
 use serde::{Deserialize, Serialize};
 
@@ -56,6 +59,34 @@ pub(super) struct Startup {
     pub(super) upgrade: Upgrade,
     /// How long a launcher may take to shut the node down.
     pub(super) shutdown_limit: Duration,
+    pub(super) interposed: Option<Interposed>,
+}
+
+/// Serializes an [`Interposition`], whose crate must not depend on serde.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Interposed(#[serde(with = "InterpositionDef")] pub(super) Interposition);
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Interposition")]
+struct InterpositionDef {
+    #[serde(with = "FeaturesDef")]
+    features: Features,
+    #[serde(with = "NameRulesDef")]
+    names: NameRules,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Features")]
+struct FeaturesDef {
+    disk: bool,
+    clock: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "NameRules")]
+enum NameRulesDef {
+    Journal,
+    Strict,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -176,6 +176,7 @@ pub(crate) fn artifacts(name: &str, command: &[&str]) -> NodeArtifacts {
         environment: Vec::new(),
         admin_socket: None,
         is_launched: false,
+        interposition: None,
     }
 }
 

@@ -67,6 +67,7 @@ pub(crate) fn agent(words: &[String]) {
         // No shim runs here.
         shim: folder.join("keeper"),
         admin: None,
+        listeners: None,
         startup: (address, STARTUP_PORT).into(),
     };
     let runtime = tokio::runtime::Runtime::new().unwrap();

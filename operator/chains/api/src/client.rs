@@ -26,6 +26,9 @@ pub type Network = Arc<dyn Fn(&str, u16) -> Connector + Send + Sync>;
 
 /// A stream of blocks in ascending order of height, without gaps. It ends after the first error. If the node
 /// replaces a block, that height may appear a second time.
+///
+/// On a chain that loses recent blocks, a stream with states that is opened again first repeats the newest known
+/// block that the node still has. If the node has replaced the blocks above it, the stream continues there.
 pub type BlockStream = BoxStream<'static, Result<BlockSeen, ClientError>>;
 
 /// A stream of the heights of final blocks, in order. Like a [`BlockStream`], it ends after the first error.

@@ -45,6 +45,8 @@ const SETUP_LIMIT: Duration = Duration::from_mins(1);
 const CALL_LIMIT: Duration = Duration::from_secs(5);
 /// A call counts as a persistent failure once it has failed for this long. A starting process needs a moment.
 const PERSISTENT_MS: u64 = 2_000;
+/// A node whose height does not change for this long is not loading its blocks any more.
+const LOST_AFTER: Duration = Duration::from_secs(1);
 
 type Processes = watch::Receiver<Vec<Option<Process>>>;
 
@@ -177,13 +179,38 @@ impl Hooks {
     }
 
     async fn prepare_and_produce(&self, processes: &Processes, is_new: bool) {
-        let prepared_height = match self.chain.expressions.prepare.as_ref().filter(|_| is_new) {
-            Some(prepare) => self.prepare(processes, prepare).await,
-            None => 0,
-        };
-        *self.chain.prepared_height.lock() = Some(prepared_height);
-        until_genesis(&self.chain.plan).await;
-        self.produce(processes, prepared_height).await;
+        loop {
+            let prepared_height = match self.chain.expressions.prepare.as_ref().filter(|_| is_new) {
+                Some(prepare) => self.prepare(processes, prepare).await,
+                None => 0,
+            };
+            *self.chain.prepared_height.lock() = Some(prepared_height);
+            until_genesis(&self.chain.plan).await;
+            let may_be_lost = prepared_height > 0 && self.chain.plan.loses_recent_blocks();
+            tokio::select! {
+                () = self.produce(processes, prepared_height) => return,
+                () = self.until_lost(prepared_height), if may_be_lost => {}
+            }
+        }
+    }
+
+    /// Waits until all nodes stay below this height. `produce` would then skip each of them forever.
+    async fn until_lost(&self, height: u64) {
+        let mut before = Vec::new();
+        loop {
+            sleep(LOST_AFTER).await;
+            let mut lower = Vec::new();
+            for node in &self.nodes {
+                match node.heights().await {
+                    Ok(heights) if heights.newest < height => lower.push(heights.newest),
+                    Ok(_) | Err(_) => break,
+                }
+            }
+            if lower.len() == self.nodes.len() && lower == before {
+                return;
+            }
+            before = lower;
+        }
     }
 
     /// Runs `prepare` on the first node of the Testnet's Chain, and returns that node's height afterwards.

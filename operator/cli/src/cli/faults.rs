@@ -68,6 +68,15 @@ pub struct SuspendArgs {
     pub duration: Option<Duration>,
 }
 
+#[derive(Debug, Args)]
+pub struct PowerOffArgs {
+    #[command(flatten)]
+    pub suspend: SuspendArgs,
+    /// Let a part of the unsynced changes survive, as after torn writes
+    #[arg(long)]
+    pub torn: bool,
+}
+
 /// The quality of a link. Settings that are left out keep the testnet's values.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct QualityArgs {
@@ -110,6 +119,9 @@ pub struct HealArgs {
     /// The duration of the fault
     #[arg(long = "for", value_name = "DURATION", help_heading = MADE_WITH)]
     pub duration: Option<Duration>,
+    /// Whether the power loss had torn writes
+    #[arg(long, help_heading = MADE_WITH)]
+    pub torn: bool,
     #[command(flatten, next_help_heading = MADE_WITH)]
     pub quality: QualityArgs,
 }

@@ -23,8 +23,9 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
     /// Inject only these kinds of faults, separated by commas: `halves`, `minority`, `bridge`, `one-way`,
-    /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk` or `full-disk`
-    /// [default: all kinds that the testnet supports]
+    /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk`, `full-disk`,
+    /// `disk-errors`, `power-off` or `torn-writes` [default: all kinds that the testnet supports without
+    /// `interpose`]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub kinds: Vec<Kind>,
     /// The shortest and the longest duration of a fault, such as `2s..10s`. By default, the shortest is two

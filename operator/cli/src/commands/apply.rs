@@ -29,7 +29,7 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
     let found = interrupt.unless_signalled(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
-    let given = request.given()?;
+    let given = given_for(request, &found).await?;
     request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
     if !request.overrides.is_empty() {
         // Validate here: the supervisor receives the experiment with the overrides applied, so its errors
@@ -38,6 +38,14 @@ pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interru
         request.validate(given.as_ref().map_or(&current, |given| &given.testnet))?;
     }
     with_given_file(target, found, request, given.as_ref()).await
+}
+
+/// Returns the definition that a run applies to a running testnet, if it has one. It never switches `interpose`
+/// off, because `run --keep` may have switched it on for the same file.
+pub async fn given_for(request: &Request, found: &Found) -> Result<Option<Described>> {
+    let Some(mut given) = request.given()? else { return Ok(None) };
+    given.testnet.interpose = given.testnet.interpose.with(found.handle.current_spec().await?.interpose);
+    Ok(Some(given))
 }
 
 /// Does the same as [`for_run`], for a testnet that was running when its suite was checked.

@@ -92,6 +92,7 @@ impl EventLog {
             graph: None,
             cost: None,
             mining: None,
+            power_losses: Vec::new(),
             software: Vec::new(),
             scripts: Vec::new(),
             exits: Vec::new(),

@@ -1,4 +1,4 @@
-//! `netsplit split`, `cut`, `link`, `pause`, `kill` and `heal`: inject and heal manual faults.
+//! `netsplit split`, `cut`, `link`, `pause`, `kill`, `power-off` and `heal`: inject and heal manual faults.
 
 use anyhow::Result;
 use netsplit_proto::control::{AddFaultRequest, HealRequest, Quality, Selector, selector::Side};
@@ -6,7 +6,7 @@ use netsplit_spec::Links;
 use netsplit_supervisor::quality;
 
 use crate::{
-    cli::{CutArgs, HealArgs, LinkArgs, QualityArgs, SplitArgs, SuspendArgs, TestnetArg},
+    cli::{CutArgs, HealArgs, LinkArgs, PowerOffArgs, QualityArgs, SplitArgs, SuspendArgs, TestnetArg},
     problem::Usage,
     targets::{self, Target},
     units,
@@ -46,6 +46,12 @@ pub async fn pause(target: &dyn Target, args: &SuspendArgs) -> Result<()> {
 pub async fn kill(target: &dyn Target, args: &SuspendArgs) -> Result<()> {
     let selector = Selector { kill: Some(side(&args.nodes)), ..Selector::default() };
     add(target, &args.testnet, selector, None, args.duration).await
+}
+
+pub async fn power_off(target: &dyn Target, args: &PowerOffArgs) -> Result<()> {
+    let PowerOffArgs { suspend, torn } = args;
+    let selector = Selector { power_off: Some(side(&suspend.nodes)), torn: *torn, ..Selector::default() };
+    add(target, &suspend.testnet, selector, None, suspend.duration).await
 }
 
 fn links(args: QualityArgs) -> Links {
@@ -110,7 +116,7 @@ pub async fn heal(target: &dyn Target, args: &HealArgs) -> Result<()> {
 /// fault's effect and duration.
 fn selector_to_heal(args: &HealArgs) -> Result<Option<Selector>, Usage> {
     let wrong = |sentence: &str| Err(Usage(sentence.to_owned()));
-    let has_options = args.one_way || args.duration.is_some() || !links(args.quality).is_empty();
+    let has_options = args.one_way || args.torn || args.duration.is_some() || !links(args.quality).is_empty();
     match args.groups.as_slice() {
         [] if has_options => wrong(
             "say which fault to heal by repeating its nodes, as in `netsplit heal FROM TO --one-way`, or \
@@ -157,7 +163,7 @@ mod tests {
     fn the_line_that_made_a_fault_heals_it() {
         for (line, short) in [
             ("a,b c,d --for 20s", "a,b c,d"),
-            ("a,b --for 20s", "a,b"),
+            ("a,b --torn --for 20s", "a,b"),
             ("a b --one-way -t net --for 20s", "a b --one-way"),
             ("a b --latency 80ms --jitter 1ms --loss 2% --rate 10mbit --for 30s", "a b"),
             ("a b --duplicate 1% --reorder 1% --corrupt 1%", "a b"),
@@ -171,7 +177,7 @@ mod tests {
 
     #[test]
     fn options_alone_name_no_fault() {
-        for line in ["--one-way", "--for 20s", "--latency 80ms"] {
+        for line in ["--one-way", "--torn", "--for 20s", "--latency 80ms"] {
             assert!(healed(line).unwrap_err().contains("say which fault"), "{line}");
         }
         assert!(healed("a b c --one-way").unwrap_err().contains("two arguments"));

@@ -204,7 +204,7 @@ impl Request {
     }
 
     /// Finds the experiment's testnet. Prefers the [given](Self::given) testnet, then one in a sibling file
-    /// of the experiment, and then one of the `named` testnets.
+    /// of the experiment, and then one of the `named` testnets. Adds the `interpose` that the faults need.
     pub fn locate(&self, named: &[Named]) -> Result<Located> {
         let name = self.testnet();
         if let Some(Described { file, testnet }) = self.given()? {
@@ -218,7 +218,7 @@ impl Request {
                     other.display()
                 )
             });
-            return Ok(Located { testnet, note });
+            return Ok(Located { testnet: testnet.started_for(&self.asked.experiment), note });
         }
         let named: Vec<&Named> = named.iter().filter(|one| one.testnet.name == name).collect();
         let first_named = || named.first().map(|one| (one.path.clone(), one.testnet.clone()));
@@ -243,6 +243,7 @@ impl Request {
             ))
             .into());
         }
+        let testnet = testnet.started_for(&self.asked.experiment);
         Ok(Located { testnet, note: Some(format!("testnet {name} from {}", path.display())) })
     }
 

@@ -167,10 +167,11 @@ fn against_its_testnet<'a>(
     set: &Overrides,
 ) -> Vec<Problem> {
     let name = &experiment.testnet;
-    let problems = |testnet: &Testnet| match netsplit_spec::validate(experiment, testnet) {
-        Ok(_) => crate::checks::problems(experiment, testnet, place),
-        Err(problems) => problems.iter().cloned().collect(),
-    };
+    let problems =
+        |testnet: &Testnet| match netsplit_spec::validate(experiment, &testnet.started_for(experiment)) {
+            Ok(_) => crate::checks::problems(experiment, testnet, place),
+            Err(problems) => problems.iter().cloned().collect(),
+        };
     let is_it =
         |document: &&Document| matches!(document, Document::Testnet(testnet) if testnet.name == *name);
     let why = match documents::beside(path, name, set) {

@@ -10,7 +10,7 @@ use netsplit_chain_api::{AdminPlace, ArtifactFile, CeremonyJob, Chain, NodeHost,
 use netsplit_engine::{family, for_backend};
 use netsplit_links::{Family, PeerPorts};
 use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
-use netsplit_spec::{NodeGroup, Place, Role, Testnet};
+use netsplit_spec::{Interpose, NodeGroup, Place, Role, Testnet};
 
 use super::{file_budget::FileBudget, validate::Valid};
 use crate::context::Context;
@@ -25,13 +25,15 @@ pub struct Built {
     /// The chain's ceremony, if it has one. Until it is [complete](Self::complete), nothing may be applied.
     pub ceremony: Option<(CeremonyJob, Vec<netsplit_chain_api::NodeArtifacts>)>,
     pub budget: FileBudget,
+    interpose: Interpose,
 }
 
 impl Built {
     /// Replaces the files of each node by its part of the ceremony's result.
     pub fn complete(&mut self, result: Vec<Vec<ArtifactFile>>) -> Result<(), String> {
         let nodes = self.ceremony.take().into_iter().flat_map(|(_, nodes)| nodes);
-        let with_files = |(node, files)| for_backend(netsplit_chain_api::NodeArtifacts { files, ..node });
+        let with_files =
+            |(node, files)| for_backend(netsplit_chain_api::NodeArtifacts { files, ..node }, self.interpose);
         self.nodes = nodes.zip(result).map(with_files).collect();
         self.objects = without_secret_data(&self.config, &self.nodes)?;
         Ok(())
@@ -157,8 +159,9 @@ fn build_now(valid: &Valid, genesis: Option<Genesis>, context: &Context) -> Resu
     budget.admit(&artifacts)?;
     let ceremony = chain.ceremony(&plan, &hosts).map_err(|error| error.to_string())?;
     let ceremony = ceremony.map(|ceremony| (CeremonyJob::new(ceremony, &artifacts), artifacts.clone()));
-    let nodes: Vec<NodeArtifacts> = artifacts.into_iter().map(for_backend).collect();
+    let interpose = valid.spec.interpose;
+    let nodes: Vec<NodeArtifacts> = artifacts.into_iter().map(|node| for_backend(node, interpose)).collect();
     config.note_sidecars(&nodes);
     let objects = without_secret_data(&config, &nodes)?;
-    Ok(Built { plan, chain, config, nodes, objects, ceremony, budget })
+    Ok(Built { plan, chain, config, nodes, objects, ceremony, budget, interpose })
 }

@@ -1,15 +1,15 @@
-//! Reads the final blocks again, and counts how often they contain each transaction that the load saw
-//! finalized.
+//! Reads the final blocks again, and counts how often they contain each transaction that was reported to the
+//! load as final.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, stream};
+use futures::{StreamExt as _, future::try_join_all, stream};
 use netsplit_chain_api::{
-    BlocksQuery, ChainClient, ClientError, StartAt,
-    load::{Final, Kept},
+    BlockStream, BlocksQuery, ChainClient, ClientError, Id, StartAt,
+    load::{Keeping, Kept},
 };
 use netsplit_plan::experiment::{ChainRead, Found, Recount, Wrong};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::{Session, network};
 
@@ -17,75 +17,225 @@ use crate::{Session, network};
 const AT_ONCE: usize = 8;
 /// The timeout for the next block, even if the node still has to fetch it.
 const BLOCK_LIMIT: Duration = Duration::from_secs(10);
+/// A node may acknowledge a transaction before its API shows the block. It has this long to show it, in
+/// addition to the chain's usual time to finality.
+const SHOWN_WITHIN: Duration = Duration::from_secs(5);
+/// The pause before the nodes are asked for new blocks in that time.
+const PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) async fn recount(session: &Session, kept: Kept) -> Recount {
-    let Kept { mut finals, has_overflowed } = kept;
-    finals.sort_unstable();
-    // Find the heights before deduplicating, so that both blocks of a transaction that was reported twice are
-    // read.
-    let heights = finals.iter().map(|one| one.height);
-    let heights = heights.clone().min().zip(heights.max());
-    finals.dedup_by_key(|one| one.id);
-    let mut chains = Vec::new();
-    if let Some((lowest, highest)) = heights {
-        let network = network(&session.backend);
-        let read = async |node: usize| {
-            // Use a new client, which has no cached blocks.
-            let client = session.chain.client(&session.plan.nodes[node].name, &network);
-            let found = match count(client.as_ref(), &finals, lowest, highest).await {
-                Ok(counts) => found(&finals, &counts),
-                Err(found) => found,
-            };
-            ChainRead { node, found }
-        };
-        let serving = session.plan.nodes.iter().filter(|node| node.serves_honestly());
-        let reads: Vec<_> = serving.map(|node| read(node.index)).collect();
-        chains = stream::iter(reads).buffered(AT_ONCE).collect().await;
+pub(super) async fn recount(session: &Session, finals: &Keeping) -> Recount {
+    if let Err(error) = session.forget_lost_blocks().await {
+        tracing::warn!("cannot restart the load: {error:#}");
     }
-    Recount { reported: finals.len() as u64, has_overflowed, chains }
+    let kept = finals.so_far();
+    let has_overflowed = kept.has_overflowed;
+    let Some(wanted) = Wanted::of(&kept) else { return Recount::default() };
+    drop(kept);
+    let network = network(&session.backend);
+    let serving = || session.plan.nodes.iter().filter(|node| node.serves_honestly());
+    let all: Vec<_> = serving().map(|node| Arc::clone(&session.clients[node.index])).collect();
+    let shown_at = Instant::now() + SHOWN_WITHIN + session.plan.time_to_finality();
+    let read = async |node: usize| {
+        // Use a new client, which has no cached blocks.
+        let client = session.chain.client(&session.plan.nodes[node].name, &network);
+        let (Ok(found) | Err(found)) = wanted.search(client.as_ref(), &all, shown_at).await;
+        ChainRead { node, found }
+    };
+    let reads: Vec<_> = serving().map(|node| read(node.index)).collect();
+    let chains = stream::iter(reads).buffered(AT_ONCE).collect().await;
+    Recount { reported: wanted.transactions.len() as u64, has_overflowed, chains }
 }
 
-/// Counts how often each of `finals` occurs in the node's blocks. Reading starts at `lowest`, and ends at the
-/// node's last block or at `highest`, whichever is higher.
-async fn count(
-    client: &dyn ChainClient,
-    finals: &[Final],
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Transaction {
+    id: Id,
+    /// Whether the load has seen it in no block, so that `height` is only a lower bound.
+    is_only_acknowledged: bool,
+    height: u64,
+}
+
+/// The transactions to look for, and the heights that must be read in any case.
+struct Wanted {
+    /// Sorted by id, without duplicates.
+    transactions: Vec<Transaction>,
     lowest: u64,
     highest: u64,
-) -> Result<Vec<u8>, Found> {
-    let unread = |error: ClientError| match error {
-        ClientError::Pruned { .. } => Found::Pruned,
-        other => Found::Unread(other.with_causes()),
-    };
-    let last = client.status().await.map_err(unread)?.final_height.max(highest);
-    let query = BlocksQuery { from: StartAt::Height(lowest), transaction_ids: true, state_roots: false };
-    let mut blocks = client.blocks(query).await.map_err(unread)?;
-    let mut counts = vec![0_u8; finals.len()];
-    for height in lowest..=last {
-        let block = timeout(BLOCK_LIMIT, blocks.next()).await.ok().flatten();
-        let block =
-            block.ok_or_else(|| Found::Unread(format!("block {height} did not arrive")))?.map_err(unread)?;
-        if block.height != height {
-            return Err(Found::Unread(format!(
-                "expected block {height}, but received block {}",
-                block.height
-            )));
-        }
-        for place in
-            block.transaction_ids.iter().filter_map(|id| finals.binary_search_by_key(id, |one| one.id).ok())
-        {
-            counts[place] = counts[place].saturating_add(1);
-        }
-    }
-    Ok(counts)
 }
 
-fn found(finals: &[Final], counts: &[u8]) -> Found {
-    let wrong = |is_wrong: fn(u8) -> bool| {
-        let all = finals.iter().zip(counts).filter(|(_, count)| is_wrong(**count)).map(|(one, _)| one);
-        let first = all.clone().min_by_key(|one| one.height)?;
-        Some(Wrong { count: all.count() as u64, id: first.id.to_string(), height: first.height })
-    };
-    let missing = wrong(|count| count == 0).map(Found::Missing);
-    missing.or_else(|| wrong(|count| count > 1).map(Found::Repeated)).unwrap_or(Found::EachOnce)
+impl Wanted {
+    fn of(Kept { finals, acknowledged, .. }: &Kept) -> Option<Self> {
+        let seen = finals.iter().map(|one| Transaction {
+            id: one.id,
+            is_only_acknowledged: false,
+            height: one.height,
+        });
+        let unseen =
+            acknowledged.iter().map(|(&id, &height)| Transaction { id, is_only_acknowledged: true, height });
+        let mut transactions: Vec<_> = seen.chain(unseen).collect();
+        // Find the heights before deduplicating, so that both blocks of a transaction that was reported twice
+        // are read.
+        let lowest = transactions.iter().map(|one| one.height).min()?;
+        let highest = finals.iter().map(|one| one.height).max().unwrap_or(0);
+        transactions.sort_unstable();
+        transactions.dedup_by_key(|one| one.id);
+        Some(Self { transactions, lowest, highest })
+    }
+
+    /// Searches one node's blocks. Any of `all` nodes may have acknowledged a transaction, so that counts as
+    /// missing only once this node has reached the heights that they report after `shown_at`.
+    async fn search(
+        &self,
+        client: &dyn ChainClient,
+        all: &[Arc<dyn ChainClient>],
+        shown_at: Instant,
+    ) -> Result<Found, Found> {
+        let last = client.status().await.map_err(unread)?.final_height.max(self.highest);
+        let query =
+            BlocksQuery { from: StartAt::Height(self.lowest), transaction_ids: true, state_roots: false };
+        let mut reader = Reader {
+            transactions: &self.transactions,
+            counts: vec![0; self.transactions.len()],
+            blocks: client.blocks(query).await.map_err(unread)?,
+            next: self.lowest,
+        };
+        reader.read_up_to(last).await?;
+        let mut is_overdue = false;
+        while !is_overdue && reader.may_find_missing() {
+            sleep(PAUSE).await;
+            is_overdue = Instant::now() >= shown_at;
+            let calls: Vec<_> = all.iter().map(|client| client.status()).collect();
+            let states = try_join_all(calls).await.map_err(unread)?;
+            let highest = states.iter().map(|state| state.final_height).max().unwrap_or(0);
+            reader.read_up_to(highest).await?;
+        }
+        Ok(reader.found())
+    }
+}
+
+struct Reader<'a> {
+    transactions: &'a [Transaction],
+    /// How often each of `transactions` has occurred so far.
+    counts: Vec<u8>,
+    blocks: BlockStream,
+    next: u64,
+}
+
+impl Reader<'_> {
+    async fn read_up_to(&mut self, last: u64) -> Result<(), Found> {
+        while self.next <= last {
+            let height = self.next;
+            let block = timeout(BLOCK_LIMIT, self.blocks.next()).await.ok().flatten();
+            let block = block
+                .ok_or_else(|| Found::Unread(format!("block {height} did not arrive")))?
+                .map_err(unread)?;
+            if block.height != height {
+                return Err(Found::Unread(format!(
+                    "expected block {height}, but received block {}",
+                    block.height
+                )));
+            }
+            for id in &block.transaction_ids {
+                if let Ok(place) = self.transactions.binary_search_by_key(id, |one| one.id) {
+                    self.counts[place] = self.counts[place].saturating_add(1);
+                }
+            }
+            self.next += 1;
+        }
+        Ok(())
+    }
+
+    fn with_count(&self, fits: fn(u8) -> bool) -> impl Iterator<Item = &Transaction> {
+        self.transactions.iter().zip(&self.counts).filter(move |(_, count)| fits(**count)).map(|(one, _)| one)
+    }
+
+    /// Returns whether a missing transaction may be in a later block.
+    fn may_find_missing(&self) -> bool {
+        self.with_count(|count| count == 0).any(|one| one.is_only_acknowledged)
+    }
+
+    fn found(&self) -> Found {
+        let wrong = |is_wrong: fn(u8) -> bool| {
+            let first = self.with_count(is_wrong).min_by_key(|one| one.height)?;
+            Some(Wrong {
+                count: self.with_count(is_wrong).count() as u64,
+                id: first.id.to_string(),
+                height: (!first.is_only_acknowledged).then_some(first.height),
+            })
+        };
+        let missing = wrong(|count| count == 0).map(Found::Missing);
+        missing.or_else(|| wrong(|count| count > 1).map(Found::Repeated)).unwrap_or(Found::EachOnce)
+    }
+}
+
+fn unread(error: ClientError) -> Found {
+    match error {
+        ClientError::Pruned { .. } => Found::Pruned,
+        other => Found::Unread(other.with_causes()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_chain_api::{BlockSeen, NodeState};
+
+    use super::*;
+
+    /// A node whose block `n` has the transaction `n`.
+    struct Node {
+        started: Instant,
+        /// The final height after a number of seconds, or `None` if the node does not answer.
+        height: fn(u64) -> Option<u64>,
+    }
+
+    #[async_trait::async_trait]
+    impl ChainClient for Node {
+        fn node(&self) -> &'static str {
+            "a"
+        }
+
+        async fn status(&self) -> Result<NodeState, ClientError> {
+            let height = (self.height)(self.started.elapsed().as_secs());
+            let final_height = height.ok_or_else(|| ClientError::unreachable("a", "height", "down"))?;
+            Ok(NodeState { final_height, ..NodeState::default() })
+        }
+
+        async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
+            assert_eq!(query.from, StartAt::Height(3));
+            let block = |height: u8| BlockSeen {
+                height: height.into(),
+                id: Id([height; 32]),
+                time_ms: 0,
+                final_at_ms: None,
+                poll_lag_ms: 0,
+                state_root: None,
+                accusations: Vec::new(),
+                transactions: 1,
+                transaction_ids: vec![Id([height; 32])],
+                failed: Vec::new(),
+            };
+            Ok(stream::iter(3..20).map(block).map(Ok).boxed())
+        }
+    }
+
+    /// Searches a node at height 5 for the acknowledged transaction 9, given the heights of another node.
+    async fn search(other: fn(u64) -> Option<u64>) -> Result<Found, Found> {
+        let started = Instant::now();
+        let all: [Arc<dyn ChainClient>; 2] =
+            [Arc::new(Node { started, height: |_| Some(5) }), Arc::new(Node { started, height: other })];
+        let kept = Kept { acknowledged: [(Id([9; 32]), 3)].into(), ..Kept::default() };
+        Wanted::of(&kept).unwrap().search(all[0].as_ref(), &all, started + SHOWN_WITHIN).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_acknowledged_transaction_that_no_block_has_is_missing() {
+        let wrong = Wrong { count: 1, id: "09".repeat(32), height: None };
+        assert_eq!(search(|_| Some(8)).await, Ok(Found::Missing(wrong)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_lags_or_does_not_answer_shows_no_loss() {
+        assert_eq!(search(|_| Some(9)).await, Ok(Found::EachOnce));
+        assert_eq!(search(|seconds| Some(5 + seconds)).await, Ok(Found::EachOnce));
+        assert!(matches!(search(|_| None).await, Err(Found::Unread(_))));
+    }
 }

@@ -96,10 +96,7 @@ impl Checks {
             }
             (ValidCheck::Durability, _, Some(finals)) => {
                 task.spawn(async move {
-                    sender
-                        .send(Checked::Recount(durability::recount(&session, finals.so_far()).await))
-                        .await
-                        .ok();
+                    sender.send(Checked::Recount(durability::recount(&session, &finals).await)).await.ok();
                 });
             }
             _ => unreachable!("`start` has made what each check needs, and logs are followed by themselves"),

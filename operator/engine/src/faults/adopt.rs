@@ -1,6 +1,6 @@
 //! Adopting faults that another process applied.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_plan::Effect;
 use tokio::time::Instant;
@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::{
     Fault, RENEWALS,
     ends::{end_of, ends},
+    interposed::Interposed,
 };
 
 /// A fault of an experiment that another process applied.
@@ -24,6 +25,8 @@ pub struct Adopted {
     /// Whether the fault was healed, or its heal was requested.
     pub is_over: bool,
     pub healed_at_ms: Option<u64>,
+    /// How many power losses each of the fault's nodes had had before it.
+    pub earlier_power_losses: BTreeMap<String, u32>,
 }
 
 /// Converts each adopted fault to an active fault, or to a healed one if it is over.
@@ -53,6 +56,7 @@ impl Adopted {
             until: Some((now + Duration::from_millis(until_ms.saturating_sub(now_ms)), until_ms)),
             applied_at_ms: self.applied_at_ms,
             was_proven: self.proven,
+            interposed: Interposed::adopted(self.earlier_power_losses.clone()),
             proof: format!(
                 "{}proven before another operator took over",
                 if self.proven { "" } else { "not " }
@@ -115,6 +119,7 @@ mod tests {
             proven: true,
             is_over: false,
             healed_at_ms: None,
+            earlier_power_losses: BTreeMap::new(),
         }
     }
 

@@ -7,7 +7,7 @@ use netsplit_plan::{Effect, LinkFault, LinkSet, experiment::FaultObserved};
 use netsplit_spec::Links;
 use tokio::time::Instant;
 
-use super::{Shape, nodes::Stopping, unix_ms};
+use super::{Shape, failing_disks::Aftermath, interposed::Interposed, nodes::Stopping, unix_ms};
 
 /// The age after which evidence is outdated. An agent has the same time to answer.
 const FRESH: Duration = Duration::from_secs(2);
@@ -34,8 +34,9 @@ pub struct Fault {
     pub(super) measured: String,
     /// The newest measurement of each node, if the fault shifts a clock or slows down a disk.
     pub(super) measured_by_node: BTreeMap<String, String>,
-    /// Whether the proof is only waiting for a node that another fault has suspended.
-    pub(super) awaits_suspended_node: bool,
+    /// Whether the proof is only waiting for a node that another fault has suspended, or that has yet to
+    /// make a call which the fault affects.
+    pub(super) awaits_node: bool,
     /// The earlier errors of the link emulation, which do not count against this fault. This is `None` before
     /// the first measurement.
     pub(super) earlier_faults: Option<Vec<String>>,
@@ -50,6 +51,8 @@ pub struct Fault {
     pub(crate) awaits_kubelet: BTreeMap<String, Instant>,
     /// How each node crashed, if it did so when this fault asked it to shut down.
     pub(super) crashes: BTreeMap<String, String>,
+    pub(crate) interposed: Interposed,
+    pub(super) aftermath: Aftermath,
     pub since_ms: u64,
     /// The planned end, or `None` if the fault lasts until it is healed.
     pub until: Option<(Instant, u64)>,
@@ -85,13 +88,15 @@ impl Fault {
             change: None,
             measured: String::new(),
             measured_by_node: BTreeMap::new(),
-            awaits_suspended_node: false,
+            awaits_node: false,
             earlier_faults: None,
             ran: BTreeMap::new(),
             versions: BTreeMap::new(),
             awaits_versions: false,
             awaits_kubelet: BTreeMap::new(),
             crashes: BTreeMap::new(),
+            interposed: Interposed::default(),
+            aftermath: Aftermath::default(),
             since_ms,
             until: lasts.map(|lasts| (Instant::now() + lasts, since_ms + lasts.as_millis() as u64)),
             applied_at_ms: None,
@@ -241,7 +246,7 @@ impl Fault {
             // An upgrade lasts until its nodes run again.
             healed_at_ms: self.healed_at_ms.filter(|_| self.effect.upgrade().is_none() || is_over),
             confirmed_open: is_over,
-            is_proof_pending: self.awaits_versions || (self.awaits_suspended_node && !is_healed),
+            is_proof_pending: self.awaits_versions || (self.awaits_node && !is_healed),
             is_withdrawn: is_healed,
         }
     }

@@ -9,7 +9,9 @@ mod by_hand;
 mod confirmation;
 mod ends;
 mod evidence;
+mod failing_disks;
 mod fault;
+mod interposed;
 mod nodes;
 mod process_watch;
 mod processes;
@@ -239,6 +241,9 @@ impl FaultTable {
             let statuses = self.backend.nodes().await?;
             upgrades::prepare(fault, statuses);
         }
+        for fault in faults.iter_mut().filter(|fault| self.needs_listeners(&fault.effect)) {
+            interposed::prepare(fault, &self.backend.nodes().await?)?;
+        }
         entries.healed.extend(faults.extract_if(.., |fault| fault.is_open()));
         let excess = entries.healed.len().saturating_sub(MAX_HEALED);
         entries.healed.drain(..excess);
@@ -380,7 +385,7 @@ impl FaultTable {
         let desired = Desired {
             cuts: cuts(&entries.active).map(cut).collect(),
             links: self.book().request(&active, &healing, self.lease),
-            suspensions: nodes::suspensions(&entries.active),
+            suspensions: nodes::suspensions(entries, self.book().seed),
             processes: processes::suspensions(&entries.active),
             settings: settings.clone(),
             lease: self.lease,

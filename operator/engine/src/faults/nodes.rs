@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use netsplit_backend::{CutState, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
 use netsplit_observe::NodeView;
-use netsplit_plan::{NodeFault, SuspensionFault};
+use netsplit_plan::{NodeFault, SuspensionFault, seed_of};
 
-use super::{Entries, Fault, evidence::evidence, processes, upgrades};
+use super::{Entries, Fault, evidence::evidence, interposed, processes, upgrades};
 use crate::unix_ms;
 
 /// A node counts as silent after this time without an answer. It is polled twice within this time.
@@ -43,18 +43,36 @@ impl Stopping {
     }
 }
 
-/// Returns the suspensions of whole nodes that the active faults require.
-pub(super) fn suspensions(active: &[Fault]) -> Vec<NodeSuspension> {
-    let effects =
-        active.iter().filter_map(|fault| fault.effect.process()).filter(|effect| effect.process.is_none());
-    effects
-        .flat_map(|effect| {
-            effect
-                .nodes
-                .iter()
-                .map(|node| NodeSuspension { node: node.clone(), fault: process_fault(effect.what) })
-        })
-        .collect()
+/// Returns the suspensions of whole nodes that the faults require. `seed` is the testnet's.
+pub(super) fn suspensions(entries: &Entries, seed: u64) -> Vec<NodeSuspension> {
+    let mut suspensions = Vec::new();
+    for fault in &entries.active {
+        let Some(effect) = fault.effect.process().filter(|effect| effect.process.is_none()) else { continue };
+        for node in &effect.nodes {
+            let fault = if effect.is_torn {
+                ProcessFault::PoweredOff { torn_seed: Some(torn_seed(seed, &fault.name, node)) }
+            } else {
+                process_fault(effect.what)
+            };
+            suspensions.push(NodeSuspension { node: node.clone(), fault });
+        }
+    }
+    let exposed = entries.healed.iter().flat_map(|fault| fault.aftermath.nodes());
+    suspensions
+        .extend(exposed.map(|node| NodeSuspension { node: node.clone(), fault: ProcessFault::MayExit }));
+    suspensions
+}
+
+/// Returns a seed of 32 bits, which every reader of JSON can represent.
+fn torn_seed(testnet_seed: u64, fault: &str, node: &str) -> u64 {
+    seed_of(&format!("{testnet_seed} {fault} {node}")) >> 32
+}
+
+/// Returns whether a fault keeps the node from running. A failing disk does so only once the node has exited.
+pub(super) fn is_suspended(status: &NodeStatus) -> bool {
+    status
+        .suspension
+        .is_some_and(|fault| fault != ProcessFault::MayExit || status.state != NodeState::Running)
 }
 
 pub(super) fn process_fault(what: NodeFault) -> ProcessFault {
@@ -63,6 +81,8 @@ pub(super) fn process_fault(what: NodeFault) -> ProcessFault {
         NodeFault::FullDisk | NodeFault::Join => ProcessFault::Failed,
         NodeFault::Restart | NodeFault::Upgrade | NodeFault::Leave => ProcessFault::Ended,
         NodeFault::Kill => ProcessFault::Killed,
+        NodeFault::PowerOff => ProcessFault::PoweredOff { torn_seed: None },
+        NodeFault::FailingDisk => ProcessFault::MayExit,
     }
 }
 
@@ -75,6 +95,7 @@ pub(super) fn judge_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[
         upgrades::take(fault, nodes, views);
         crate::kubelet_waits::update(fault, nodes);
         processes::take(fault, nodes, &wanted);
+        interposed::note_power_losses(fault, nodes);
     }
     let mut expired = Vec::new();
     for fault in &mut entries.active {
@@ -97,6 +118,7 @@ pub(super) fn judge_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[
         let is_settled = |node: &str| fault.was_proven && !fault.stopping.contains(node);
         let (proof, measured) = seen.judge(&suspension, since_ms, is_settled);
         fault.measured = measured;
+        let proof = interposed::require_power_losses(fault, nodes, proof);
         fault.take(evidence(fault, CutState::Active, proof));
     }
     for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
@@ -127,10 +149,14 @@ fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
     }
 }
 
-/// Returns the fault's suspension if it affects whole nodes. Upgrades and faults of single processes are
-/// excluded, because they have their own proofs.
+/// Returns the fault's suspension if it affects whole nodes. Upgrades, failing disks and faults of single
+/// processes are excluded, because they have their own proofs.
 fn of_whole_nodes(fault: &Fault) -> Option<SuspensionFault<String>> {
-    fault.effect.process().filter(|effect| effect.process.is_none() && effect.to.is_none()).cloned()
+    fault
+        .effect
+        .process()
+        .filter(|effect| effect.process.is_none() && effect.to.is_none() && effect.failure.is_none())
+        .cloned()
 }
 
 struct Seen<'a> {
@@ -286,6 +312,13 @@ mod tests {
             asked_at_ms: Some(SINCE + 490),
             ..NodeView::default()
         }
+    }
+
+    #[test]
+    fn torn_writes_differ_by_testnet_occurrence_and_node() {
+        let seeds = [(1, "off/1", "a-0"), (2, "off/1", "a-0"), (1, "off/2", "a-0"), (1, "off/1", "a-1")];
+        let seeds = seeds.map(|(seed, fault, node)| torn_seed(seed, fault, node));
+        assert_eq!(std::collections::BTreeSet::from(seeds).len(), 4);
     }
 
     #[test]

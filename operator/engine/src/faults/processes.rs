@@ -38,7 +38,7 @@ pub(super) fn take(fault: &mut Fault, nodes: &[NodeStatus], wanted: &[ProcessSus
     let judge = |node: &String| match nodes.iter().find(|status| status.name == *node) {
         None => Proof::Unproven(format!("{node} is not observed")),
         // Another fault has suspended all of the node's processes.
-        Some(status) if status.suspension.is_some() => Proof::Proven,
+        Some(status) if nodes::is_suspended(status) => Proof::Proven,
         Some(status) if is_healed => judge_resumed(status, wanted),
         Some(status) => judge_suspended(status, process, process_fault),
     };

@@ -1,5 +1,5 @@
-//! Faults that change a setting in a node through its admin socket: the settings that are sent to each node,
-//! and their proof.
+//! Faults that change a setting of a node: the settings that are sent to each node, and their proof. The
+//! built-in node has an admin socket for them. Listeners act for any other node, and `interposed` has their proof.
 //!
 //! Two sources must agree on a shifted clock. One is the offset that the node reports. The other is the times
 //! in its status and its final blocks, compared with the observer's clock.
@@ -14,10 +14,13 @@ use netsplit_backend::{
     CutState, NodeState, NodeStatus, Proof, Setting, SettingSeen, Settings, SettingsSeen,
 };
 use netsplit_observe::NodeView;
-use netsplit_plan::{ClockFault, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
+use netsplit_plan::{ClockFault, DiskFailure, Effect, NodeFault, Offset, experiment::limits::CLOCK_MS};
 use tokio::time::Instant;
 
-use super::{Entries, Fault, FaultTable, RENEWALS, evidence::evidence, process_watch::ProcessWatch};
+use super::{
+    Entries, Fault, FaultTable, RENEWALS, evidence::evidence, interposed, nodes::is_suspended,
+    process_watch::ProcessWatch,
+};
 use crate::unix_ms;
 
 /// The newest setting that was sent to a node.
@@ -49,7 +52,7 @@ impl SentSetting {
 
 /// Returns whether the node is running, and is not suspended by a fault.
 pub(super) fn is_up(status: &NodeStatus) -> bool {
-    status.suspension.is_none() && status.state == NodeState::Running
+    !is_suspended(status) && status.state == NodeState::Running
 }
 
 /// Adds the setting of one effect to those of other faults.
@@ -60,13 +63,21 @@ fn add(setting: &mut Setting, effect: &Effect<String>) {
         Effect::Process(process) => {
             setting.disk_full |= process.what == NodeFault::FullDisk;
             setting.forget |= process.what == NodeFault::Join;
+            match process.failure {
+                Some(DiskFailure::Full) => setting.disk_full = true,
+                Some(DiskFailure::Errors(errors)) => {
+                    setting.fail_writes |= errors.fails_writes();
+                    setting.fail_syncs |= errors.fails_syncs();
+                }
+                None => {}
+            }
         }
         Effect::Cut(_) | Effect::Link(_) => {}
     }
 }
 
 /// Returns the desired settings of all nodes that have any.
-fn settings(active: &[Fault]) -> Settings {
+fn settings<'a>(active: impl IntoIterator<Item = &'a Fault>) -> Settings {
     let mut all = Settings::new();
     for fault in active {
         for node in fault.nodes() {
@@ -115,16 +126,21 @@ impl Fault {
         let doubt = unmeasured
             .filter(|_| proof.is_proven() && !self.was_proven)
             .map(|node| format!("{node} has not been measured, because another fault has suspended it"));
-        self.awaits_suspended_node = doubt.is_some();
+        self.awaits_node = doubt.is_some();
         doubt.map_or(proof, Proof::Unproven)
     }
 }
 
 impl FaultTable {
-    /// Returns the desired settings, which are empty if the nodes have no admin socket. The only fault with a
-    /// setting is then `join`, which the backend performs.
+    /// Returns the desired settings. Without an admin socket, `join` is not a setting, because the backend
+    /// performs it.
     pub(super) fn settings(&self, active: &[Fault]) -> Settings {
-        if self.book().has_admin { settings(active) } else { Settings::new() }
+        let has_admin = self.book().has_admin;
+        settings(active.iter().filter(|fault| has_admin || interposed::is_setting(&fault.effect)))
+    }
+
+    pub(super) fn needs_listeners(&self, effect: &Effect<String>) -> bool {
+        effect.is_power_off() || (!self.book().has_admin && interposed::is_setting(effect))
     }
 
     /// Makes the observer ignore the timestamps of these faults' nodes, so that no verdict depends on them.
@@ -146,16 +162,27 @@ impl FaultTable {
         nodes: &[NodeStatus],
         views: &[NodeView],
     ) -> Vec<String> {
-        if !self.book().has_admin {
-            return Vec::new();
+        let has_admin = self.book().has_admin;
+        // The nodes of a `join` may have no listener that could report.
+        if !has_admin {
+            let faults = entries.active.iter().chain(&entries.healed);
+            let faults = faults.filter(|fault| !fault.is_open() && interposed::is_setting(&fault.effect));
+            let concerned: BTreeSet<&String> = faults.flat_map(Fault::nodes).collect();
+            entries.given.retain(|node, given| given.is_set() || concerned.contains(node));
         }
         let seen = Seen { read, nodes, views };
         let mut lost = std::mem::take(&mut entries.losses);
         lost.extend(seen.lost_settings(&mut entries.given, self.lease, Instant::now()));
         let loss = |fault: &Fault| fault.nodes().iter().find_map(|node| lost.get(node)).cloned();
+        let sent: Settings =
+            entries.given.iter().map(|(node, given)| (node.clone(), given.setting)).collect();
         let mut expired = Vec::new();
         for fault in &mut entries.active {
-            let judged = seen.judge(&fault.effect, &entries.given, &mut fault.measured_by_node);
+            let judged = if has_admin {
+                seen.judge(&fault.effect, &entries.given, &mut fault.measured_by_node)
+            } else {
+                interposed::judge_setting(fault, &sent, nodes)
+            };
             let Some((proof, measured)) = judged else { continue };
             if let Some(what) = loss(fault) {
                 fault.violate(what);
@@ -167,12 +194,16 @@ impl FaultTable {
                 Some(node) => Proof::Unproven(format!("the offsets of the faults on {node} add up to 0")),
                 None => proof,
             };
-            let proof = fault.require_measurements(proof);
+            let proof = if has_admin { fault.require_measurements(proof) } else { proof };
             fault.measured = measured;
             fault.take(evidence(fault, CutState::Active, proof));
         }
         for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {
-            let judged = seen.judge(&fault.effect, &entries.given, &mut BTreeMap::new());
+            let judged = if has_admin {
+                seen.judge(&fault.effect, &entries.given, &mut BTreeMap::new())
+            } else {
+                interposed::judge_setting(fault, &sent, nodes)
+            };
             let Some((proof, _)) = judged else { continue };
             // If a node answers late, the loss of its setting may only become visible after the heal.
             if let Some(what) = loss(fault).filter(|_| fault.violations.is_empty()) {

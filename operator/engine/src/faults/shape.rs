@@ -2,6 +2,7 @@
 
 use std::{fmt, time::Duration};
 
+use netsplit_plan::Effect;
 use netsplit_spec::{Cut, FaultKind, LinkChange, Links, Testnet, node_names, select};
 
 /// The kind of a fault, and the nodes on its sides.
@@ -17,6 +18,8 @@ pub enum Shape {
     Pause(Vec<String>),
     /// Kills these nodes, and keeps them down.
     Kill(Vec<String>),
+    /// Works like `Kill`, and the nodes lose what they have not synced.
+    PowerOff { nodes: Vec<String>, torn: bool },
 }
 
 /// The constructors resolve selectors to nodes in a fixed order, so that the same nodes always produce the
@@ -53,6 +56,10 @@ impl Shape {
         Ok(Self::Kill(select(testnet, &[nodes.to_vec()])?.concat()))
     }
 
+    pub fn power_off(testnet: &Testnet, nodes: &[String], torn: bool) -> Result<Self, String> {
+        Ok(Self::PowerOff { nodes: select(testnet, &[nodes.to_vec()])?.concat(), torn })
+    }
+
     /// Turns a cut into a fault that changes the quality of the same links.
     pub fn changed(self, links: Links) -> Result<Self, String> {
         let Self::Cut { from, to, one_way } = self else {
@@ -77,6 +84,7 @@ impl Shape {
             }
             FaultKind::Pause { pause } => Self::pause(testnet, pause),
             FaultKind::Kill { kill } => Self::kill(testnet, kill),
+            FaultKind::PowerOff { power_off, torn } => Self::power_off(testnet, power_off, *torn),
             _ => Err("this fault cannot be applied manually: add it to an experiment".to_owned()),
         }
     }
@@ -105,6 +113,7 @@ impl Shape {
             Self::Link { .. } => "link",
             Self::Pause(_) => "pause",
             Self::Kill(_) => "kill",
+            Self::PowerOff { .. } => "power-off",
         }
     }
 
@@ -120,7 +129,9 @@ impl Shape {
     pub fn sides(&self) -> (Vec<Vec<String>>, bool) {
         match self {
             Self::Partition(sides) => (sides.clone(), false),
-            Self::Pause(nodes) | Self::Kill(nodes) => (vec![nodes.clone()], false),
+            Self::Pause(nodes) | Self::Kill(nodes) | Self::PowerOff { nodes, .. } => {
+                (vec![nodes.clone()], false)
+            }
             Self::Cut { from, to, one_way: true } | Self::Link { from, to, one_way: true, .. } => {
                 (vec![from.clone(), to.clone()], true)
             }
@@ -138,6 +149,7 @@ impl Shape {
             Self::Partition(partition) => FaultKind::Partition { partition, rest: None },
             Self::Pause(pause) => FaultKind::Pause { pause },
             Self::Kill(kill) => FaultKind::Kill { kill },
+            Self::PowerOff { nodes, torn } => FaultKind::PowerOff { power_off: nodes, torn },
             Self::Cut { from, to, one_way } => FaultKind::Cut { cut: Cut { from, to, one_way } },
             Self::Link { from, to, one_way, links } => {
                 FaultKind::Link { link: LinkChange { from, to, one_way, links } }
@@ -154,6 +166,7 @@ impl fmt::Display for Shape {
                 f.write_str(&sides.join(" | "))
             }
             Self::Pause(nodes) | Self::Kill(nodes) => write!(f, "{} {}", self.verb(), nodes.join(", ")),
+            Self::PowerOff { .. } => write!(f, "{}", Effect::of(&self.kind(), None)),
             Self::Cut { from, to, one_way } => {
                 let arrow = if *one_way { "->" } else { "<->" };
                 write!(f, "{} {arrow} {}", from.join(","), to.join(","))

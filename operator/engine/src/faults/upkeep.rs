@@ -45,7 +45,8 @@ impl FaultTable {
                 {
                     tracing::error!(%error, "cannot apply the next step of a ramp");
                 }
-                (!entries.active.is_empty(), entries.shaped, entries.generation)
+                let may_exit = entries.healed.iter().any(|fault| fault.aftermath.nodes().next().is_some());
+                (!entries.active.is_empty() || may_exit, entries.shaped, entries.generation)
             };
             // The lock is free during these calls, since the backend may be slow.
             if active && renewed.elapsed() >= self.lease / RENEWALS {
@@ -116,6 +117,7 @@ impl FaultTable {
                 expired.extend(judge_nodes(&mut entries, &nodes, views));
                 self.begin_after_shutdowns(&mut entries, &nodes, views).await;
                 expired.extend(self.judge_settings(&mut entries, &settings, &nodes, views));
+                self.release_after_failing_disks(&mut entries, &nodes, views).await;
                 self.settle_settings(&mut entries).await;
             }
             (Err(error), _) | (_, Err(error)) => tracing::warn!(%error, "cannot observe the nodes"),

@@ -32,10 +32,12 @@ pub struct LinkBook {
     /// The requests for the links that are shaped even without faults.
     base_rows: Arc<[LinkRequest]>,
     expected: Expected,
-    seed: u64,
+    pub(crate) seed: u64,
     block_time: Duration,
     /// Whether the nodes have an admin socket, through which faults can change their settings.
     pub(crate) has_admin: bool,
+    /// How long a node may take to shut down all its processes.
+    pub(crate) shutdown_ms: u64,
 }
 
 type Pair = (NodeIndex, NodeIndex);
@@ -80,6 +82,8 @@ impl LinkBook {
             seed: testnet.seed(),
             block_time: testnet.consensus.block_time(),
             has_admin: testnet.capabilities().has(netsplit_spec::Feature::Admin),
+            shutdown_ms: netsplit_plan::experiment::limits::SHUTDOWN_MS
+                + testnet.extra_shutdown_time().as_millis() as u64,
         }
     }
 

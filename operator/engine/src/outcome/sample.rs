@@ -92,6 +92,7 @@ pub fn passed() -> RunOutcome {
         graph: None,
         cost: None,
         mining: None,
+        power_losses: Vec::new(),
         scripts: Vec::new(),
         exits: Vec::new(),
     }

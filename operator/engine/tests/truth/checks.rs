@@ -169,7 +169,7 @@ impl Check {
             let found = match () {
                 () if self.is_hidden(node, now_ms) => Found::Unread("no answer".to_owned()),
                 () if self.is_flawed(node, now_ms) => {
-                    Found::Missing(Wrong { count: 1, id: "1".to_owned(), height: 1 })
+                    Found::Missing(Wrong { count: 1, id: "1".to_owned(), height: Some(1) })
                 }
                 () => Found::EachOnce,
             };

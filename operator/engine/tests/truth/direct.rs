@@ -150,6 +150,7 @@ impl Player {
             is_polled: !reports_times,
             poll_lag_ms: 0,
             state_root: None,
+            replaces: None,
         };
         let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };
         let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();

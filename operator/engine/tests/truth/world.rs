@@ -223,6 +223,7 @@ impl World {
             lasts: time(fault.lasts_ms),
             ramp: None,
             live: None,
+            is_interposed: false,
             kind: match fault.what.clone() {
                 What::Kill(kill) => FaultKind::Kill { kill },
                 What::Restart(restart) => FaultKind::Restart { restart },

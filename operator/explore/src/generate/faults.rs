@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
-use netsplit_spec::{Cut, Fault, FaultKind, LinkChange, Links, Offset, Rest, Share};
+use netsplit_spec::{Cut, DiskErrors, Fault, FaultKind, LinkChange, Links, Offset, Rest, Share};
 use rand::{
     RngExt as _,
     seq::{IndexedRandom as _, SliceRandom as _},
@@ -20,6 +20,8 @@ const STEP_MS: u64 = 100;
 /// The time after a heal in which no other fault may affect the same nodes or links. A heal is only proven by
 /// a running node or an open link.
 const HEAL_PROOF: Duration = Duration::from_millis(700);
+/// The same after a power loss, which is healed later than planned by the time that undoing its writes took.
+const POWER_HEAL_PROOF: Duration = Duration::from_secs(2);
 /// The time that a fault needs to take effect.
 const LEAD: Duration = Duration::from_millis(200);
 /// A fault is left out if it still does not fit after this many random draws.
@@ -66,10 +68,13 @@ impl<'a> Schedule<'a> {
     pub fn storm(&mut self, kind: Kind, random: &mut ChaCha8Rng) {
         let mut placed = self.draw(kind, random);
         // A crash has to hit the right moment to reveal a bug, and each killed node is one more chance.
-        if let FaultKind::Kill { kill } = &mut placed.fault.kind {
-            *kill = self.any_number(None, random);
+        if let FaultKind::Kill { kill: nodes } | FaultKind::PowerOff { power_off: nodes, .. } =
+            &mut placed.fault.kind
+        {
+            *nodes = self.any_number(None, random);
         }
-        let rest = Duration::from_secs(1)..=Duration::from_secs(2);
+        let least = placed.heal_proof().max(Duration::from_secs(1));
+        let rest = least..=least * 2;
         placed.fault.lasts = self.limits.shortest;
         placed.fault.every =
             Some(self.limits.shortest + time(rest, random) + self.limits.window.unwrap_or_default());
@@ -85,7 +90,7 @@ impl<'a> Schedule<'a> {
             let healed = last_heal(&last.fault);
             match random.random_range(0..3) {
                 0 => time(last.fault.at..=healed, random),
-                1 => healed + time(HEAL_PROOF..=HEAL_PROOF * 2, random),
+                1 => healed + time(last.heal_proof()..=last.heal_proof() * 2, random),
                 // In the other two cases, a node comes back while its links are broken. That would rarely
                 // happen by chance.
                 _ if last.is_of_nodes() => healed.saturating_sub(LEAD),
@@ -158,6 +163,13 @@ impl<'a> Schedule<'a> {
             Kind::FullDisk => {
                 FaultKind::FullDisk { disk: one_of(&limits.with_disk, aim, random), full: true }
             }
+            Kind::DiskErrors => {
+                let errors = DiskErrors::ALL[random.random_range(0..DiskErrors::ALL.len())];
+                FaultKind::FailingDisk { disk: one_of(&limits.with_disk, aim, random), errors }
+            }
+            Kind::PowerOff | Kind::TornWrites => {
+                FaultKind::PowerOff { power_off: self.victims(aim, random), torn: kind == Kind::TornWrites }
+            }
         }
     }
 
@@ -186,14 +198,18 @@ impl<'a> Schedule<'a> {
 }
 
 impl Placed {
+    fn heal_proof(&self) -> Duration {
+        if matches!(self.fault.kind, FaultKind::PowerOff { .. }) { POWER_HEAL_PROOF } else { HEAL_PROOF }
+    }
+
     fn is_of_nodes(&self) -> bool {
         !matches!(Family::of(&self.fault.kind), Family::Cut | Family::Link)
     }
 
     /// Returns whether this fault can prevent `other`, or its heal, from being proven.
     fn hides(&self, other: &Self) -> bool {
-        let is_near = self.fault.at < last_heal(&other.fault) + HEAL_PROOF
-            && other.fault.at < last_heal(&self.fault) + HEAL_PROOF;
+        let is_near = self.fault.at < last_heal(&other.fault) + other.heal_proof()
+            && other.fault.at < last_heal(&self.fault) + self.heal_proof();
         if self.is_of_nodes() && other.is_of_nodes() {
             return is_near && self.targets.iter().any(|node| node == LEADER || other.targets.contains(node));
         }

@@ -117,10 +117,12 @@ impl Limits {
             window,
             recover,
         };
-        for kind in
-            Kind::ALL.into_iter().filter(|kind| settings.kinds.is_empty() || settings.kinds.contains(kind))
-        {
-            match chain.allows_fault(kind.fault_key()) {
+        // Intercepting calls slows the nodes down, and not every kernel allows it.
+        let is_default =
+            |kind: &Kind| settings.kinds.is_empty() && !chain.interpose_for(kind.fault_key()).is_on();
+        for kind in Kind::ALL.into_iter().filter(|kind| is_default(kind) || settings.kinds.contains(kind)) {
+            let mut keys = [kind.fault_key()].into_iter().chain(kind.may_crash().then_some("kill"));
+            match keys.try_for_each(|key| chain.allows_fault(key)) {
                 Ok(()) => {}
                 Err(_) if settings.kinds.is_empty() => continue,
                 Err(why) => return Err(Refusal::Unsupported { kind, why }),
@@ -151,14 +153,8 @@ impl Limits {
             ),
             (kind == Kind::Flap && self.window.is_some(), "could exceed the finality depth"),
             (kind == Kind::Join && self.followers.is_empty(), "needs a node with `role: full`"),
-            (
-                matches!(kind, Kind::Clock | Kind::SlowDisk | Kind::FullDisk) && !has_admin,
-                "works only on the built-in chain",
-            ),
-            (
-                matches!(kind, Kind::SlowDisk | Kind::FullDisk) && self.with_disk.is_empty(),
-                "needs a validator",
-            ),
+            (kind == Kind::DiskErrors && has_admin, "works only on a declared chain"),
+            (kind.fault_key() == "disk" && self.with_disk.is_empty(), "needs a validator"),
         ];
         rules.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
     }
@@ -195,6 +191,22 @@ mod tests {
             unreachable!("the testnet comes last")
         };
         Generator::new(&testnet, Settings { kinds, ..Settings::default() })
+    }
+
+    #[test]
+    fn kinds_that_intercept_calls_are_drawn_only_on_request() {
+        assert!(!generator("", 4, Vec::new()).unwrap().testnet_for_all_kinds().interpose.is_on());
+        let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind >= Kind::Clock).collect();
+        let requested = generator("", 4, kinds.clone()).unwrap();
+        let mut seen = std::collections::BTreeSet::new();
+        for drawn in (1..100).map(|number| requested.draw(number, None)) {
+            assert!(drawn.case.is_valid(&requested.testnet), "{drawn:?}");
+            let interpose = drawn.case.testnet(&requested.testnet).interpose;
+            assert_eq!(interpose.clock, drawn.kinds.contains(&Kind::Clock));
+            seen.extend(drawn.kinds);
+        }
+        assert!(seen.into_iter().eq(kinds));
+        assert!(matches!(generator("kill: why", 4, vec![Kind::PowerOff]), Err(Refusal::Unsupported { .. })));
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod limits;
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
-use netsplit_spec::{Expectation, Experiment, Fault, Feature, Origin, Testnet};
+use netsplit_spec::{Expectation, Experiment, Fault, Feature, Interpose, Origin, Testnet};
 use rand::{
     RngExt as _, SeedableRng as _,
     seq::{IndexedRandom as _, SliceRandom as _},
@@ -36,7 +36,7 @@ const PROBE: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub seed: u64,
-    /// The kinds of faults to use. An empty list means all kinds that the testnet allows.
+    /// The kinds of faults to use. An empty list means all that the testnet allows without `interpose`.
     pub kinds: Vec<Kind>,
     pub shortest: Option<Duration>,
     pub longest: Option<Duration>,
@@ -96,6 +96,13 @@ impl Generator {
     /// Returns the kinds of faults that the generator draws from.
     pub fn kinds(&self) -> &[Kind] {
         &self.limits.kinds
+    }
+
+    /// Returns the testnet with the `interpose` that all kinds need together. A run gets only what it needs.
+    pub fn testnet_for_all_kinds(&self) -> Testnet {
+        let chain = self.testnet.capabilities();
+        let needs = self.kinds().iter().map(|kind| chain.interpose_for(kind.fault_key()));
+        Testnet { interpose: needs.fold(self.testnet.interpose, Interpose::with), ..self.testnet.clone() }
     }
 
     /// Returns the time within which the chain must recover.
@@ -159,7 +166,7 @@ impl Generator {
     fn mix(&self, schedule: &mut Schedule<'_>, random: &mut ChaCha8Rng) {
         // Six kinds drop packets. With equal weights, most pairs would consist of two of those.
         let chances = |kind: Kind| match kind {
-            Kind::Kill | Kind::Pause => 3,
+            Kind::Kill | Kind::Pause | Kind::PowerOff | Kind::TornWrites => 3,
             Kind::Restart | Kind::Latency => 2,
             _ => 1,
         };
@@ -177,11 +184,12 @@ impl Generator {
     /// Chooses the kind of fault for a storm. It is usually a kill, because a crash has to hit the right
     /// moment, whereas a cut has a lasting effect.
     fn storm_kind(&self, random: &mut ChaCha8Rng) -> Option<Kind> {
-        let quick = [Kind::Kill, Kind::Kill, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Minority];
+        let crashes = [Kind::Kill, Kind::PowerOff, Kind::TornWrites].repeat(3);
+        let quick = crashes.into_iter().chain([Kind::Restart, Kind::Pause, Kind::Minority]);
         // Cuts in a row add up to one long split.
         let is_safe = |kind: &Kind| *kind != Kind::Minority || self.limits.window.is_none();
         let allowed: Vec<Kind> =
-            quick.into_iter().filter(|kind| self.limits.kinds.contains(kind)).filter(is_safe).collect();
+            quick.filter(|kind| self.limits.kinds.contains(kind)).filter(is_safe).collect();
         allowed.choose(random).copied()
     }
 

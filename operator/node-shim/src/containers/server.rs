@@ -20,12 +20,12 @@ use nix::{
         signal::{SigSet, Signal},
         signalfd::{SfdFlags, SignalFd},
     },
-    unistd::{Pid, getpgrp, setpgid},
+    unistd::{Pid, getpgrp, getppid, setpgid},
 };
 
 use super::{FOLDER_VARIABLE, PID_EXTENSION, message::Message};
 use crate::{
-    frame, kernel,
+    frame, interposition, kernel,
     launch::{Launch, current_folder},
     launch_error::LaunchError,
     member::{self, say},
@@ -44,6 +44,7 @@ pub fn serve(name: &str) -> io::Result<()> {
     if getpgrp() != Pid::this() {
         setpgid(Pid::this(), Pid::this())?;
     }
+    interposition::probe()?;
     fs::create_dir_all(&folder)?;
     processes::replace(&folder, &format!("{name}.{PID_EXTENSION}"), &Pid::this().to_string())?;
     let listener = frame::listen(&folder.join(name))?;
@@ -79,7 +80,8 @@ impl Server {
                 Ok(Signal::SIGCHLD) => self.may_reap = true,
                 Ok(Signal::SIGCONT) => {}
                 // A sender outside the pod has no id here. A start script's `kill 0` must not end the container.
-                _ => self.must_stop |= signal.ssi_pid == 0,
+                // A listener above this process forwards the signal.
+                _ => self.must_stop |= [0, getppid().as_raw()].contains(&signal.ssi_pid.cast_signed()),
             }
         }
         Ok(is_ready)

@@ -200,6 +200,11 @@ impl Converge {
         }
     }
 
+    pub fn forget_above(&mut self, top: u64) {
+        self.target = self.target.min(top);
+        self.doubtful = self.doubtful.filter(|block| block.top <= top);
+    }
+
     fn doubt(&mut self, top: u64, why: Doubt) {
         if top > self.certain_target() {
             self.doubtful = Some(Doubtful { top, why });

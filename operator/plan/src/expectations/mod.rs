@@ -145,6 +145,17 @@ impl Judge {
         }
     }
 
+    /// Records that all nodes have lost the blocks above this height, so that any block there is a new one.
+    pub fn forget_above(&mut self, height: u64, record: &Record<'_>) {
+        self.earlier.judges().for_each(|judge| judge.forget_above(height, record));
+        match &mut self.rule {
+            Rule::Recover(rule) => rule.forget_above(height),
+            Rule::Stall(rule) => rule.forget_above(height, record),
+            Rule::Converge(rule) => rule.forget_above(height + u64::from(record.finality.depth)),
+            _ => {}
+        }
+    }
+
     /// Records that another process has taken over the run.
     pub fn resume(&mut self) {
         match &mut self.rule {

@@ -95,6 +95,11 @@ impl Recover {
         }
     }
 
+    pub fn forget_above(&mut self, height: u64) {
+        self.target = self.target.min(Some(height));
+        self.lagged = self.lagged.filter(|block| block.height <= height);
+    }
+
     pub fn see(&mut self, record: &Record<'_>, fresh: &[Fresh]) {
         let fault = &record.faults[self.fault];
         let Some(mut heal_ms) = fault.heal_requested_at_ms else { return };

@@ -261,6 +261,13 @@ impl Stall {
         Self { within_ms: within.as_millis() as u64, fault, offence: None, last_ms: None, seen: None }
     }
 
+    pub fn forget_above(&mut self, height: u64, record: &Record<'_>) {
+        if let Some(seen) = self.seen.as_mut().filter(|_| record.faults[self.fault].is_active()) {
+            seen.allowed_height = seen.allowed_height.min(height);
+            seen.proven_height = seen.proven_height.min(height);
+        }
+    }
+
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, fresh: &[Fresh]) {
         let fault = &record.faults[self.fault];
         let is_first_step = self.seen.is_none() && self.offence.is_none();

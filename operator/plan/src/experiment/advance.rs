@@ -10,7 +10,7 @@ use super::{
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{NodeState, Suspension, Trackers},
+    nodes::{FailingDisk, NodeState, Suspension, Trackers},
     others::Others,
     span::Span,
 };
@@ -56,6 +56,7 @@ impl State {
             invalid.extend(self.see_links(log, watched_ms, observed));
         }
         self.note_unseen(log.now_ms, observed, &suspensions);
+        self.see_lost_blocks(log, observed);
         let trackers = Trackers {
             agreement: &mut self.agreement,
             validity: self.validity.as_mut(),
@@ -63,6 +64,7 @@ impl State {
         };
         let fresh = self.nodes.see(log, observed, &suspensions, trackers);
         self.note_answers(log.now_ms);
+        self.see_listeners(log, watched_ms, &observed.listeners);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
         if !self.has_no_expectations() && self.phase != Phase::Pending {
@@ -73,6 +75,7 @@ impl State {
         self.see_misbehaviour(log, observed);
         self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
+        self.note_outage(observed);
         invalid.extend(self.see_halts(log, observed));
         self.note_election(log, &observed.validators);
         self.see_voting_powers(log, observed);
@@ -192,13 +195,21 @@ impl State {
             || self.faults.iter().filter(|fault| fault.suspends(node)).filter_map(FaultState::process);
         let is_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
         // No sidecar makes blocks without the node's own process.
-        let is_whole =
-            suspending().any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
+        let is_whole = suspending()
+            .filter(|fault| fault.failure.is_none())
+            .any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
         let is_suspended = suspending().next().is_some();
-        let may_end_itself = suspending()
-            .any(|fault| matches!(fault.what, NodeFault::FullDisk | NodeFault::Join))
-            || observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
+        let may_end_itself = suspending().any(|fault| {
+            matches!(fault.what, NodeFault::FailingDisk | NodeFault::FullDisk | NodeFault::Join)
+        }) || observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
+        let disks = self
+            .faults
+            .iter()
+            .filter(|fault| fault.suspends(node) && fault.plan.effect.disk_failure().is_some());
         Suspension {
+            failing_disk: disks
+                .map(|fault| if fault.is_active() { FailingDisk::Active } else { FailingDisk::Healing })
+                .max(),
             is_signalled: !may_end_itself
                 && self.faults.iter().any(|fault| fault.is_active() && fault.keeps_down(node)),
             is_suspended,

@@ -30,9 +30,12 @@ impl State {
 
     /// Records which nodes have not run since a fault killed them.
     fn note_kills(&mut self) {
-        let is_kill = |fault: &FaultState| fault.process().is_some_and(|kill| kill.what == NodeFault::Kill);
-        let suspends_whole_node =
-            |fault: &&FaultState| fault.process().is_some_and(|suspension| suspension.process.is_none());
+        let is_kill = |fault: &FaultState| fault.process().is_some_and(|kill| kill.what.is_kill());
+        let suspends_whole_node = |fault: &&FaultState| {
+            fault
+                .process()
+                .is_some_and(|suspension| suspension.process.is_none() && suspension.failure.is_none())
+        };
         let faults: Vec<&FaultState> =
             self.faults.iter().filter(|fault| fault.is_outstanding()).filter(suspends_whole_node).collect();
         for (index, node) in self.nodes.list.iter_mut().enumerate() {
@@ -81,8 +84,10 @@ impl State {
     }
 
     fn affects(&self, fault: usize, node: NodeIndex) -> bool {
-        let others =
-            || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && other.suspends_now(node));
+        // A node with a failing disk keeps running, so other faults still affect it.
+        let stops_node =
+            |other: &FaultState| other.suspends_now(node) && other.plan.effect.disk_failure().is_none();
+        let others = || self.faults.iter().enumerate().filter(|(n, other)| *n != fault && stops_node(other));
         let is_ended = others().any(|(_, other)| other.keeps_down(node));
         let is_suspended = others().next().is_some();
         let process = self.faults[fault].plan.effect.process();
@@ -100,8 +105,9 @@ impl State {
         let node = &self.nodes.list[node];
         match process.map(|process| process.what) {
             Some(_) if own.is_some() => node.up && !is_hidden,
-            // The program that runs afterwards shows the effect of an upgrade.
-            Some(NodeFault::Upgrade) => true,
+            // The program that runs afterwards shows the effect of an upgrade. The listeners prove a power
+            // loss, which also takes back the writes of a node that is already down.
+            Some(NodeFault::Upgrade | NodeFault::PowerOff) => true,
             // A restart tests a graceful shutdown, which a killed node cannot perform.
             Some(NodeFault::Restart) if node.is_still_killed => false,
             // Keeping a node down after another fault has released it is an effect, too.
@@ -111,7 +117,7 @@ impl State {
             // A running node has to do these itself.
             Some(NodeFault::Join | NodeFault::FullDisk) => node.up && !is_ended,
             Some(NodeFault::Pause) => node.up && !is_ended && !is_paused,
-            None => node.up && !is_suspended,
+            Some(NodeFault::FailingDisk) | None => node.up && !is_suspended,
         }
     }
 

@@ -87,6 +87,17 @@ impl Agreement {
         }
     }
 
+    /// Returns the first report of this height, if it is still kept.
+    pub fn first_report(&self, height: u64) -> Option<&str> {
+        self.first.get(&height).map(|(report, _)| report.as_str())
+    }
+
+    /// Forgets the reports above this height, so that new blocks there are compared only with each other.
+    pub fn forget_above(&mut self, height: u64) {
+        self.first.retain(|known, _| *known <= height);
+        self.dropped_to = self.dropped_to.min(height);
+    }
+
     pub fn lost(&mut self, blocks: u64) {
         self.uncompared = self.uncompared.saturating_add(blocks);
     }

@@ -132,6 +132,7 @@ pub struct Wrong {
     pub count: u64,
     /// The id of the earliest of these transactions.
     pub id: String,
-    /// The height of the block in which that transaction was reported.
-    pub height: u64,
+    /// The height of the block in which that transaction was reported, or `None` if only the answer to `send`
+    /// has reported it as final.
+    pub height: Option<u64>,
 }

@@ -17,11 +17,11 @@ use crate::expectations::{Judge, fork_context, fork_text, states_context, states
 /// The end of a run whose outcome is known, but whose faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Ending {
-    phase: Phase,
-    reasons: Vec<String>,
+    pub phase: Phase,
+    pub reasons: Vec<String>,
     /// The code of each reason. The list is empty if a release without reason codes decided the outcome.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    reason_codes: Vec<Reason>,
+    pub reason_codes: Vec<Reason>,
     /// How long the run has waited for the heals, excluding any time without an operator.
     #[serde(default)]
     waited_ms: u64,
@@ -67,11 +67,16 @@ impl State {
         // Only a problem of the machine excuses an exit. Any other problem, such as a failing load script,
         // may be a result of the exit.
         let has_exit = self.exits().next().is_some();
+        // A run that has passed may still be waiting for its listeners.
+        self.ending.take_if(|ending| has_exit && ending.phase == Phase::Passed);
         let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
         if let Some(conflict) = self.conflict() {
             self.end_by_conflict(log, conflict);
         } else if self.ending.is_some() {
             // The outcome that was decided first stands.
+        } else if self.listeners.has_problem() {
+            // The verdict gets the listeners' problems at the very end.
+            self.end(End::Invalid(spoiled.into_iter().collect()));
         } else if !self.misbehaviour.failures.is_empty() {
             self.end_by_misbehaviour(log.now_ms, spoiled);
         } else if let Some(abort) = abort {
@@ -152,6 +157,7 @@ impl State {
     fn possible_crash(&self) -> Option<Problem> {
         let counts = |event: &&ExitEvent| {
             event.at_ms > self.nodes.exits_forgotten_at_ms
+                && !self.had_failing_disk(event)
                 && self.nodes_that_must_not_exit().any(|node| node.name == event.node)
         };
         let event = self.process_exits().iter().filter(|event| event.exit.may_have_crashed).find(counts)?;
@@ -185,10 +191,18 @@ impl State {
         ))
     }
 
+    fn had_failing_disk(&self, exit: &ExitEvent) -> bool {
+        let faults = self.faults.iter().filter(|fault| fault.had_effect_at(exit.at_ms));
+        let disks = faults.filter_map(|fault| fault.process().filter(|process| process.failure.is_some()));
+        disks.flat_map(|disk| &disk.nodes).any(|node| self.nodes.name(*node) == exit.node)
+    }
+
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {
         let at = seconds(exit.at_ms.saturating_sub(self.started_ms));
         let what = if exit.is_in_shutdown {
             "crashed in its shutdown"
+        } else if self.is_after_power_loss(&node.name, exit.at_ms) {
+            "exited after a power loss"
         } else {
             "exited during the run without a fault"
         };
@@ -292,8 +306,10 @@ impl State {
         Some(Problem::new(Reason::HostOverloaded, text))
     }
 
-    /// Returns the verdict once every fault is healed, or [`PROOF_MS`] have passed.
+    /// Returns the verdict once every fault is healed, or [`PROOF_MS`] have passed. It also waits for the
+    /// nodes' listeners, if there are any.
     pub(super) fn finish(&mut self, log: &mut Log, watched_ms: u64, observed: &Observed) -> Option<Verdict> {
+        let awaits_listeners = self.awaits_listeners();
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
         let phase = ending.phase;
@@ -303,7 +319,7 @@ impl State {
             .filter(|fault| fault.is_outstanding())
             .map(|fault| fault.plan.id.as_str())
             .collect();
-        if !out.is_empty() && ending.waited_ms <= PROOF_MS {
+        if awaits_listeners || (!out.is_empty() && ending.waited_ms <= PROOF_MS) {
             return None;
         }
         let (mut reasons, mut reason_codes) = (ending.reasons.clone(), ending.reason_codes.clone());
@@ -323,7 +339,7 @@ impl State {
         }
         let remark =
             if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
-        if let Some(Problem { reason, text }) = remark {
+        for Problem { reason, text } in remark.into_iter().chain(self.lost_blocks_remark()) {
             reasons.push(text);
             reason_codes.push(reason);
         }
@@ -335,6 +351,7 @@ impl State {
             reason_codes,
             lasted_ms: log.now_ms.saturating_sub(zero_ms),
         };
+        let verdict = self.listeners.overrule(verdict);
         self.phase = verdict.phase;
         log.note(TimelineKind::Verdict, verdict.phase.as_str());
         self.verdict = Some(verdict.clone());

@@ -52,7 +52,7 @@ pub struct FaultState {
     /// Whether the fault shapes links, and other faults have cut all of these links so far.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) is_covered: bool,
-    /// How much longer than usual it may take to apply, because of sidecars and the chain's grace period.
+    /// How much longer than usual its nodes may take to exit, because of sidecars and `gracePeriod`.
     #[serde(default, skip_serializing_if = "super::is_default")]
     extra_shutdown_ms: u64,
     /// How much longer a clock may take to prove, because a node with a slow disk reports its time late.
@@ -92,9 +92,10 @@ impl FaultState {
         let disks = all.iter().filter(|other| matches!(other.effect, Effect::Disk(_)));
         let disks = disks.filter(|disk| may_slow_down(disk, &plan)).map(|disk| disk.effect.kind());
         let slowing = disks.filter(|disk| disk.nodes().iter().any(|node| clocks.contains(node)));
+        let may_shut_down = plan.effect.is_shutdown() || plan.effect.disk_failure().is_some();
         Self {
             extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),
-            extra_shutdown_ms: if plan.effect.is_shutdown() { extra_shutdown_ms } else { 0 },
+            extra_shutdown_ms: if may_shut_down { extra_shutdown_ms } else { 0 },
             halt: Halt::of(&plan),
             plan,
             requested_at_ms: None,
@@ -184,7 +185,11 @@ impl FaultState {
 
     /// Returns how long the fault may go without proof.
     fn proof_ms(&self) -> u64 {
-        let is_shutting_down = self.applied_at_ms.is_none() && self.heal_requested_at_ms.is_none();
+        let is_shutting_down = if self.plan.effect.disk_failure().is_some() {
+            self.healed_at_ms.is_some()
+        } else {
+            self.applied_at_ms.is_none() && self.heal_requested_at_ms.is_none()
+        };
         PROOF_MS
             + self.kind().extra_proof_ms()
             + self.extra_disk_ms
@@ -333,7 +338,9 @@ impl FaultState {
     /// removed, and a node that answers late reports only then that it has lost the setting.
     fn can_be_violated(&self) -> bool {
         match self.plan.effect {
-            Effect::Clock(_) | Effect::Disk(_) => self.open_at_ms.is_none(),
+            Effect::Clock(_)
+            | Effect::Disk(_)
+            | Effect::Process(SuspensionFault { failure: Some(_), .. }) => self.open_at_ms.is_none(),
             Effect::Cut(_) | Effect::Link(_) | Effect::Process(_) => {
                 self.healed_at_ms.is_none() || self.awaits_proof
             }

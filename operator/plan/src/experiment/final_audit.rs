@@ -49,6 +49,12 @@ impl FinalAudit {
         self.needed_height = self.needed_height.max(height);
     }
 
+    /// Stops waiting for the lost blocks above this height. The first block that replaces them is needed instead.
+    pub fn forget_above(&mut self, height: u64) {
+        self.needed_height = height + 1;
+        self.final_height = self.final_height.min(height + 1);
+    }
+
     /// Raises the needed height. Call it at each step after the baseline. `had_faults` says whether any fault
     /// was not yet over at the previous step.
     pub fn see_heights(&mut self, now_ms: u64, had_faults: bool, final_height: u64, top: u64) {

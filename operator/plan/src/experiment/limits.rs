@@ -75,6 +75,11 @@ pub const EXIT_GRACE_MS: u64 = 2_000;
 pub const MEASUREMENT_AGE_MS: u64 = 2_000;
 /// A problem of the links or of a machine may exist for this long before it is noticed.
 pub const UNNOTICED_MS: u64 = 5_000;
+/// A node's listener is lost if it has not answered for this long. The node's parent gives up after 10 s, and
+/// names the cause more precisely.
+pub const LISTENER_LOST_MS: u64 = 15_000;
+/// A listener that has not answered for this long may have caused a miss, because its node waited for it.
+pub const LISTENER_SILENT_MS: u64 = 2_500;
 /// The final audit waits for blocks for this many times the usual time to finality, and at least for
 /// [`FINAL_AUDIT_MS`].
 pub const AUDIT_FINALITIES: u64 = 3;

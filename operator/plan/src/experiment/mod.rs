@@ -19,6 +19,7 @@
 //! - If a node's block stream is disconnected, its silence is not a failure, and the result is Invalid.
 //! - One Failed expectation outweighs any Invalid ones, because it was missed under good conditions. It also
 //!   outweighs a problem that ends the run later (see `proven_misses`).
+//! - A problem of the nodes' seccomp `listeners` makes the run Invalid, and outweighs any failure.
 //!
 //! Every requested fault is healed before the verdict, which names each heal that was not confirmed.
 //!
@@ -47,8 +48,10 @@ pub(crate) mod laggards;
 mod late_links;
 mod latency_histogram;
 pub mod limits;
+mod listeners;
 pub(crate) mod load;
 pub(crate) mod log;
+mod lost_blocks;
 mod made_blocks;
 mod misbehaviour;
 pub(crate) mod nodes;
@@ -57,6 +60,7 @@ mod others;
 mod pace;
 mod phases;
 mod polls;
+mod power_losses;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;
@@ -79,12 +83,14 @@ pub use checked::{
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use latency_histogram::LatencyHistogram;
+pub use listeners::{ListenerObserved, ListenersObserved};
 pub use misbehaviour::{Accusation, MisbehaviourObserved};
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
     Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
     OtherFault, Replaced, SendErrors, Speeds,
 };
+pub use power_losses::{LostFile, LostKind, PowerLoss};
 pub use reason::{Problem, Reason};
 pub use results::BlockResults;
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
@@ -103,12 +109,15 @@ use gaps::Gaps;
 use height_regressions::HeightRegressions;
 use laggards::Laggards;
 use late_links::LateLinks;
+use listeners::Listeners;
 use load::LoadSeen;
 use log::{Log, Timeline};
+use lost_blocks::LostBlocks;
 use misbehaviour::Misbehaviour;
 use nodes::Nodes;
 use others::Others;
 use pace::Pace;
+use power_losses::PowerLosses;
 use pressure::Pressure;
 use validity::Validity;
 use voting_power::VotingPowers;
@@ -179,9 +188,15 @@ pub struct State {
     #[serde(default, skip_serializing_if = "is_default")]
     falls: HeightRegressions,
     #[serde(default, skip_serializing_if = "is_default")]
+    lost_blocks: LostBlocks,
+    #[serde(default, skip_serializing_if = "is_default")]
     misbehaviour: Misbehaviour,
     #[serde(default, skip_serializing_if = "is_default")]
     powers: VotingPowers,
+    #[serde(default, skip_serializing_if = "is_default")]
+    listeners: Listeners,
+    #[serde(default, skip_serializing_if = "is_default")]
+    power_losses: PowerLosses,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
@@ -259,8 +274,11 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         closing: FinalAudit::default(),
         laggards: Laggards::default(),
         falls: HeightRegressions::default(),
+        lost_blocks: LostBlocks::default(),
         misbehaviour: Misbehaviour::default(),
         powers: VotingPowers::default(),
+        listeners: Listeners::default(),
+        power_losses: PowerLosses::default(),
         ending: None,
         verdict: None,
         timeline: Timeline::default(),

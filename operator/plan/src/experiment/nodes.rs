@@ -62,6 +62,12 @@ pub(crate) struct NodeState {
     /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
     #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
     restarts_when_kept_down: Option<u32>,
+    /// The restart count of the process that has run with a failing disk, until that fault is over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restarts_with_failing_disk: Option<u32>,
+    /// Whether that process is known to have exited.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    has_exited_with_failing_disk: bool,
     /// Whether a fault has killed the node, and it has not been seen running without a fault since.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_still_killed: bool,
@@ -128,10 +134,19 @@ pub(crate) struct Suspension {
     pub stays_ended: bool,
     /// Whether the node cannot make blocks, although the fault does not keep the whole node down.
     pub is_frozen: bool,
-    /// Whether only sidecars are killed or paused, so that the node may still make progress.
+    /// Whether only sidecars or the disk are affected, so that the node may still make progress.
     pub is_partial: bool,
     /// Whether one of the node's processes is kept down. Like a restart, that may set its height back.
     pub is_partly_ended: bool,
+    pub failing_disk: Option<FailingDisk>,
+}
+
+/// The stage of a disk fault under which a node may exit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FailingDisk {
+    /// The disk works again, but an earlier error may still end the process that got it.
+    Healing,
+    Active,
 }
 
 /// The trackers to which the nodes' reports are added.
@@ -178,8 +193,15 @@ impl Nodes {
             let seen = observed.node(index, &node.name).unwrap_or(&gone);
             let suspension = suspensions.get(index).copied().unwrap_or_default();
             let new_exits = node.new_exits(seen);
+            let may_end_itself = (suspension.is_ended && !suspension.is_signalled)
+                || suspension.failing_disk == Some(FailingDisk::Active);
             for new in new_exits {
-                self.exits.add(log, &node.name, &new.exit, suspension.is_ended && !suspension.is_signalled);
+                self.exits.add(
+                    log,
+                    &node.name,
+                    &new.exit,
+                    may_end_itself && !node.is_starting_again(seen, suspension),
+                );
             }
             node.see(log, seen, new_exits, suspension);
             node.is_light |= seen.conduct == ConductObserved::Light;

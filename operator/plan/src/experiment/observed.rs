@@ -77,6 +77,11 @@ pub struct Observed {
     /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.
     #[serde(default)]
     pub is_preparing: bool,
+    /// Whether the Chain of every node has `losesRecentBlocks`.
+    #[serde(default)]
+    pub loses_recent_blocks: bool,
+    #[serde(default)]
+    pub listeners: super::ListenersObserved,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
@@ -331,17 +336,17 @@ pub struct FinalBlock {
     /// interrupted.
     #[serde(default)]
     pub is_timed_on_arrival: bool,
-    /// Whether the node reports no times, so that `at_ms` is at best the time at which a poll showed the
-    /// block.
+    /// Whether the node reports no times, so that `at_ms` is at best when a poll showed the block.
     #[serde(default)]
     pub is_polled: bool,
     /// How long the block may already have been final when a poll showed it.
     #[serde(default)]
     pub poll_lag_ms: u64,
-    /// The chain's own text for the state after the block, as this node computed it, or `None` if the node
-    /// does not report it.
+    /// The chain's own text for the state after the block, if this node reports the one that it computed.
     #[serde(default)]
     pub state_root: Option<String>,
+    /// The id that the node had reported at this height, if its stream has gone back to continue here.
+    pub replaces: Option<String>,
 }
 
 impl Observed {
@@ -460,9 +465,8 @@ pub struct FaultObserved {
     pub healed_at_ms: Option<u64>,
     /// Whether probes show that its links are open again, except those that another fault cuts.
     pub confirmed_open: bool,
-    /// Whether the proof may still come. This applies to an upgrade whose nodes are running again, and which
-    /// the versions that they report can still prove. It also applies to an active clock or disk fault whose
-    /// proof waits for a node that another fault suspends.
+    /// Whether the proof may still come. An upgrade may be waiting for the versions that its nodes report,
+    /// and an active clock or disk fault for a suspended node, or for a call that the fault affects.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_proof_pending: bool,
     /// Whether the backend is known not to hold the fault. Without a heal, this applies to a fault that it

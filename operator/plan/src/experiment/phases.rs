@@ -188,7 +188,7 @@ impl State {
         self.judge(log, false);
         self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
-        if settled && decided {
+        if settled && decided && !self.awaits_lost_blocks(log.now_ms, from_ms) {
             self.closing.begin(log.now_ms, &self.nodes);
             if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
                 self.fail_for_stopped_nodes(log);

@@ -18,6 +18,7 @@ pub enum Reason {
     Fork,
     StatesDiffer,
     FinalBlocksLost,
+    RecentBlocksLost,
     Misbehaviour,
     LatencyTooHigh,
     ThroughputTooLow,
@@ -51,6 +52,11 @@ pub enum Reason {
     FaultEndedEarly,
     FaultNotHealed,
     HealNotProven,
+    // What was wrong with the interception of system calls.
+    DiskNotTracked,
+    ClockNotShifted,
+    ListenerLost,
+    NodeDisturbed,
     // What was wrong with the links, the machine or the run.
     LinkNotAsConfigured,
     LinkEmulationFailed,

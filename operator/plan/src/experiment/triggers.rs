@@ -49,6 +49,9 @@ impl State {
         let Some(earliest_ms) = earliest_ms.filter(|earliest_ms| *earliest_ms <= log.now_ms) else {
             return false;
         };
+        if self.awaits_power(fault) {
+            return false;
+        }
         let reached = self.nodes.height;
         // A node's first lines arrive before it is seen running, and only then can a fault be seen to affect it.
         let is_seen = |(node, line): &(NodeIndex, &LogLine)| {
@@ -69,6 +72,17 @@ impl State {
         let Some(event) = event else { return false };
         log.note(TimelineKind::Note, format!("{} begins: {event}", fault.plan.id));
         true
+    }
+
+    /// Returns whether this is a timed `powerOff` of a node that is not back from an earlier one, which a busy
+    /// host may have delayed. Without power, the node could not lose it again.
+    fn awaits_power(&self, fault: &FaultState) -> bool {
+        let is_off = |node: &NodeIndex| {
+            self.faults.iter().any(|other| other.plan.effect.is_power_off() && other.suspends(*node))
+        };
+        fault.plan.trigger.is_none()
+            && fault.plan.effect.is_power_off()
+            && fault.plan.effect.kind().nodes().iter().any(is_off)
     }
 
     /// Returns the time before which a fault does not begin, or `None` while it waits for another fault.

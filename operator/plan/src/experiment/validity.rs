@@ -42,6 +42,10 @@ impl Validity {
         }
     }
 
+    pub fn forget_above(&mut self, height: u64) {
+        self.roots.forget_above(height);
+    }
+
     pub fn lost(&mut self, blocks: u64) {
         self.roots.lost(blocks);
     }

@@ -1,16 +1,33 @@
-//! Faults that slow down the disks of nodes. A full disk ends its node's process, so it is a
+//! Faults of the nodes' disks. A full or failing disk may end its node's process, so it is a
 //! [`SuspensionFault`](super::SuspensionFault).
 
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use netsplit_spec::{NodeIndex, format_duration};
+use netsplit_spec::{DiskErrors, NodeIndex, format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{Kind, Words, joined};
 
-/// A fault that delays each write to these nodes' logs. In a plan, the nodes are sorted and have no
-/// duplicates.
+/// How the disk of a declared chain's node fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DiskFailure {
+    Full,
+    Errors(DiskErrors),
+}
+
+impl Display for DiskFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Full => f.write_str("full"),
+            Self::Errors(errors) => write!(f, "errors {}", errors.as_str()),
+        }
+    }
+}
+
+/// A fault that delays each sync of these nodes, or each write to a built-in node's log. In a plan, the nodes
+/// are sorted and have no duplicates.
 ///
 /// Faults compose: the delays of one disk add up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +56,7 @@ impl<N> Kind<N> for DiskFault<N> {
             targets: "disks",
             healed: "restored",
             proof: "delayed writes counted by the nodes",
-            witness: "the admin socket of a node",
+            witness: "the admin socket or the listener of a node",
         }
     }
 

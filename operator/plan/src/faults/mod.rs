@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     clock::ClockFault,
     cut::{CutFault, LinkSet},
-    disk::DiskFault,
+    disk::{DiskFailure, DiskFault},
     link::{LinkFault, ramped},
     process::SuspensionFault,
 };
@@ -110,6 +110,10 @@ impl<N: Clone + Ord> Effect<N> {
                 ..SuspensionFault::new(NodeFault::Upgrade, upgrade.clone())
             }),
             FaultKind::Kill { kill } => process(NodeFault::Kill, kill),
+            FaultKind::PowerOff { power_off, torn } => Self::Process(SuspensionFault {
+                is_torn: *torn,
+                ..SuspensionFault::new(NodeFault::PowerOff, power_off.clone())
+            }),
             FaultKind::Pause { pause } => process(NodeFault::Pause, pause),
             FaultKind::Restart { restart } => process(NodeFault::Restart, restart),
             FaultKind::Leave { leave } => process(NodeFault::Leave, leave),
@@ -121,7 +125,26 @@ impl<N: Clone + Ord> Effect<N> {
                 Self::Disk(DiskFault { nodes: disk.clone(), delay_ms: delay.as_millis() as u32 })
             }
             FaultKind::FullDisk { disk, .. } => process(NodeFault::FullDisk, disk),
+            FaultKind::FailingDisk { disk, errors } => Self::failing_disk(disk, DiskFailure::Errors(*errors)),
         }
+    }
+
+    /// Returns the effect of a validated fault. `kind` is the fault's own, or what its live selectors resolve
+    /// to. A full disk is certain to end only the built-in node.
+    pub fn of_valid(fault: &ValidFault, kind: &FaultKind<N>) -> Self {
+        match kind {
+            FaultKind::FullDisk { disk, .. } if fault.is_interposed => {
+                Self::failing_disk(disk, DiskFailure::Full)
+            }
+            _ => Self::of(kind, fault.ramp),
+        }
+    }
+
+    fn failing_disk(nodes: &[N], failure: DiskFailure) -> Self {
+        Self::Process(SuspensionFault {
+            failure: Some(failure),
+            ..SuspensionFault::new(NodeFault::FailingDisk, nodes.to_vec())
+        })
     }
 }
 
@@ -141,7 +164,10 @@ impl<N> Effect<N> {
         match self {
             Self::Cut(_) => "cut",
             Self::Link(_) => "link",
-            Self::Disk(_) | Self::Process(SuspensionFault { what: NodeFault::FullDisk, .. }) => "disk",
+            Self::Disk(_)
+            | Self::Process(SuspensionFault { what: NodeFault::FullDisk | NodeFault::FailingDisk, .. }) => {
+                "disk"
+            }
             Self::Process(process) => process.what.as_str(),
             Self::Clock(_) => "clock",
         }
@@ -169,6 +195,8 @@ impl<N> Effect<N> {
                 process: process.process.clone(),
                 to: process.to.clone(),
                 is_at_halt: process.is_at_halt,
+                is_torn: process.is_torn,
+                failure: process.failure,
             }),
             Self::Clock(clock) => {
                 Effect::Clock(ClockFault { nodes: rename(&clock.nodes), offset: clock.offset })
@@ -188,6 +216,15 @@ impl<N> Effect<N> {
     /// See [`SuspensionFault::is_at_halt`].
     pub fn is_at_halt(&self) -> bool {
         self.process().is_some_and(|process| process.is_at_halt)
+    }
+
+    pub fn is_power_off(&self) -> bool {
+        self.process().is_some_and(|process| process.what == NodeFault::PowerOff)
+    }
+
+    /// See [`SuspensionFault::failure`].
+    pub fn disk_failure(&self) -> Option<DiskFailure> {
+        self.process()?.failure
     }
 
     pub fn cut(&self) -> Option<&CutFault<N>> {
@@ -243,7 +280,7 @@ pub struct PlannedFault {
 
 impl PlannedFault {
     pub fn of(fault: &ValidFault) -> Self {
-        let mut effect = Effect::of(&fault.kind, fault.ramp);
+        let mut effect = Effect::of_valid(fault, &fault.kind);
         if let Effect::Process(process) = &mut effect {
             process.is_at_halt = matches!(fault.trigger, Some(Trigger::Halt { .. }));
         }

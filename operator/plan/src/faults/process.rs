@@ -1,11 +1,12 @@
 //! Faults that suspend nodes: they kill or pause a node's processes, or shut them down and keep them down.
+//! A failing disk counts as a suspension, too, because its node may hang or exit.
 
 use std::fmt::{self, Display};
 
 use netsplit_spec::{NodeFault, NodeIndex, Upgrade};
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Words, joined};
+use super::{DiskFailure, Kind, Words, joined};
 use crate::experiment::limits::{PULL_MS, SHUTDOWN_MS};
 
 /// A fault that kills, pauses or gracefully shuts down the processes of these nodes. In a plan, the nodes are
@@ -24,17 +25,23 @@ pub struct SuspensionFault<N = NodeIndex> {
     /// Whether this is an upgrade at an expected halt, at which the nodes may have exited by themselves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_at_halt: bool,
+    /// Whether a power loss keeps a random part of what was not synced.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_torn: bool,
+    /// How the disks fail, if this is a [`NodeFault::FailingDisk`]. The nodes may then keep running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<DiskFailure>,
 }
 
 impl<N> SuspensionFault<N> {
     /// Returns a fault that acts on all processes of these nodes.
     pub fn new(what: NodeFault, nodes: Vec<N>) -> Self {
-        Self { what, nodes, process: None, to: None, is_at_halt: false }
+        Self { what, nodes, process: None, to: None, is_at_halt: false, is_torn: false, failure: None }
     }
 
     /// Returns whether the nodes have no process while the fault lasts.
     pub fn ends_processes(&self) -> bool {
-        self.what != NodeFault::Pause && self.process.is_none()
+        !matches!(self.what, NodeFault::Pause | NodeFault::FailingDisk) && self.process.is_none()
     }
 
     /// Returns whether the fault keeps one process of each node down, while the others may run.
@@ -49,7 +56,7 @@ impl<N> SuspensionFault<N> {
             (Some(process), Some(to)) => Some(format!("upgrade `{process}` to {to}")),
             (Some(process), None) => Some(format!("{} `{process}`", self.what.as_str())),
             (None, Some(to)) => Some(format!("upgrade to {to}")),
-            (None, None) => None,
+            (None, None) => self.failure.map(|failure| format!("disk {failure}")),
         }
     }
 }
@@ -68,6 +75,8 @@ impl<N> Kind<N> for SuspensionFault<N> {
             NodeFault::Upgrade => "the nodes run different software than before",
             NodeFault::Pause if self.process.is_some() => "the process is stopped",
             NodeFault::Pause => "processes stopped, no node answers",
+            NodeFault::FailingDisk => "failed calls counted for each node",
+            NodeFault::PowerOff => "processes gone, unsynced changes taken back",
             _ if self.process.is_some() => "the process is gone",
             _ => "processes gone, block streams disconnected",
         };
@@ -81,6 +90,8 @@ impl<N> Kind<N> for SuspensionFault<N> {
             // The kubelet delays the restart of a container that has exited.
             _ if self.is_at_halt => PULL_MS,
             _ if self.what.is_gradual() || self.process.is_some() => SHUTDOWN_MS,
+            // A large undo log takes a while to apply.
+            _ if self.what == NodeFault::PowerOff => SHUTDOWN_MS,
             _ => 0,
         }
     }
@@ -90,10 +101,14 @@ impl<N: Display> Display for SuspensionFault<N> {
     /// Writes a text such as `kill validator-0, validator-1`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let nodes = joined(&self.nodes, ", ");
+        if let Some(failure) = self.failure {
+            return write!(f, "disk {nodes} {failure}");
+        }
         match (&self.process, &self.to) {
             (Some(process), Some(to)) => write!(f, "upgrade `{process}` of {nodes} to {to}"),
             (Some(process), None) => write!(f, "{} `{process}` of {nodes}", self.what.as_str()),
             (None, Some(to)) => write!(f, "upgrade {nodes} to {to}"),
+            (None, None) if self.is_torn => write!(f, "{} {nodes} with torn writes", self.what.as_str()),
             (None, None) => write!(f, "{} {nodes}", self.what.as_str()),
         }
     }

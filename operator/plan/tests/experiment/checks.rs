@@ -378,7 +378,7 @@ fn durability_needs_transactions_and_their_blocks() {
     let of = |reported, has_overflowed, found: &[Found]| {
         run("durability", recount(reported, has_overflowed, found))
     };
-    let wrong = || Wrong { count: 2, id: "c0ffee".to_owned(), height: 12 };
+    let wrong = || Wrong { count: 2, id: "c0ffee".to_owned(), height: Some(12) };
     let unread = || Unread("late".to_owned());
     passes(&of(9, false, &[EachOnce, Pruned]), "9 transactions, each once on 1 node; 1 more had pruned");
     fails(
@@ -387,6 +387,8 @@ fn durability_needs_transactions_and_their_blocks() {
         "validator-1 is missing 2 of 9",
     );
     fails(&of(9, false, &[Repeated(wrong())]), Reason::TransactionRepeated, "c0ffee, was final in block 12");
+    let acknowledged = Missing(Wrong { height: None, ..wrong() });
+    fails(&of(9, false, &[acknowledged]), Reason::TransactionLost, "c0ffee, was acknowledged by `send`");
     is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");
     is_invalid(&of(9, false, &[Pruned]), Reason::BlocksNotRead, "no node keeps");
     is_invalid(&of(0, false, &[]), Reason::NoTransferFinalized, "no transaction");

@@ -245,10 +245,7 @@ fn a_stall_ends_with_its_faults_time_though_the_heal_is_seen_later() {
                     height: node.final_height,
                     id: format!("a{:04}", node.final_height),
                     at_ms: EPOCH + at_ms,
-                    is_timed_on_arrival: false,
-                    is_polled: false,
-                    poll_lag_ms: 0,
-                    state_root: None,
+                    ..FinalBlock::default()
                 });
             }
         };

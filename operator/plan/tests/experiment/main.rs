@@ -12,6 +12,8 @@ mod halts;
 mod laggards;
 mod late_reads;
 mod links;
+mod listeners;
+mod lost_blocks;
 mod misbehaviour;
 mod node_faults;
 mod overload;

@@ -41,6 +41,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     }
     let companions = [
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
+        ("sendIsFinal", chain.send_is_final, "send", chain.send.is_some()),
         ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),
         ("votingPower", chain.voting_power.is_some(), "quorum", chain.quorum.is_some()),
         ("reconnect", chain.reconnect.is_some(), "connect", chain.connect.is_some()),

@@ -43,12 +43,12 @@ pub(crate) fn check(
     chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
-    let mut allowed = chain.allows_fault(kind.key());
+    let mut allowed = chain.allows_fault_of(kind, None);
     let mut resolved = None;
     // With several Chains, a refusal depends on the nodes.
     if allowed.is_ok() || !selection.table.chains.is_empty() {
-        let kind = resolved.insert(resolve(report, path, kind, chain, selection)?);
-        allowed = chain.allows_fault_of(kind.key(), kind.targets());
+        let kind = &*resolved.insert(resolve(report, path, kind, chain, selection)?);
+        allowed = chain.allows_fault_of(kind, kind.targets());
     }
     if let Err(refusal) = allowed {
         report.problem(&format!("{path}.{}", kind.key()), format!("{refusal}: remove the fault"));
@@ -110,6 +110,10 @@ fn resolve(
         FaultKind::Kill { kill } => {
             selected(report, &format!("{path}.kill"), kill, selection).map(|kill| FaultKind::Kill { kill })
         }
+        FaultKind::PowerOff { power_off, torn } => {
+            selected(report, &format!("{path}.powerOff"), power_off, selection)
+                .map(|power_off| FaultKind::PowerOff { power_off, torn: *torn })
+        }
         FaultKind::Pause { pause } => selected(report, &format!("{path}.pause"), pause, selection)
             .map(|pause| FaultKind::Pause { pause }),
         FaultKind::Restart { restart } => selected(report, &format!("{path}.restart"), restart, selection)
@@ -123,7 +127,7 @@ fn resolve(
             without_role(report, &path, nodes, (Role::Validator, why), selection.table)
                 .map(|join| FaultKind::Join { join })
         }
-        FaultKind::Clock { clock, offset } => clock_of(report, path, clock, *offset, chain, selection),
+        FaultKind::Clock { clock, offset } => clock_of(report, path, clock, *offset, selection),
         FaultKind::SlowDisk { disk, delay } => {
             let (least, most) = DELAYS;
             let is_in_range = *delay >= least && *delay <= most;
@@ -138,6 +142,14 @@ fn resolve(
         }
         FaultKind::FullDisk { disk, full } => disk_of(report, path, disk, chain, selection)
             .map(|disk| FaultKind::FullDisk { disk, full: *full }),
+        FaultKind::FailingDisk { .. } if chain.has(Feature::Admin) => {
+            let message =
+                "only a declared chain has it: write `full: true`, which fails the built-in node's writes";
+            report.problem(&format!("{path}.errors"), message);
+            None
+        }
+        FaultKind::FailingDisk { disk, errors } => disk_of(report, path, disk, chain, selection)
+            .map(|disk| FaultKind::FailingDisk { disk, errors: *errors }),
     }
 }
 
@@ -173,15 +185,10 @@ fn disk_of(
     selection: &mut NodeSelector<'_>,
 ) -> Nodes {
     let path = format!("{path}.disk");
-    let can_be_set = chain.has(Feature::Admin);
-    if !can_be_set {
-        let message = format!("netsplit cannot change the disks of {} nodes: remove the fault", chain.name);
-        report.problem(&path, message);
-    }
-    if can_be_set && selection.table.is_mined() {
+    if chain.has(Feature::Admin) && selection.table.is_mined() {
         report.problem(&path, "`pow` nodes have no consensus log for this fault to act on: remove it");
     }
-    let nodes = selected(report, &path, disk, selection).filter(|_| can_be_set)?;
+    let nodes = selected(report, &path, disk, selection)?;
     without_role(
         report,
         &path,
@@ -208,7 +215,6 @@ fn clock_of(
     path: &str,
     clock: &[String],
     offset: Offset,
-    chain: &Capabilities,
     selection: &mut NodeSelector<'_>,
 ) -> Option<FaultKind<NodeIndex>> {
     let before = report.problems.len();
@@ -219,10 +225,6 @@ fn clock_of(
             "{offset} is out of range: write {least} to {most}, or -{least} to -{most} for a clock that is behind"
         );
         report.problem(&format!("{path}.offset"), message);
-    }
-    if !chain.has(Feature::Admin) {
-        let message = format!("netsplit cannot change the clocks of {} nodes: remove the fault", chain.name);
-        report.problem(&format!("{path}.clock"), message);
     }
     let clock = selected(report, &format!("{path}.clock"), clock, selection)?;
     (report.problems.len() == before).then_some(FaultKind::Clock { clock, offset })

@@ -180,6 +180,16 @@ pub(super) struct Resolver<'a> {
     experiment: &'a str,
     pub faults: Vec<ValidFault>,
     pub picks: Vec<Pick>,
+    outages: Vec<Outage>,
+}
+
+/// A `powerOff` whose time and nodes are known before the run.
+struct Outage {
+    id: String,
+    from: Duration,
+    until: Duration,
+    /// The nodes, in ascending order.
+    nodes: Vec<NodeIndex>,
 }
 
 /// The nodes of one occurrence.
@@ -193,7 +203,7 @@ struct Resolved {
 
 impl<'a> Resolver<'a> {
     pub fn new(context: &'a TestnetContext<'a>, experiment: &'a str) -> Self {
-        Self { context, experiment, faults: Vec::new(), picks: Vec::new() }
+        Self { context, experiment, faults: Vec::new(), picks: Vec::new(), outages: Vec::new() }
     }
 
     /// Adds the occurrences of the fault at `path`, up to the first one with a problem.
@@ -221,6 +231,17 @@ impl<'a> Resolver<'a> {
                 let Some(next) = self.resolve(report, path, written, &scope, id) else { return };
                 resolved = next;
             }
+            if let Resolved { kind: FaultKind::PowerOff { power_off, .. }, live: None, .. } = &resolved
+                && let Some(from) = at.filter(|_| trigger.is_none())
+            {
+                let until = from.saturating_add(lasts);
+                if let Err(message) =
+                    self.add_outage(Outage { id: id.clone(), from, until, nodes: power_off.clone() })
+                {
+                    report.problem(&format!("{path}.powerOff"), message);
+                    return;
+                }
+            }
             if let Some(at) = at.filter(|_| !self.context.is_check_only) {
                 let Resolved { mut kind, live, .. } = resolved.clone();
                 if let (FaultKind::Upgrade { upgrade, .. }, Some(node)) = (&mut kind, node) {
@@ -235,9 +256,27 @@ impl<'a> Resolver<'a> {
                     ramp: fault.ramp,
                     kind,
                     live,
+                    is_interposed: self.context.chain.interpose_for(written.key()).is_on(),
                 });
             }
         }
+    }
+
+    /// Refuses a power loss of a node that has no power, because it could not be proven.
+    fn add_outage(&mut self, new: Outage) -> Result<(), String> {
+        for old in self.outages.iter().filter(|old| old.from <= new.until && new.from <= old.until) {
+            if let Some(node) = old.nodes.iter().find(|node| new.nodes.binary_search(node).is_ok()) {
+                return Err(format!(
+                    "`{}` also powers off `{}`, from {} to {}: leave the node time to start between the two faults",
+                    old.id,
+                    self.context.table.name(*node),
+                    format_duration(old.from),
+                    format_duration(old.until)
+                ));
+            }
+        }
+        self.outages.push(new);
+        Ok(())
     }
 
     fn resolve(

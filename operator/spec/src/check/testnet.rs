@@ -74,6 +74,7 @@ pub(crate) fn check(
     if let Some(size) = &testnet.storage {
         storage(report, size);
     }
+    crate::interpose::check_testnet(report, testnet);
     pods::check(report, testnet);
     software::groups(report, testnet);
     if let Some(retention) = &testnet.retention {

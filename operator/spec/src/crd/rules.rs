@@ -165,8 +165,8 @@ pub(crate) fn experiment() -> Value {
 pub(crate) fn fault() -> Value {
     json!({ "x-kubernetes-validations": [
         {
-            "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk), has(self.upgrade)].filter(given, given).size() == 1",
-            "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `pause`, `restart`, `leave`, `join`, `clock`, `disk` and `upgrade`",
+            "rule": "[has(self.partition), has(self.cut), has(self.link), has(self.kill), has(self.powerOff), has(self.pause), has(self.restart), has(self.leave), has(self.join), has(self.clock), has(self.disk), has(self.upgrade)].filter(given, given).size() == 1",
+            "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `powerOff`, `pause`, `restart`, `leave`, `join`, `clock`, `disk` and `upgrade`",
         },
         {
             "rule": "(has(self.at) || has(self.height) || has(self.log) || has(self.after) || has(self.halt)) && (has(self.__for__) || has(self.upgrade))",
@@ -181,8 +181,8 @@ pub(crate) fn fault() -> Value {
             "message": "`clock` and `offset` go together: write both, or neither",
         },
         {
-            "rule": "has(self.disk) ? has(self.delay) != has(self.full) : !has(self.delay) && !has(self.full)",
-            "message": "a `disk` has either `delay` or `full`, and no other fault has them",
+            "rule": "(has(self.delay) ? 1 : 0) + (has(self.full) ? 1 : 0) + (has(self.errors) ? 1 : 0) == (has(self.disk) ? 1 : 0)",
+            "message": "a `disk` has one of `delay`, `full` and `errors`, and no other fault has them",
         },
         {
             "rule": "has(self.every) == has(self.repeat)",

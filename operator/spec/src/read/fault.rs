@@ -7,7 +7,8 @@ use serde_json::json;
 use super::{Fields, number, text};
 use crate::check::experiment::MAX_SIDES;
 use crate::experiment::{Cut, FaultKind, Rest};
-use crate::form::{Form, HasForm, Written, label, list, selectors};
+use crate::form::{Form, HasForm, Written, label, list, selectors, words};
+use crate::interpose::DiskErrors;
 use crate::links::LinkChange;
 use crate::report::Report;
 use crate::software::Upgrade;
@@ -15,8 +16,20 @@ use crate::tree::{Node, Value};
 use crate::units::Offset;
 
 /// A fault has one of these fields.
-pub(crate) const FAULT_KINDS: [&str; 11] =
-    ["partition", "cut", "link", "kill", "pause", "restart", "leave", "join", "clock", "disk", "upgrade"];
+pub(crate) const FAULT_KINDS: [&str; 12] = [
+    "partition",
+    "cut",
+    "link",
+    "kill",
+    "powerOff",
+    "pause",
+    "restart",
+    "leave",
+    "join",
+    "clock",
+    "disk",
+    "upgrade",
+];
 
 #[derive(Written)]
 pub(crate) struct Action {
@@ -35,6 +48,11 @@ pub(crate) struct Action {
     /// Kills these nodes or groups with SIGKILL, and restarts them after the fault.
     #[field(form = selectors())]
     kill: Option<Vec<String>>,
+    /// Works like `kill`, but the nodes also lose what they have not synced to disk.
+    #[field(form = selectors())]
+    power_off: Option<Vec<String>>,
+    /// With `powerOff`, lets a part of the unsynced changes survive, which the seed chooses.
+    torn: Option<bool>,
     /// Pauses these nodes or groups with SIGSTOP, and resumes them after the fault.
     #[field(form = selectors())]
     pause: Option<Vec<String>>,
@@ -57,13 +75,17 @@ pub(crate) struct Action {
     clock: Option<Vec<String>>,
     /// With `clock`, how far the clocks are shifted, from 500ms to 1h. A negative offset sets them back.
     offset: Option<Offset>,
-    /// Makes the disks of these nodes or groups slow (`delay`) or full (`full`) during the fault.
+    /// Makes the disks of these nodes or groups slow (`delay`), full (`full`) or faulty (`errors`).
     #[field(form = selectors())]
     disk: Option<Vec<String>>,
-    /// With `disk`, the delay of each write, from 10ms to 10s.
+    /// With `disk`, the delay of each sync, from 10ms to 10s.
     delay: Option<Duration>,
-    /// With `disk`, makes every write fail, so that the nodes exit. They are restarted after the fault.
+    /// With `disk`, leaves no space on the disks. A node that exits is restarted after the fault.
     full: Option<bool>,
+    /// With `disk` on a declared chain, the calls that fail with an I/O error: `writes`, `syncs` or `all`. A
+    /// node that exits is restarted after the fault.
+    #[field(form = words("kind of call", &DiskErrors::ALL, DiskErrors::as_str))]
+    errors: Option<DiskErrors>,
     /// Shuts down these nodes or groups with SIGTERM, and restarts them with their data and the software in
     /// `to`, which they keep running.
     #[field(form = selectors())]
@@ -126,6 +148,9 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
             })
         }
         ["kill"] => Some(FaultKind::Kill { kill: read.kill? }),
+        ["powerOff"] => {
+            Some(FaultKind::PowerOff { power_off: read.power_off?, torn: read.torn.unwrap_or_default() })
+        }
         ["pause"] => Some(FaultKind::Pause { pause: read.pause? }),
         ["restart"] => Some(FaultKind::Restart { restart: read.restart? }),
         ["leave"] => Some(FaultKind::Leave { leave: read.leave? }),
@@ -143,9 +168,9 @@ pub(crate) fn kind(report: &mut Report, fault: &Fields<'_>, read: Action) -> Opt
             report.problem(
                 &fault.path,
                 "does nothing: write `partition: [[a, b], [c, d]]`, `cut: {from: [a], to: [b]}`, \
-                 `link: {from: [a], to: [b], latency: 80ms}`, `kill: [a]`, `pause: [a]`, `restart: [a]`, \
-                 `leave: [a]`, `join: [a]`, `clock: [a]` with `offset: 2s`, `disk: [a]` with `delay: 200ms` or \
-                 `upgrade: [a]` with `to: {program: ./new}`",
+                 `link: {from: [a], to: [b], latency: 80ms}`, `kill: [a]`, `powerOff: [a]`, `pause: [a]`, \
+                 `restart: [a]`, `leave: [a]`, `join: [a]`, `clock: [a]` with `offset: 2s`, `disk: [a]` with \
+                 `delay: 200ms` or `upgrade: [a]` with `to: {program: ./new}`",
             );
             None
         }
@@ -167,6 +192,8 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         ("offset", "clock", "an "),
         ("delay", "disk", ""),
         ("full", "disk", ""),
+        ("errors", "disk", ""),
+        ("torn", "powerOff", ""),
     ];
     for given in
         ["to", "inTurn", "halt"].into_iter().filter(|given| has_kind && is_set_without(given, "upgrade"))
@@ -196,21 +223,18 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
 }
 
 fn disk(report: &mut Report, fault: &Fields<'_>, read: Action) -> Option<FaultKind> {
-    match (fault.get("delay"), fault.get("full")) {
-        (Some(_), None) => Some(FaultKind::SlowDisk { disk: read.disk?, delay: read.delay? }),
-        (None, Some(_)) if read.full? => Some(FaultKind::FullDisk { disk: read.disk?, full: true }),
-        (None, Some(_)) => {
-            let message = "`false` does nothing: write `full: true`, or remove the fault";
-            report.problem(&fault.path("full"), message);
-            None
-        }
-        (given, _) => {
-            let problem = if given.is_some() { "has both" } else { "needs one of" };
-            let message = format!("{problem} `delay` and `full`: write `delay: 200ms` or `full: true`");
-            report.problem(&fault.path("disk"), message);
-            None
-        }
-    }
+    let given: Vec<&str> =
+        ["delay", "full", "errors"].into_iter().filter(|field| fault.get(field).is_some()).collect();
+    let (field, message) = match given[..] {
+        ["delay"] => return Some(FaultKind::SlowDisk { disk: read.disk?, delay: read.delay? }),
+        ["errors"] => return Some(FaultKind::FailingDisk { disk: read.disk?, errors: read.errors? }),
+        [_] if read.full? => return Some(FaultKind::FullDisk { disk: read.disk?, full: true }),
+        [_] => ("full", "`false` does nothing: write `full: true`, or remove the fault".to_owned()),
+        [first, second, ..] => ("disk", format!("has both `{first}` and `{second}`: write two faults")),
+        [] => ("disk", "needs an effect: write `delay: 200ms`, `full: true` or `errors: syncs`".to_owned()),
+    };
+    report.problem(&fault.path(field), message);
+    None
 }
 
 impl HasForm for Rest {

@@ -7,6 +7,7 @@ mod crds;
 mod documents;
 mod hostile;
 mod implementations;
+mod interpose;
 mod meaning;
 mod overrides;
 mod peers;

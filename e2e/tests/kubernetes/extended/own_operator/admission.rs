@@ -153,7 +153,7 @@ fn refused() -> Vec<Refused> {
         ("{testnet: net}".to_owned(), "there is nothing to do"),
         (fault("kill: [a], pause: [a]"), "a fault has one of `partition`"),
         (fault("clock: [a]"), "`clock` and `offset` go together"),
-        (fault("disk: [a], delay: 1s, full: true"), "a `disk` has either `delay` or `full`"),
+        (fault("disk: [a], delay: 1s, full: true"), "a `disk` has one of `delay`, `full` and `errors`"),
         (fault("kill: [a], every: 9s"), "`every` and `repeat` go together"),
         (fault("kill: [a], rest: bridge"), "only a `partition` has a `rest`"),
         (

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_node_shim::launch;
+use netsplit_node_shim::{interposition::Interposition, launch};
 
 /// One file of a node.
 #[derive(Clone, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub struct NodeArtifacts {
     pub admin_socket: Option<PathBuf>,
     /// Whether the node's only file is a launch file. The backend then supplies the command that reads it.
     pub is_launched: bool,
+    /// What the node's seccomp listener intercepts. Without it, the node has no listener and no filter.
+    pub interposition: Option<Interposition>,
 }
 
 /// The path of the launch file, relative to the node's directory.

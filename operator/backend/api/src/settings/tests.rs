@@ -1,11 +1,18 @@
 //! Tests of how settings are applied to a simulated node, renewed, and reported as lost.
 
-use std::sync::{Arc, Mutex};
+use std::{
+    fs,
+    os::fd::AsRawFd as _,
+    sync::{Arc, Mutex},
+};
 
-use netsplit_proto::admin::admin_server::{Admin, AdminServer};
-use tokio::{net::UnixListener, runtime::Runtime};
+use netsplit_proto::admin::{
+    self as wire, GetClockRequest,
+    admin_server::{Admin, AdminServer},
+};
+use tokio::{net::UnixListener, runtime::Runtime, time::timeout};
 use tokio_stream::wrappers::UnixListenerStream;
-use tonic::{Request, transport::Server};
+use tonic::{Request, Response, Status, transport::Server};
 
 use super::*;
 

@@ -379,9 +379,9 @@ impl Follower {
         message.hello = hello;
         message.node = self.shim.status().as_ref().map(wire::node::status);
         message.processes = self.shim.processes();
-        // The exits are read after the status, so that a node is never reported down without the exits that
-        // caused it.
+        // These two are read after the status, so that a node is never reported down without the cause.
         message.exits = self.shim.exits();
+        message.interposer = self.shim.interposer();
         message.cpu_wait = self.shim.cpu_wait().map(wire::node::cpu_wait);
         message.resident_bytes = self.shim.resident_bytes().unwrap_or(0);
         message.setting = self.setting.seen().map(wire::setting::seen);

@@ -1,21 +1,24 @@
 //! Applies the fault settings in the newest table to the pod's node.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use netsplit_backend::{NodeSetting, Setting, SettingSeen};
 use netsplit_links::pod::Version;
 
+use super::AgentOptions;
+
 #[derive(Debug)]
 pub(super) struct PodSetting {
-    /// The connection to the node, or `None` if the node has no admin socket.
+    /// The connection to the node, or `None` if the node has neither an admin socket nor a listener.
     node: Option<NodeSetting>,
     /// The version of the table that was applied last.
     applied: Option<Version>,
 }
 
 impl PodSetting {
-    pub(super) fn follow(socket: Option<PathBuf>) -> Self {
-        Self { node: socket.map(NodeSetting::follow), applied: None }
+    pub(super) fn follow(options: &AgentOptions) -> Self {
+        let listeners = || options.listeners.clone().map(NodeSetting::follow_listeners);
+        Self { node: options.admin.clone().map(NodeSetting::follow).or_else(listeners), applied: None }
     }
 
     /// Applies a table's setting, unless a newer table was applied.

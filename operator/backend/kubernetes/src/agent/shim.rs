@@ -10,7 +10,9 @@ use std::{
 
 use netsplit_backend::ProcessFault;
 use netsplit_links::pod::Version;
-use netsplit_node_shim::{Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, processes, upgrade};
+use netsplit_node_shim::{
+    Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, interposition, processes, upgrade,
+};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -140,6 +142,13 @@ impl NodeShim {
     pub(super) fn exits(&self) -> String {
         let read = exits::read(&self.folder);
         read.inspect_err(|error| tracing::debug!(%error, "cannot read the node's exits")).unwrap_or_default()
+    }
+
+    /// Returns the evidence of the pod's listeners. It survives a restart of the node's container.
+    pub(super) fn interposer(&self) -> String {
+        let read = interposition::read_evidence(&self.folder);
+        read.inspect_err(|error| tracing::debug!(%error, "cannot read the listeners' evidence"))
+            .unwrap_or_default()
     }
 
     /// Returns how long the node has waited for a processor, if the shim measures that.

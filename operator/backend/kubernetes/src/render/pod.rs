@@ -2,6 +2,7 @@
 //! Files that come in parts are joined before either starts.
 
 mod joining;
+mod listeners;
 mod own_image;
 mod setup;
 mod sidecars;
@@ -25,7 +26,6 @@ use k8s_openapi::{
 
 use self::joining::Joining;
 pub use self::setup::{pull_pod, setup_pod};
-pub(super) use self::sidecars::with_sidecar_containers;
 use super::{
     GroupFiles,
     files::{CA_KEY, PartNames},
@@ -66,6 +66,22 @@ const STARTUP_TIMEOUT_SECONDS: i32 = 10;
 const STARTUP_SLACK_SECONDS: u64 = 120;
 
 pub(super) fn template(
+    config: &KubernetesConfig,
+    group: &GroupSpec,
+    files: &GroupFiles<'_>,
+    parts: &PartNames,
+) -> PodTemplateSpec {
+    let pod = without_sidecars(config, group, files, parts);
+    let mut pod = sidecars::with_sidecar_containers(pod, &files.sidecar_images);
+    if let Some(interposition) = files.interposition {
+        for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+            listeners::interpose(container, config, interposition);
+        }
+    }
+    pod
+}
+
+fn without_sidecars(
     config: &KubernetesConfig,
     group: &GroupSpec,
     files: &GroupFiles<'_>,
@@ -325,6 +341,7 @@ fn agent(config: &KubernetesConfig, group: &GroupSpec, files: &GroupFiles<'_>) -
         args: Some(
             args.into_iter()
                 .chain(admin.into_iter().flatten())
+                .chain(files.interposition.map(|_| text("--listeners")))
                 .chain(config.own_image.as_ref().map(|_| text("--spare-no-port")))
                 .collect(),
         ),

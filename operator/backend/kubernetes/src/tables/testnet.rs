@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{CutRequest, Ends, SettingSeen, decode_exits};
+use netsplit_backend::{CutRequest, Ends, Evidence, SettingSeen, decode_exits};
 use netsplit_links::{
     Cut,
     cuts::Changed,
@@ -130,6 +130,8 @@ struct Agent {
     processes: String,
     exits: String,
     decoded_exits: Vec<Exit>,
+    /// The evidence of the pod's listeners, if it has any.
+    interposed: Option<Evidence>,
     /// How long the node has waited for a processor in total, as the shim last reported it.
     cpu_wait: Option<CpuWait>,
     resident_bytes: Option<u64>,
@@ -343,6 +345,7 @@ impl TestnetState {
             processes: String::new(),
             decoded_exits: decode_exits(&exits),
             exits,
+            interposed: of_pod.and_then(|before| before.interposed.clone()),
             cpu_wait: None,
             resident_bytes: None,
             scripts: Scripts::default(),
@@ -389,6 +392,7 @@ impl TestnetState {
             agent.exits.clone_from(&message.exits);
             agent.decoded_exits = decode_exits(&message.exits);
         }
+        agent.interposed = Evidence::decode(&message.interposer);
         agent.cpu_wait = message.cpu_wait.map(convert::node::read_cpu_wait);
         agent.resident_bytes = Some(message.resident_bytes).filter(|bytes| *bytes > 0);
         agent.setting = message.setting.as_ref().map(convert::setting::read_seen);

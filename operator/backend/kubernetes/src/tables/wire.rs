@@ -152,6 +152,7 @@ pub(crate) fn report(report: &Report) -> wire::AgentReport {
         setting: None,
         processes: String::new(),
         exits: String::new(),
+        interposer: String::new(),
         cpu_wait: None,
         resident_bytes: 0,
     }

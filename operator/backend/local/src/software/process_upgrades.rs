@@ -51,6 +51,7 @@ mod tests {
         fs::create_dir(&records).unwrap();
         let upgraded = |app: &str, new: Option<Upgrade>| -> Vec<String> {
             let placed = Placed {
+                is_interposed: false,
                 directory: folder.path().to_owned(),
                 program: "/node".to_owned(),
                 commands: [vec!["/node".to_owned()], vec![app.to_owned()]].into(),

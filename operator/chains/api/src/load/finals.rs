@@ -1,7 +1,7 @@
 //! Records the transactions that a load has seen become final, for a caller that wants to look them up again
 //! later.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use netsplit_spec::checks::MAX_DURABLE;
 use parking_lot::Mutex;
@@ -19,8 +19,20 @@ pub struct Final {
 #[derive(Clone, Debug, Default)]
 pub struct Kept {
     pub finals: Vec<Final>,
+    /// The transactions that a node has acknowledged as final, and that the load has not seen in a block. Each
+    /// has the lowest height that its block can have.
+    pub acknowledged: BTreeMap<Id, u64>,
     /// Whether later transactions were left out because the limit was reached.
     pub has_overflowed: bool,
+}
+
+impl Kept {
+    /// Returns whether another transaction fits, and records the overflow if it does not.
+    fn admit(&mut self) -> bool {
+        let fits = self.finals.len() + self.acknowledged.len() < MAX_DURABLE;
+        self.has_overflowed |= !fits;
+        fits
+    }
 }
 
 /// A recorder that the loads of one testnet share. It records only while a [`Keeping`] guard exists.
@@ -35,10 +47,27 @@ impl Finals {
     }
 
     pub(super) fn add(&self, one: Final) {
-        match &mut *self.0.lock() {
-            Some(kept) if kept.finals.len() < MAX_DURABLE => kept.finals.push(one),
-            Some(kept) => kept.has_overflowed = true,
-            None => {}
+        if let Some(kept) = &mut *self.0.lock() {
+            kept.acknowledged.remove(&one.id);
+            if kept.admit() {
+                kept.finals.push(one);
+            }
+        }
+    }
+
+    pub(super) fn acknowledge(&self, id: Id, lowest_height: u64) {
+        if let Some(kept) = &mut *self.0.lock()
+            && kept.admit()
+        {
+            kept.acknowledged.insert(id, lowest_height);
+        }
+    }
+
+    /// Forgets the transactions that may have been in the blocks from this height on.
+    pub fn forget_from(&self, height: u64) {
+        if let Some(kept) = &mut *self.0.lock() {
+            kept.finals.retain(|one| one.height < height);
+            kept.acknowledged.clear();
         }
     }
 }
@@ -57,5 +86,24 @@ impl Keeping {
 impl Drop for Keeping {
     fn drop(&mut self) {
         *self.0.0.lock() = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_is_kept_once_and_forgotten_only_with_its_block() {
+        let finals = Finals::default();
+        let keeping = finals.keep();
+        let blocks = [4, 5].map(|height| Final { id: Id([height; 32]), height: height.into() });
+        for one in blocks {
+            finals.acknowledge(one.id, 1);
+            finals.add(one);
+        }
+        assert!(keeping.so_far().acknowledged.is_empty());
+        finals.forget_from(5);
+        assert_eq!(keeping.so_far().finals, blocks[..1]);
     }
 }

@@ -33,6 +33,11 @@ pub trait Sender: Send + Sync {
     /// Waits until the node has the blocks that set up a new chain, which may fund its transactions.
     async fn until_prepared(&self) {}
 
+    /// Returns whether a transaction is final as soon as [`Self::send`] has returned its id.
+    fn is_answer_final(&self) -> bool {
+        false
+    }
+
     /// Creates a transaction and returns the id that it will have in a block. The transaction may have been
     /// created even if this returns an error.
     async fn send(&self, account: usize) -> Result<Id, ClientError>;
@@ -80,9 +85,14 @@ impl SenderLane {
     async fn send(&self, call: Call, sent: Instant, account: usize) -> Result<(), ClientError> {
         match &self.maker {
             Maker::Node(sender) => {
+                let lowest_height = self.tracker.height() + 1;
                 let id = sender.send(account).await.inspect_err(|error| {
                     self.tracker.call_failed(call, |counters| give_up(counters, error, sent.elapsed()));
                 })?;
+                // This comes first, because `sent` replaces the entry if the block has been read already.
+                if sender.is_answer_final() {
+                    self.tracker.finals.acknowledge(id, lowest_height);
+                }
                 self.tracker.sent(call, id);
                 Ok(())
             }
@@ -200,12 +210,18 @@ mod tests {
         Hangs,
         Drops,
         HasNoFunds,
+        Forgets { is_answer_final: bool },
     }
 
     #[async_trait]
     impl Sender for Broken {
+        fn is_answer_final(&self) -> bool {
+            !matches!(self, Self::Forgets { is_answer_final: false })
+        }
+
         async fn send(&self, _: usize) -> Result<Id, ClientError> {
             match self {
+                Self::Forgets { .. } => Ok(Id([1; 32])),
                 Self::Hangs => std::future::pending().await,
                 Self::Drops => Err(ClientError::unreachable("n-0", "send", "connection closed")),
                 Self::HasNoFunds => Err(ClientError::Refused {
@@ -219,8 +235,12 @@ mod tests {
 
     /// Offers a transaction every 50 ms, for one second.
     async fn offer_twenty(sender: Broken) -> LoadReport {
+        offer_and_record(sender, Finals::default()).await
+    }
+
+    async fn offer_and_record(sender: Broken, finals: Finals) -> LoadReport {
         let source = LoadSource::Sent { senders: vec![], followed: vec![], accounts: 1, is_checked: false };
-        let tracker = Arc::new(Tracker::new(&source, Finals::default()));
+        let tracker = Arc::new(Tracker::new(&source, finals));
         let gate = Arc::new(Gate::default());
         let lane = SenderLane {
             maker: Maker::Node(Arc::new(sender)),
@@ -254,6 +274,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn consecutive_refusals_that_blame_the_load_are_counted() {
         assert_eq!(offer_twenty(Broken::HasNoFunds).await.send_errors["n-0"].blamed_in_a_row, 20);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_answer_that_means_final_is_recorded_without_a_block() {
+        for (sender, count) in [
+            (Broken::Forgets { is_answer_final: true }, 1),
+            (Broken::Forgets { is_answer_final: false }, 0),
+            (Broken::Drops, 0),
+        ] {
+            let finals = Finals::default();
+            let keeping = finals.keep();
+            offer_and_record(sender, finals).await;
+            assert_eq!(keeping.so_far().acknowledged.len(), count);
+        }
     }
 
     #[test]

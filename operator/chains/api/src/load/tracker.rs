@@ -115,7 +115,7 @@ pub(super) struct Tracker {
     height: AtomicU64,
     started: OnceLock<Instant>,
     signatures_checked: bool,
-    finals: Finals,
+    pub finals: Finals,
 }
 
 impl Tracker {

@@ -47,6 +47,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         origin: netsplit_spec::Origin::default(),
         dandelion: false,
         snapshot_lag: None,
+        interpose: netsplit_spec::Interpose::default(),
         rules: None,
         files: None,
     })

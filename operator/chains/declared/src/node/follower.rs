@@ -109,6 +109,8 @@ pub(super) struct Follower {
     /// Whether the node's final height has fallen below the block before `next` since that block was read. If
     /// so, the node may have replaced it.
     has_fallen: bool,
+    /// Whether the stream goes back to the first block that the node has replaced.
+    rewinds: bool,
     /// The last time at which all of the node's final blocks had been read.
     caught_up_at: Option<Instant>,
     /// The blocks that have been read but not delivered yet.
@@ -117,12 +119,15 @@ pub(super) struct Follower {
 
 impl Follower {
     pub fn new(client: Arc<Inner>, query: BlocksQuery, next: u64) -> Self {
+        let rewinds = query.state_roots && client.node.chain.plan.loses_recent_blocks();
         Self {
             client,
             query,
             next,
             last_read: None,
-            has_fallen: false,
+            // The node may have crashed since the previous stream.
+            has_fallen: rewinds,
+            rewinds,
             caught_up_at: None,
             read: VecDeque::new(),
         }
@@ -220,9 +225,15 @@ impl Follower {
             let is_fresh = |(height, at): (u64, Instant)| height == last_final && at.elapsed() < READ_AGAIN;
             return if self.last_read.is_some_and(is_fresh) {
                 Ok(())
+            } else if self.has_fallen && self.rewinds {
+                self.rewind(last_final).await
             } else {
                 self.read_again(last_final).await
             };
+        }
+        if self.has_fallen && self.rewinds {
+            // Deliver its blocks before a further call can fail, which would discard them.
+            return self.rewind(self.next - 1).await;
         }
         if self.has_fallen {
             self.read_again(self.next - 1).await?;
@@ -284,6 +295,37 @@ impl Follower {
             let block = node.block(height, self.query).await?;
             self.deliver(block);
         }
+        self.last_read = Some((height, Instant::now()));
+        Ok(())
+    }
+
+    /// Repeats the newest known block up to `height` that the node still has. If the node has replaced the next
+    /// one, the stream continues with that.
+    async fn rewind(&mut self, height: u64) -> Result<(), ClientError> {
+        let client = Arc::clone(&self.client);
+        let mut kept_height = height;
+        let mut kept = None;
+        while let Some(known) = self.id_at(kept_height) {
+            let seen = client.node.block(kept_height, BARE).await?.seen;
+            if seen.id == known {
+                // The node may have pruned this state since.
+                let state_root =
+                    client.memory.lock().blocks.get(&kept_height).and_then(|was| was.state.clone());
+                kept = Some(BlockSeen { state_root, ..seen });
+                break;
+            }
+            kept_height -= 1;
+        }
+        if kept_height < height {
+            let replacement = client.node.block(kept_height + 1, self.query).await?;
+            client.memory.lock().blocks.retain(|height, _| *height <= kept_height);
+            self.read.extend(kept);
+            self.deliver(replacement);
+            self.next = kept_height + 2;
+        } else if self.last_read.is_none_or(|(last, _)| last != height) {
+            self.read.extend(kept);
+        }
+        self.has_fallen = height + 1 < self.next;
         self.last_read = Some((height, Instant::now()));
         Ok(())
     }

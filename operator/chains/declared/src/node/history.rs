@@ -21,7 +21,7 @@ pub(super) struct Fields {
     parent: Option<Id>,
     pub count: Option<u64>,
     transactions: Option<Transactions>,
-    state: Option<Arc<str>>,
+    pub state: Option<Arc<str>>,
     /// The length of the list of evidence. It is kept only if it was 0, because any other evidence has been
     /// reported already.
     evidence: Option<usize>,

@@ -360,6 +360,10 @@ impl Sender for Node {
         }
     }
 
+    fn is_answer_final(&self) -> bool {
+        self.chain.declaration.send_is_final
+    }
+
     async fn send(&self, account: usize) -> Result<Id, ClientError> {
         let expression = self.chain.expressions.send.as_ref().expect("a chain without `send` has no senders");
         let own = [("unique", unique()), ("account", account.into())];

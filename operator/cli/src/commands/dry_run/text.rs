@@ -172,7 +172,9 @@ fn effect_of(preview: &Preview<'_>, stretch: &Stretch, fault: &ValidFault) -> St
             Ends::Sides(sides) => format!("{}: cut between these sides", preview.names.sides(sides)),
             Ends::Between { from, to, one_way } => links(preview, from, to, !one_way, rule.does),
         },
-        None => Effect::of(&fault.kind, None).rename(|nodes| vec![preview.names.set(nodes)]).to_string(),
+        None => {
+            Effect::of_valid(fault, &fault.kind).rename(|nodes| vec![preview.names.set(nodes)]).to_string()
+        }
     };
     let ramp = fault.ramp.map(|ramp| format!(", reached after {}", format_duration(ramp.over)));
     format!("{} by itself: {does}{}", fault.id, ramp.unwrap_or_default())

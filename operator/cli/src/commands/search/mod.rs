@@ -28,9 +28,9 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
     // Check the user's experiments here, because their errors can name a line of the file. Errors in a
     // generated experiment cannot.
     for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
-        checks::ensure(experiment, &testnet, target.kind())?;
+        checks::ensure(experiment, &testnet.started_for(experiment), target.kind())?;
     }
-    target.check(&testnet).await?;
+    target.check(&generator.testnet_for_all_kinds()).await?;
     let folder = Folder::open(&args.report, json!({ "testnet": testnet, "settings": settings }))?;
     let mut search = resumed(&folder)?.unwrap_or_default();
     if search.is_over() {

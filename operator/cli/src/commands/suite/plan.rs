@@ -147,7 +147,7 @@ impl Job {
             return Err(Usage(why).into());
         }
         let current = found.handle.current_spec().await?;
-        let Some(given) = request.given()? else {
+        let Some(given) = apply::given_for(&request, found).await? else {
             overrides::ensure_none_for(&request.overrides, name)?;
             return Ok(Self {
                 request,

@@ -147,8 +147,13 @@ impl View {
 
     /// Returns a line for each active fault, and for each link that does not behave as configured.
     pub fn troubles(&self) -> Vec<(Tone, String)> {
-        let Snapshot { faults, links, .. } = &self.snapshot;
-        let faults = faults.iter().map(|fault| (Tone::Fault, format!("{}: {}", fault.state, fault.title)));
+        let Snapshot { faults, evidence, links, .. } = &self.snapshot;
+        let faults = faults.iter().enumerate().map(|(place, fault)| {
+            // The table of nodes shows what the other faults do.
+            let is_hidden = matches!(fault.kind.as_str(), "power off" | "disk" | "clock");
+            let effect = evidence.get(place).filter(|_| is_hidden).map(|text| format!("; {text}"));
+            (Tone::Fault, format!("{}: {}{}", fault.state, fault.title, effect.unwrap_or_default()))
+        });
         faults.chain(links.off.iter().map(|link| (Tone::Bad, format!("off: {}", link.problem)))).collect()
     }
 

@@ -2,6 +2,7 @@
 //! permissions.
 
 mod definitions;
+mod kernels;
 mod machines;
 
 use k8s_openapi::api::authorization::v1::{
@@ -59,6 +60,7 @@ pub async fn examine(cluster: &Cluster) -> Vec<Check> {
         if operator.status == CheckStatus::Ok { Some(machines::examine(cluster).await) } else { None };
     checks.push(operator);
     checks.extend(machines);
+    checks.push(kernels::examine(cluster).await);
     checks.push(rights(cluster).await);
     checks
 }

@@ -83,7 +83,14 @@ async fn missing_proof(cluster: &Cluster, name: &str) -> anyhow::Error {
         return anyhow::anyhow!(operator::state(cluster).await.to_string());
     };
     let evidence = faults_of(&object).into_iter().map(|fault| fault.evidence);
-    let words: Vec<String> = status.reasons.iter().cloned().chain(evidence).collect();
+    let words: Vec<String> =
+        status.reasons.iter().cloned().chain(evidence).filter(|text| !text.is_empty()).collect();
+    if words.is_empty() {
+        return anyhow::anyhow!(
+            "there was no evidence within {} s: check that the nodes' pods are running, and try again",
+            PROOF_DEADLINE.as_secs()
+        );
+    }
     anyhow::anyhow!(words.join("\n"))
 }
 
@@ -185,9 +192,10 @@ mod tests {
             link,
             Shape::Pause(one.clone()),
             Shape::Kill(one.clone()),
+            Shape::PowerOff { nodes: one.clone(), torn: true },
         ] {
             let experiment = of_shape(&testnet, &shape, UNTIL_HEALED);
-            netsplit_spec::validate(&experiment, &testnet).unwrap();
+            netsplit_spec::validate(&experiment, &testnet.started_for(&experiment)).unwrap();
             assert_eq!(describe(&experiment.faults[0].kind), shape.to_string());
             let object = object(&experiment, "hand").unwrap();
             assert_eq!(shape_of(&testnet, &object), Some(shape));

@@ -141,6 +141,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         graph: None,
         cost: None,
         mining: None,
+        power_losses: Vec::new(),
         software: Vec::new(),
         scripts: Vec::new(),
     }

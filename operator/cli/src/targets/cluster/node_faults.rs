@@ -22,6 +22,10 @@ pub fn node_faults(experiments: &[crd::Experiment], testnet: &Testnet) -> BTreeM
             |id: &str| status.faults.iter().any(|fault| fault.id == id && fault.state == "proven");
         for fault in valid.faults.iter().filter(|fault| is_proven(&fault.id)) {
             let Some((what, nodes)) = fault.kind.of_nodes() else { continue };
+            // A declared chain's node may keep running on a full disk.
+            if what == NodeFault::FullDisk && testnet.chain.is_declared() {
+                continue;
+            }
             for name in nodes.iter().filter_map(|node| names.get(*node)) {
                 // If several faults affect a node, the strongest one counts.
                 let strongest = faults.entry(name.clone()).or_insert(what);

@@ -228,6 +228,7 @@ pub async fn check(testnet: &Testnet) -> Result<()> {
         nodes: node_names(testnet).len(),
         family: testnet.ip_family.map(family).unwrap_or_default(),
         links: testnet.links.is_some(),
+        listeners: testnet.interpose.is_on(),
     };
     netsplit_backend_local::preflight(demand).await?;
     Ok(())

@@ -46,6 +46,7 @@ impl Faults {
             ProcessFault::Paused => What::Pause(vec![*node]),
             ProcessFault::Ended => What::Restart(vec![*node]),
             ProcessFault::Failed | ProcessFault::Killed => What::Kill(vec![*node]),
+            ProcessFault::MayExit | ProcessFault::PoweredOff { .. } => unreachable!("no world has listeners"),
         };
         self.cuts
             .values()

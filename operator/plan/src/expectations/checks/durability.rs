@@ -24,8 +24,12 @@ impl Durability {
                 Found::Repeated(wrong) => (Reason::TransactionRepeated, "repeats", wrong),
                 _ => return None,
             };
+            let promise = match height {
+                Some(height) => format!("was final in block {height}"),
+                None => "was acknowledged by `send` (`sendIsFinal`)".to_owned(),
+            };
             let text = format!(
-                "the chain of {} {what} {count} of {reported}; the first, {id}, was final in block {height}",
+                "the chain of {} {what} {count} of {reported}; the first, {id}, {promise}",
                 name(chain)
             );
             Some(Finding::Broken(Problem::new(reason, text)))

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeState, Suspension};
+use super::{FailingDisk, NodeState, Suspension};
 use crate::experiment::{
     exits::{self, ExitCause, ExitObserved, ProcessExit},
     log::Log,
@@ -100,6 +100,35 @@ impl NodeState {
         }
     }
 
+    /// Returns whether the process that a fault has ended is gone and the node is released, so that any new
+    /// exit is that of its successor.
+    pub(super) fn is_starting_again(&self, seen: &NodeObserved, suspension: Suspension) -> bool {
+        let is_gone = match suspension.failing_disk {
+            Some(FailingDisk::Active) => false,
+            Some(FailingDisk::Healing) => self.has_exited_with_failing_disk,
+            None => self.is_still_killed && self.is_down_as_asked(),
+        };
+        is_gone && !seen.is_kept_down
+    }
+
+    /// Returns whether a failing disk explains an exit that this step shows. It excuses only the process that
+    /// has run with it, because the next one has a working disk.
+    fn see_failing_disk(&mut self, seen: &NodeObserved, stage: Option<FailingDisk>) -> bool {
+        self.restarts_with_failing_disk = match stage {
+            Some(FailingDisk::Active) => self.restarts,
+            Some(FailingDisk::Healing) => self.restarts_with_failing_disk,
+            None => None,
+        };
+        self.has_exited_with_failing_disk =
+            (stage.is_some() && seen.ending.is_some() && !seen.are_exits_unknown)
+                || (stage == Some(FailingDisk::Healing) && self.has_exited_with_failing_disk);
+        let was_exposed = self.up && stage.is_some() && self.restarts_with_failing_disk == self.restarts;
+        if was_exposed && !seen.up {
+            self.restarts_when_kept_down = self.restarts;
+        }
+        was_exposed && (!seen.up || self.has_restarted(seen))
+    }
+
     pub fn has_restarted(&self, seen: &NodeObserved) -> bool {
         seen.up && self.restarts.is_some_and(|before| seen.restarts > before)
     }
@@ -143,6 +172,15 @@ impl NodeState {
         suspension: Suspension,
     ) {
         let Suspension { is_ended, stays_ended, .. } = suspension;
+        // The kubelet may restart a container so quickly that only the recorded exit shows its crash.
+        if self.is_starting_again(seen, suspension)
+            && let Some(ExitObserved { exit, .. }) =
+                new_exits.iter().find(|new| new.exit.cause == ExitCause::ByItself)
+        {
+            let how = format!("{} at its start", exit.status);
+            self.exit.get_or_insert(Exit { how, ..Exit::of_process(log.now_ms, exit) });
+        }
+        let is_ended = self.see_failing_disk(seen, suspension.failing_disk) || is_ended;
         self.see_return(log, seen);
         let restarted = self.has_restarted(seen);
         let went = self.up && !seen.up;
@@ -176,7 +214,10 @@ impl NodeState {
         } else if self.was_up && !self.up && seen.up {
             log.note(TimelineKind::NodeUp, format!("{} runs again", self.name));
         }
-        self.see_exits(log.now_ms, new_exits, is_expected && !suspension.is_signalled);
+        // Without a working disk, the node's other processes may crash in their shutdown, too.
+        if suspension.failing_disk.is_none() {
+            self.see_exits(log.now_ms, new_exits, is_expected && !suspension.is_signalled);
+        }
         let ending =
             seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
         if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {

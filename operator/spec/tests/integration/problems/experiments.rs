@@ -180,13 +180,11 @@ fn each_kind_of_error_in_an_experiment() {
             "write 500ms to 1h, or -500ms to -1h",
         ),
         (f("kill: [validator-0], offset: 2s"), format!("{at}.offset: "), "only a `clock` has an `offset`"),
-        (
-            f("clock: [validator-0], offset: 2s")
-                .replace("  consensus:", "  chain: {cometbft: {}}\n  consensus:"),
-            "a.yaml:15: Experiment/e: spec.faults[0].clock: ".to_owned(),
-            "netsplit cannot change the clocks of cometbft nodes",
-        ),
-        (f("disk: [validator-0]"), format!("{at}.disk: "), "needs one of `delay` and `full`"),
+        (f("kill: [validator-0], torn: true"), format!("{at}.torn: "), "only a `powerOff` has `torn`"),
+        (f("powerOff: [validator-0], process: node"), format!("{at}.process: "), "remove it"),
+        (f("disk: [validator-0], errors: all"), format!("{at}.errors: "), "only a declared chain"),
+        (f("disk: [validator-0], errors: sync"), format!("{at}.errors: "), "`syncs`"),
+        (f("disk: [validator-0]"), format!("{at}.disk: "), "needs an effect"),
         (f("disk: [validator-0], delay: 1s, full: true"), format!("{at}.disk: "), "has both `delay` and"),
         (f("disk: [validator-0], full: false"), format!("{at}.full: "), "`false` does nothing"),
         (f("disk: [validator-0], delay: 11s"), format!("{at}.delay: "), "write 10ms to 10s"),

@@ -11,7 +11,7 @@ use crate::config::{NODE_CONTAINER, SHIM_FOLDER, SHIM_PROGRAM, sidecar_container
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 /// Adds the containers to a pod that has only the node's. `images` has each sidecar's name and image.
-pub(in super::super) fn with_sidecar_containers(
+pub(super) fn with_sidecar_containers(
     mut pod: PodTemplateSpec,
     images: &[(String, String)],
 ) -> PodTemplateSpec {

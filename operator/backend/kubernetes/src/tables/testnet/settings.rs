@@ -1,12 +1,12 @@
 //! Tracks the settings that faults apply to nodes, such as a clock offset. For each node, the hub knows the
 //! desired setting and the setting that the node's agent reports.
 //!
-//! The node itself enforces the lease, and its agent renews it with each table. The lease therefore expires
-//! if the agent or the operator is gone.
+//! The node or its listener enforces the lease, and its agent renews it with each table. The lease therefore
+//! expires if the agent or the operator is gone.
 
 use std::time::{Duration, Instant};
 
-use netsplit_backend::{BackendError, Setting, Settings, SettingsSeen};
+use netsplit_backend::{BackendError, ProcessFault, Setting, Settings, SettingsSeen};
 
 use super::{Awaited, FRESH, TestnetState, bad_lease, ends::lease_left};
 use crate::tables::wire::setting as convert;
@@ -38,7 +38,7 @@ impl AppliedSettings {
 
 impl TestnetState {
     /// Replaces the desired settings, with a lease that starts now. Returns the previous ones (`None` on the
-    /// first call), and the nodes that must confirm. Nodes whose setting is removed are not waited for.
+    /// first call), and the nodes that must confirm.
     pub(in super::super) fn set_settings(
         &mut self,
         wanted: Wanted,
@@ -53,16 +53,20 @@ impl TestnetState {
         }
         let before =
             self.settings.replace(AppliedSettings { wanted: settings, lasts, deadline: now + lasts });
-        // Wait only for nodes that can confirm. No node can while a part of the tables is unknown, because no
-        // table is sent. A suspended node cannot confirm either, because it does not report.
-        let is_suspended =
-            |node: &str| self.suspensions.as_ref().is_none_or(|suspensions| suspensions.of(node).is_some());
-        let is_changed = |(node, setting): &(&String, &Setting)| {
-            let known = before.as_ref().and_then(|before| before.of(node));
-            self.is_known() && known != Some(**setting) && !is_suspended(node)
+        let awaited = |node: &String| {
+            let setting = self.settings.as_ref()?.of(node);
+            let is_changed = setting != before.as_ref().and_then(|before| before.of(node));
+            let awaited = match self.suspensions.as_ref()?.of(node) {
+                None => setting?,
+                // Even a removal is awaited, so that the released node cannot start on a disk that still fails.
+                Some(ProcessFault::MayExit) => setting.unwrap_or_default(),
+                // A node that is paused or down may be unable to confirm.
+                Some(_) => return None,
+            };
+            // No table is sent while a part of the tables is unknown.
+            (is_changed && self.is_known()).then(|| (node.clone(), awaited))
         };
-        let desired = self.settings.iter().flat_map(|settings| &settings.wanted);
-        let settings = desired.filter(is_changed).map(|(node, setting)| (node.clone(), *setting)).collect();
+        let settings = self.nodes.keys().filter_map(awaited).collect();
         self.publish(now, true);
         let before = before.map(|before| (before.wanted, before.lasts));
         Ok((before, Awaited { settings, ..Awaited::default() }))

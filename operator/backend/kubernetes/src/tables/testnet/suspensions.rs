@@ -9,7 +9,7 @@ use std::{
 };
 
 use netsplit_backend::{
-    BackendError, NodeState, NodeStatus, NodeSuspension, ProcessFault, ProcessStatus, Runs,
+    BackendError, Evidence, NodeState, NodeStatus, NodeSuspension, ProcessFault, ProcessStatus, Runs,
 };
 use netsplit_node_shim::{Lease, State, Status, exits::Exit};
 use netsplit_proto::agent as wire;
@@ -69,8 +69,8 @@ impl ShimReport {
     fn has_state(&self, fault: ProcessFault, now: Instant) -> bool {
         self.suspension(now) == Some(fault)
             && match fault {
-                ProcessFault::Failed | ProcessFault::Ended => true,
-                ProcessFault::Killed => self.status.state != State::Running,
+                ProcessFault::MayExit | ProcessFault::Failed | ProcessFault::Ended => true,
+                ProcessFault::Killed | ProcessFault::PoweredOff { .. } => self.status.state != State::Running,
                 ProcessFault::Paused => self.status.paused,
             }
     }
@@ -102,6 +102,7 @@ pub struct ObservedNode {
     restarts: u32,
     processes: Vec<ProcessStatus>,
     exits: Vec<Exit>,
+    interposed: Option<Evidence>,
     resident_bytes: Option<u64>,
 }
 
@@ -133,6 +134,7 @@ impl ObservedNode {
             upgrade: self.upgrade(),
             processes: if state == NodeState::Running { self.processes.clone() } else { Vec::new() },
             exits: self.exits.clone(),
+            interposed: self.interposed.clone(),
             are_exits_unknown: self.status.is_none(),
             resident_bytes: self.resident_bytes.filter(|_| state == NodeState::Running),
             ..pod.runs
@@ -199,6 +201,14 @@ impl TestnetState {
             let Some(agent) = known.agent.as_ref().filter(|agent| agent.stream.is_some()) else {
                 return cannot("its link agent is not connected");
             };
+            // An agent of an earlier release would refuse every table with such a suspension.
+            if matches!(fault, ProcessFault::MayExit | ProcessFault::PoweredOff { .. })
+                && agent.interposed.is_none()
+            {
+                return cannot(
+                    "its pod has no listener: set `spec.interpose.disk` in the Testnet, and wait until its pods have been replaced",
+                );
+            }
             // An upgrade keeps a node down that may already have exited at its halt.
             match &agent.shim {
                 None => {
@@ -277,7 +287,11 @@ impl TestnetState {
             let processes = ProcessStatus::all(reported, status.and_then(|status| status.pid));
             let exits = node.agent.as_ref().map(|agent| agent.decoded_exits.clone()).unwrap_or_default();
             let resident_bytes = node.agent.as_ref().and_then(|agent| agent.resident_bytes);
-            (name.clone(), ObservedNode { status, suspension, restarts, processes, exits, resident_bytes })
+            let interposed = node.agent.as_ref().and_then(|agent| agent.interposed.clone());
+            (
+                name.clone(),
+                ObservedNode { status, suspension, restarts, processes, exits, interposed, resident_bytes },
+            )
         };
         self.nodes.iter().map(observed).collect()
     }

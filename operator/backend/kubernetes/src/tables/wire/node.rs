@@ -10,20 +10,25 @@ use super::WireError;
 
 pub(crate) fn suspension(fault: ProcessFault, lease: Duration) -> wire::NodeHold {
     let what = match fault {
+        ProcessFault::MayExit => What::MayExit,
         ProcessFault::Paused => What::Paused,
         ProcessFault::Failed => What::Failed,
         ProcessFault::Ended => What::Ended,
         ProcessFault::Killed => What::Killed,
+        ProcessFault::PoweredOff { .. } => What::PoweredOff,
     };
-    wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64 }
+    let torn_seed = if let ProcessFault::PoweredOff { torn_seed } = fault { torn_seed } else { None };
+    wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64, torn_seed }
 }
 
 pub(crate) fn read_suspension(message: &wire::NodeHold) -> Result<(ProcessFault, Duration), WireError> {
     let fault = match message.what() {
+        What::MayExit => ProcessFault::MayExit,
         What::Paused => ProcessFault::Paused,
         What::Failed => ProcessFault::Failed,
         What::Ended => ProcessFault::Ended,
         What::Killed => ProcessFault::Killed,
+        What::PoweredOff => ProcessFault::PoweredOff { torn_seed: message.torn_seed },
         What::Unknown => return Err(WireError(format!("an unknown suspension {}", message.what))),
     };
     Ok((fault, Duration::from_millis(message.lease_ms)))
@@ -76,7 +81,10 @@ mod tests {
         let lease = Duration::from_secs(30);
         let states = [State::Running, State::Exited(1), State::Exited(7), State::Killed(9)];
         let faults = [ProcessFault::Paused, ProcessFault::Failed, ProcessFault::Ended, ProcessFault::Killed];
-        for (one, state) in faults.into_iter().zip(states) {
+        let power_losses =
+            [None, Some(0), Some(u64::MAX)].map(|torn_seed| ProcessFault::PoweredOff { torn_seed });
+        let faults = faults.into_iter().chain(power_losses).chain([ProcessFault::MayExit]);
+        for (one, state) in faults.zip(states.into_iter().cycle()) {
             assert_eq!(read_suspension(&suspension(one, lease)), Ok((one, lease)));
             let paused = one == ProcessFault::Paused;
             let reported = Status {
@@ -100,7 +108,7 @@ mod tests {
             upgrade: 0,
         };
         assert_eq!(read_status(&status(&first)), Ok(first));
-        let newer = wire::NodeHold { what: 9, lease_ms: 1 };
+        let newer = wire::NodeHold { what: 9, lease_ms: 1, torn_seed: None };
         assert_eq!(
             read_suspension(&newer).unwrap_err().to_string(),
             "the message has an unknown suspension 9"

@@ -51,6 +51,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         origin: Origin::default(),
         dandelion: false,
         snapshot_lag: None,
+        interpose: netsplit_spec::Interpose::default(),
         rules: None,
         files: None,
     }

@@ -1,4 +1,4 @@
-//! Tests the polling of a node whose execution lags behind its blocks.
+//! Tests the polling of a node whose execution lags behind its blocks, and of one that loses blocks.
 
 use std::{io, ops::Range};
 
@@ -67,13 +67,16 @@ fn client(execution_ms: u64) -> Client {
 }
 
 fn client_with_outage(execution_ms: u64, outage_ms: Range<u64>) -> Client {
-    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(SPEC, "slow.yaml").unwrap().pop() else {
+    client_of(SPEC, Arc::new(SlowNode { started: Instant::now(), execution_ms, outage_ms }))
+}
+
+fn client_of(spec: &str, rpc: Arc<dyn Rpc>) -> Client {
+    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(spec, "slow.yaml").unwrap().pop() else {
         unreachable!("the last document is the testnet")
     };
     let chain = Declared::new(&netsplit_plan::plan_testnet(&testnet), None).unwrap();
     let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
     let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
-    let rpc: Arc<dyn Rpc> = Arc::new(SlowNode { started: Instant::now(), execution_ms, outage_ms });
     Client::with_branches(Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc))))
 }
 
@@ -116,4 +119,41 @@ async fn a_lost_connection_during_the_wait_for_a_state_is_no_unusable_answer() {
     let mut blocks = client_with_outage(3_000, 2_000..2_500).blocks(QUERY).await.unwrap();
     let error = blocks.next().await.unwrap().unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
+}
+
+/// A node that has one block for each letter.
+struct Letters(parking_lot::Mutex<&'static str>);
+
+#[async_trait]
+impl Rpc for Letters {
+    fn check(&self, _: &str, _: &Json) -> Result<(), String> {
+        Ok(())
+    }
+
+    async fn call(&self, _: usize, _: &str, params: &Json) -> Result<Json, ClientError> {
+        let letters = *self.0.lock();
+        let Some(height) = params["at"].as_u64() else { return Ok(json!(letters.len())) };
+        Ok(json!(format!("block-{}", &letters[..height as usize])))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_crash_a_stream_goes_on_from_the_newest_block_that_the_node_has_kept() {
+    let spec = SPEC.replace("  command: node", "  losesRecentBlocks: true\n  command: node");
+    for (after, expected) in [
+        ("abcdef", vec![5, 6]),
+        ("abc", vec![3]),
+        ("abXY", vec![2, 3, 4]),
+        ("abcXYZ", vec![3, 4, 5, 6]),
+        ("XY", vec![1, 2]),
+    ] {
+        let node = Arc::new(Letters("abcde".into()));
+        let client = client_of(&spec, node.clone());
+        assert_eq!(client.blocks(QUERY).await.unwrap().take(5).count().await, 5);
+        *node.0.lock() = after;
+        let blocks = client.blocks(BlocksQuery { from: StartAt::Height(6), ..QUERY }).await.unwrap();
+        let heights = blocks.take_until(sleep(2 * READ_AGAIN)).map(|block| block.unwrap().height);
+        assert_eq!(heights.collect::<Vec<_>>().await, expected, "{after}");
+        assert_eq!(client.replaced_block(9, true).await.unwrap(), None);
+    }
 }

@@ -87,7 +87,7 @@ async fn find(cluster: &Cluster) -> Result<Found> {
 
 /// Returns whether pods can be scheduled on a machine. Checking the taints also covers machines that are
 /// cordoned or not ready.
-fn is_schedulable(machine: &Node) -> bool {
+pub(super) fn is_schedulable(machine: &Node) -> bool {
     let mut taints = machine.spec.iter().flat_map(|spec| spec.taints.iter().flatten());
     taints.all(|taint| taint.effect == "PreferNoSchedule")
 }

@@ -1,6 +1,6 @@
 //! Tests of how the hub sends, confirms and renews the settings of nodes.
 
-use netsplit_backend::{LinksRequest, NodeReport, NodeSuspension, ProcessFault, SettingSeen};
+use netsplit_backend::{LinksRequest, NodeReport, NodeSuspension, SettingSeen};
 
 use super::{
     super::{
@@ -147,4 +147,22 @@ fn a_new_leader_adopts_offsets_before_it_sends_any_table() {
     assert!(tables.borrow().is_none());
     let (before, _) = state.set_settings(wanted(&[("a", 2_000)]), now).unwrap();
     assert_eq!((before, sent_setting(&tables)), (None, Some((clock(2_000), LEASE))));
+}
+
+#[test]
+fn a_node_that_may_exit_confirms_a_failing_disk_and_its_repair() {
+    let now = Instant::now();
+    let (mut state, _tables) = known(now);
+    // The first suspensions of a leader are adopted without a shim's report.
+    state.suspensions = None;
+    let may_exit = NodeSuspension { node: "a".to_owned(), fault: ProcessFault::MayExit };
+    state.set_nodes((vec![may_exit], LEASE), now).unwrap();
+    for setting in [Some(Setting { fail_syncs: true, ..Setting::default() }), None] {
+        let settings = setting.map(|setting| ("a".to_owned(), setting)).into_iter().collect();
+        let (_, awaited) = state.set_settings((settings, LEASE), now).unwrap();
+        assert_eq!(waits(&state, &awaited, now), ["a"]);
+        let seen = SettingSeen::new(NodeReport { setting, ..Default::default() }, false);
+        report(&mut state, ("a", 1), Some(seen), now);
+        assert!(waits(&state, &awaited, now).is_empty());
+    }
 }

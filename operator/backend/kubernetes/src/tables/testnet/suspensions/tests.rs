@@ -319,3 +319,41 @@ async fn a_node_that_was_killed_by_hand_is_released_at_once_and_faults_stay() {
         (None, Some(ProcessFault::Paused))
     );
 }
+
+fn report_listener(state: &mut TestnetState, evidence: &Evidence, now: Instant) {
+    let message = wire::AgentReport { interposer: evidence.encode(), ..wire::AgentReport::default() };
+    state.report("a", 1, message, now);
+}
+
+#[test]
+fn a_power_loss_needs_a_listener_and_is_in_force_once_the_node_is_down() {
+    let now = Instant::now();
+    let (mut state, tables) = running(now);
+    let fault = ProcessFault::PoweredOff { torn_seed: None };
+    let refusal = state.set_nodes(wanted(&[("a", fault)]), now).unwrap_err().to_string();
+    assert!(refusal.contains("`spec.interpose.disk`"), "{refusal}");
+    assert_eq!(sent_suspension(&tables[0]), None);
+
+    report_listener(&mut state, &Evidence::default(), now);
+    let (_, awaited) = state.set_nodes(wanted(&[("a", fault)]), now).unwrap();
+    for (process, unconfirmed) in [(State::Running, 1), (State::Killed(9), 0)] {
+        report(
+            &mut state,
+            ("a", 1),
+            Some(&Status { state: process, suspension: Some(fault), ..killed() }),
+            now,
+        );
+        assert_eq!(state.unconfirmed(&awaited, now).len(), unconfirmed);
+    }
+}
+
+#[test]
+fn the_evidence_of_listeners_outlasts_the_container_and_the_agent() {
+    let now = Instant::now();
+    let (mut state, _tables) = running(now);
+    let evidence = Evidence { power_losses: 3, ..Evidence::default() };
+    report_listener(&mut state, &evidence, now);
+    state.join("a", Newcomer { boot: 2, ..newcomer("a", "ua", 1) }, now).unwrap();
+    let a = state.observed_nodes(now)["a"].merge(pod(NodeState::Exited { code: Some(1), signal: None }));
+    assert_eq!(a.runs.interposed, Some(evidence));
+}

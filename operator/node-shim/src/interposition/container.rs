@@ -1,0 +1,57 @@
+//! The listener as the first process of a container. If the machine does not allow the mechanism, the
+//! container runs without it, and the evidence says why.
+
+use std::{
+    ffi::OsString,
+    fs, io,
+    os::unix::process::CommandExt as _,
+    path::Path,
+    process::{Command, ExitCode},
+};
+
+use netsplit_interposer::{Config, Unsupported, check_kernel, probe_running};
+
+use super::{SOCKET_VARIABLE, UNSUPPORTED_EXTENSION, own_listener};
+use crate::{launch::remove, member::say};
+
+/// The flag that makes the shim's program call [`serve`]. The listener's arguments follow it.
+pub const FLAG: &str = "--listener";
+/// The flag that makes the shim's program call [`trial`].
+pub const TRIAL_FLAG: &str = "--trial";
+/// The environment variable with the container's memory limit in bytes. The undo log uses at most a quarter.
+pub const MEMORY_VARIABLE: &str = "NETSPLIT_MEMORY_LIMIT";
+
+/// Runs the listener above the container's shim, and returns the exit code of that shim.
+pub fn serve(arguments: impl Iterator<Item = OsString>) -> io::Result<ExitCode> {
+    let mut config = Config::from_args(arguments)?;
+    if let Ok(limit) = std::env::var(MEMORY_VARIABLE) {
+        let malformed = |error| io::Error::other(format!("{MEMORY_VARIABLE} is not a number: {error}"));
+        config.limits.memory = config.limits.memory.min(limit.parse::<u64>().map_err(malformed)? / 4);
+    }
+    remove(&config.socket.with_extension(UNSUPPORTED_EXTENSION))?;
+    match (check_kernel(), config.owner.split_first()) {
+        (Err(why), Some((shim, arguments))) => {
+            record_refusal(&config.socket, &why)?;
+            Err(Command::new(shim).args(arguments).env(SOCKET_VARIABLE, &config.socket).exec())
+        }
+        _ => netsplit_interposer::serve(&config),
+    }
+}
+
+/// Tries the container's listener, if there is one. A shim calls this before it starts anything.
+pub fn probe() -> io::Result<()> {
+    let Some(listener) = own_listener() else { return Ok(()) };
+    let mut trial = Command::new("/proc/self/exe");
+    trial.arg(TRIAL_FLAG);
+    probe_running(&listener, trial).or_else(|why| record_refusal(&listener.socket, &why))
+}
+
+/// Makes a call for which the listener has to read this process's memory.
+pub fn trial() -> io::Result<()> {
+    fs::write("/dev/null", "")
+}
+
+fn record_refusal(socket: &Path, why: &Unsupported) -> io::Result<()> {
+    say(&why.to_string());
+    fs::write(socket.with_extension(UNSUPPORTED_EXTENSION), why.to_string())
+}

@@ -1,0 +1,102 @@
+//! Which losses of final blocks `losesRecentBlocks` excuses.
+
+use netsplit_plan::experiment::{FinalBlock, Observed, Phase, Reason, Verdict};
+
+use crate::world::{World, experiment};
+
+/// The height at which the faults stop the chain.
+const TOP: u64 = 20;
+/// The loss reaches back to before the run.
+const LOST: u64 = 15;
+const ALL: &str = "kill: [validator, full]";
+
+/// Runs a fault after which the nodes continue from block 5 with other blocks. `edit` changes that.
+fn verdict(fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict {
+    let edit = Box::new(move |now, observed: &mut Observed| {
+        observed.loses_recent_blocks = true;
+        for node in observed.nodes.iter_mut().filter(|node| node.final_height > TOP) {
+            node.final_height -= LOST;
+            for block in &mut node.new_blocks {
+                block.replaces = (block.height == TOP + 1).then(|| "a0006".to_owned());
+                block.height -= LOST;
+            }
+        }
+        for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.final_height > TOP) {
+            answer.final_height -= LOST;
+        }
+        edit(now, observed);
+    });
+    let valid = experiment(&format!(
+        "faults: [{{at: 5s, for: 2s, {fault}}}]\n  settle: 6s\n  expect: [recover: {{within: 3s}}, agreement, validity]"
+    ));
+    let dead = Box::new(|now| (5_100..8_000).contains(&now));
+    World { dead, edit, ..World::default() }.run(&valid, &|_| false).verdict
+}
+
+fn old_block(height: u64) -> FinalBlock {
+    FinalBlock { height, id: format!("a{height:04}"), ..FinalBlock::default() }
+}
+
+#[track_caller]
+fn assert_fork(verdict: &Verdict) {
+    assert_eq!(
+        (verdict.phase, &verdict.reason_codes[..]),
+        (Phase::Failed, &[Reason::Fork][..]),
+        "{verdict:?}"
+    );
+}
+
+#[test]
+fn a_loss_on_all_nodes_at_once_is_excused_and_named() {
+    let verdict = verdict(ALL, |now, observed| {
+        observed.nodes[1].new_blocks.extend((now == 7_500).then(|| old_block(5)));
+    });
+    assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
+    assert_eq!(verdict.reason_codes, [Reason::RecentBlocksLost]);
+    assert!(verdict.reasons[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
+    assert!(verdict.lasted_ms > 14_000, "`settle` counts from the loss: {verdict:?}");
+}
+
+#[test]
+fn a_loss_is_not_excused_unless_it_is_declared_and_all_nodes_have_crashed() {
+    assert_fork(&verdict(ALL, |_, observed| observed.loses_recent_blocks = false));
+    for fault in ["kill: [validator, full-0]", "restart: [validator, full]", "pause: [validator, full]"] {
+        assert_fork(&verdict(fault, |_, _| ()));
+    }
+}
+
+#[test]
+fn a_node_that_has_kept_a_replaced_block_has_forked_whenever_it_shows_that() {
+    for (at_ms, height) in [(7_500, 6), (7_500, TOP), (8_000, TOP), (9_000, 6), (9_000, TOP)] {
+        assert_fork(&verdict(ALL, move |now, observed| {
+            if (7_000..=at_ms).contains(&now) {
+                observed.nodes[5].new_blocks =
+                    (now == at_ms).then(|| old_block(height)).into_iter().collect();
+            }
+        }));
+    }
+}
+
+#[test]
+fn the_blocks_that_replace_lost_ones_are_compared_and_final() {
+    assert_fork(&verdict(ALL, |_, observed| {
+        for block in observed.nodes[5].new_blocks.iter_mut().filter(|block| block.height == 7) {
+            block.id.push('x');
+        }
+    }));
+    assert_fork(&verdict(ALL, |now, observed| {
+        for node in observed.nodes.iter_mut().filter(|_| now == 9_200) {
+            node.new_blocks.push(FinalBlock { replaces: Some("other".to_owned()), ..old_block(3) });
+        }
+    }));
+}
+
+#[test]
+fn a_loss_just_before_the_run_is_no_fork() {
+    let verdict = verdict(ALL, |now, observed| {
+        for block in observed.nodes.iter_mut().flat_map(|node| &mut node.new_blocks).filter(|_| now == 500) {
+            block.replaces = Some("earlier".to_owned());
+        }
+    });
+    assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
+}

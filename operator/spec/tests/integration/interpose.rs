@@ -1,0 +1,87 @@
+//! Power loss, failing disks and shifted clocks, and the `interpose` that they need.
+
+use netsplit_spec::{
+    Document, Experiment, Files, Interpose, Renames, Testnet, parse_with, spec_of, validate,
+};
+use serde_json::json;
+
+const ETCD: &str = "chain: {name: etcd},";
+
+fn read(fields: &str, faults: &str) -> Result<(Testnet, Experiment), String> {
+    let text = format!(
+        "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\
+         spec: {{{fields} blockTime: 1s, nodes: [{{name: v, count: 3}}]}}\n---\n\
+         apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: e}}\n\
+         spec: {{testnet: t, faults: [{faults}], expect: [agreement]}}"
+    );
+    match &parse_with(&text, "a.yaml", &Files::default(), &[]).map_err(|problems| problems.to_string())?[..] {
+        [Document::Testnet(testnet), Document::Experiment(experiment)] => {
+            Ok((testnet.clone(), experiment.clone()))
+        }
+        other => unreachable!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_testnet_gets_only_what_its_faults_need_and_refuses_them_without_it() {
+    for (chain, fault, needed) in [
+        ("", "powerOff: [v]", Some("disk")),
+        ("", "disk: [v], full: true", None),
+        ("", "clock: [v], offset: 2s", None),
+        (ETCD, "kill: [v]", None),
+        (ETCD, "powerOff: [v], torn: true", Some("disk")),
+        (ETCD, "disk: [v], delay: 1s", Some("disk")),
+        (ETCD, "disk: [v], full: true", Some("disk")),
+        (ETCD, "disk: [v], errors: syncs", Some("disk")),
+        (ETCD, "clock: [v], offset: 2s", Some("clock")),
+    ] {
+        let (testnet, experiment) = read(chain, &format!("{{at: 1s, for: 1s, {fault}}}")).unwrap();
+        let started = testnet.started_for(&experiment);
+        let written = spec_of(&started).unwrap().get("interpose").cloned();
+        assert_eq!(written, needed.map(|field| json!({ field: true })), "{chain} {fault}");
+        validate(&experiment, &started).unwrap();
+        assert_eq!(serde_json::from_value::<Experiment>(json!(experiment)).unwrap(), experiment);
+        if let Some(field) = needed {
+            let planned = validate(&experiment, &testnet).unwrap_err().to_string();
+            let manual = testnet.allows_fault(&experiment.faults[0].kind).unwrap_err();
+            assert!(manual.contains(&format!("`spec.interpose.{field}`")), "{manual}");
+            assert!(planned.contains(&manual), "{planned}");
+        }
+    }
+}
+
+#[test]
+fn a_run_keeps_what_the_testnet_interposes_itself() {
+    let fields = format!("{ETCD} interpose: {{clock: true, renames: strict}},");
+    let (testnet, experiment) = read(&fields, "{at: 1s, for: 1s, powerOff: [v]}").unwrap();
+    let all = Interpose { disk: true, clock: true, renames: Renames::Strict };
+    assert_eq!(testnet.started_for(&experiment).interpose, all);
+}
+
+#[test]
+fn an_interpose_without_a_use_is_refused() {
+    for (fields, said) in [
+        ("interpose: {clock: true},", "spec.interpose.clock: the built-in node"),
+        ("interpose: {disk: true}, faults: off,", "spec.interpose: only serves faults"),
+    ] {
+        let problems = read(fields, "").unwrap_err();
+        assert!(problems.contains(said), "{problems}");
+    }
+}
+
+#[test]
+fn a_node_without_power_cannot_lose_it_again() {
+    let with = |second: &str| {
+        read(
+            "",
+            &format!("{{at: 5s, for: 2s, every: 10s, repeat: 2, powerOff: [v-0]}}, {{for: 2s, {second}}}"),
+        )
+    };
+    for apart in ["at: 8s, powerOff: [v]", "at: 5s, powerOff: [v-1]", "at: 5s, kill: [v-0]"] {
+        with(apart).unwrap();
+    }
+    for at in ["13s", "16s", "17s"] {
+        let problems = with(&format!("at: {at}, powerOff: [v]")).unwrap_err();
+        assert!(problems.contains("`fault-0/2` also powers off `v-0`, from 15s to 17s"), "{problems}");
+    }
+}
