@@ -13,7 +13,7 @@ use super::{
     About, STYLES,
     about::{self, time_of_day},
     chart::{Band, Chart, Line},
-    forks, graph, links,
+    forks, graph, links, power_losses,
 };
 
 pub const STYLE: &str = include_str!("style.css");
@@ -40,6 +40,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let sections = html! {
         (expectations(outcome))
         (faults(outcome))
+        (power_losses::render(&outcome.power_losses))
         (charts(outcome))
         @if !outcome.kinds().is_empty() {
             section { h2 { "Time to finality, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }

@@ -25,6 +25,7 @@ mod junit;
 mod links;
 pub mod logs;
 mod markdown;
+mod power_losses;
 pub mod search;
 pub mod suite;
 pub mod sweep;
