@@ -182,6 +182,9 @@ DASHBOARDS = {
         lines("Packets dropped by cuts", "pps", {"{{fault}}": rate("netsplit_fault_dropped_packets_total{T}", "fault")}),
         bands("Proven", {"{{fault}}": ever("netsplit_fault_proven{T}", "fault") + " == 1"}, "green", 12),
         bands("Expectations", {"{{expectation}}: {{outcome}}": "netsplit_experiment_expectation_info{T}"}, "blue", 12),
+        lines("Power losses", "none", {NODE: "netsplit_node_power_losses_total{N}"}),
+        lines("Data lost in the latest power loss", "bytes", {NODE: "netsplit_node_lost_bytes{N}"}),
+        lines("Calls affected by disk faults", "cps", {"{{effect}}": rate("netsplit_node_disk_fault_calls_total{N}", "effect")}),
     ],
     ("load", "Load"): [
         TRANSFERS,

@@ -57,6 +57,7 @@ function request(action, { layout }, selected) {
     split: { sides: [nodes, others] },
     pause: { nodes },
     kill: { nodes },
+    powerOff: { nodes },
     restart: { node: nodes[0] },
   };
   return { action, ...fields[action] };

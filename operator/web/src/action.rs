@@ -15,6 +15,7 @@ pub(crate) enum Click {
     Link { from: Vec<String>, to: Vec<String>, links: Links },
     Pause { nodes: Vec<String> },
     Kill { nodes: Vec<String> },
+    PowerOff { nodes: Vec<String> },
     Restart { node: String },
     Heal,
 }
@@ -28,6 +29,7 @@ impl Click {
             Self::Link { from, to, links } => Shape::cut(testnet, &from, &to, false)?.changed(links)?,
             Self::Pause { nodes } => Shape::pause(testnet, &nodes)?,
             Self::Kill { nodes } => Shape::kill(testnet, &nodes)?,
+            Self::PowerOff { nodes } => Shape::power_off(testnet, &nodes, false)?,
             Self::Restart { node } if node_names(testnet).contains(&node) => {
                 testnet.allows_fault(&netsplit_spec::FaultKind::Restart { restart: vec![node.clone()] })?;
                 return Ok(Action::Restart(node));
@@ -86,6 +88,10 @@ fn arguments_and_field(shape: &Shape) -> (String, String) {
             (sides + &options, format!("link: {{from: {}, to: {}{fields}}}", list(from), list(to)))
         }
         Shape::Pause(nodes) | Shape::Kill(nodes) => (sides, format!("{}: {}", shape.verb(), list(nodes))),
+        Shape::PowerOff { nodes, torn: false } => (sides, format!("powerOff: {}", list(nodes))),
+        Shape::PowerOff { nodes, torn: true } => {
+            (sides + " --torn", format!("powerOff: {}, torn: true", list(nodes)))
+        }
     }
 }
 
@@ -143,6 +149,7 @@ mod tests {
             (link(json!({"latency": "soon"})), "soon"),
             (json!({"action": "split", "sides": [["full-0"], ["full-1"]]}), "must name every node"),
             (json!({"action": "kill", "nodes": []}), "at least one node"),
+            (json!({"action": "powerOff", "nodes": ["full-0"]}), "spec.interpose.disk"),
             (json!({"action": "restart", "node": "full"}), "no node is called"),
         ] {
             let refused = action(click).unwrap_err();

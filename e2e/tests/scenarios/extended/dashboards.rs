@@ -30,7 +30,8 @@ fn every_panel_has_data_of_an_experiment() {
     let place = Here::new();
     let lab = place.lab();
     let testnet = Testnet { load: 30, links: "latency: 200ms, rate: 10mbit", ..Testnet::new("seen") };
-    let up = lab.ok(&["up", "-f", &lab.write("seen.yaml", &testnet.yaml()), "--detach", "--observe"]);
+    let yaml = testnet.yaml().replacen("\nspec:\n", "\nspec:\n  interpose: {disk: true}\n", 1);
+    let up = lab.ok(&["up", "-f", &lab.write("seen.yaml", &yaml), "--detach", "--observe"]);
     let addresses = page::addresses(&place);
     for key in ["url", "token", "prometheus", "grafanaCommand", "targetsFile"] {
         assert!(up.contains(text(&addresses[key])), "{key} is not in {up}");

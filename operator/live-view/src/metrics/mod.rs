@@ -1,6 +1,7 @@
 //! The metrics of a testnet as a whole. They are rebuilt for each scrape, so no series outlives its fault,
 //! link or experiment.
 
+mod disks;
 mod links;
 mod load;
 mod testnet;
@@ -34,6 +35,11 @@ pub async fn gather(
     testnet::nodes(&mut all, &session.plan.nodes, &read::nodes(session).await, &read::views(session))?;
     testnet::chain(&mut all, &read::chain_view(session), session.plan.block_time)?;
     testnet::faults(&mut all, &read::active_faults(session))?;
+    if session.spec.interpose.disk {
+        let nodes = session.state().await.nodes;
+        let evidence = nodes.iter().filter_map(|node| Some((&node.name, node.runs.interposed.as_ref()?)));
+        disks::register(&mut all, evidence)?;
+    }
     testnet::experiment(&mut all, session.last_run().as_ref())?;
     load::register(&mut all, &session.load.newest_report().unwrap_or_default())?;
     let session = Arc::clone(session);
@@ -66,6 +72,7 @@ mod tests {
         testnet::nodes(&mut whole, &[], &[], &[]).unwrap();
         testnet::chain(&mut whole, &ChainView::default(), Duration::ZERO).unwrap();
         testnet::faults(&mut whole, &[]).unwrap();
+        disks::register(&mut whole, []).unwrap();
         testnet::experiment(&mut whole, None).unwrap();
         load::register(&mut whole, &LoadReport::default()).unwrap();
         links::register(&mut of_links, &[], std::iter::empty(), LinkDetail::All).unwrap();

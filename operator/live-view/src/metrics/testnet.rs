@@ -75,7 +75,7 @@ pub(super) fn faults(all: &mut Registry, active: &[Fault]) -> Result<()> {
     let info = all.gauges(
         "netsplit_fault_info",
         &["fault", "kind", "title"],
-        "1 for each fault in force. Kinds: cut, link, pause, kill, restart, clock, disk.",
+        "1 for each fault in force. Kinds: cut, link, pause, kill, power off, restart, clock, disk.",
     )?;
     let proven =
         all.gauges("netsplit_fault_proven", &["fault"], "1 while fresh evidence proves the fault.")?;
