@@ -1,0 +1,17 @@
+# Litecoin Core replaces settings.json at each start, without syncing the new file. A power loss soon afterwards leaves
+# the file empty, and the node refuses to start.
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: litecoin}
+spec:
+  chain: {name: litecoin}
+  blockTime: 500ms
+  nodes: [{name: miner, count: 2}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: does-not-start}
+spec:
+  testnet: litecoin
+  faults: [{at: 2s, for: 1s, powerOff: [miner-1]}]
+  expect: [{recover: {within: 30s}}]
