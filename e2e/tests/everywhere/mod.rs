@@ -10,6 +10,7 @@ pub mod files;
 pub mod halts;
 pub mod implementations;
 pub mod inside_nodes;
+pub mod interposed;
 pub mod lifecycle;
 pub mod node_faults;
 pub mod page;

@@ -1,0 +1,64 @@
+# A mock node that stores each request for /add/ID as a block: storing_node.pl DEFECT
+# Only a power loss reveals these defects:
+#   missing-sync     never syncs its blocks
+#   unsynced-rename  replaces its settings with a file that it has not synced
+#   early-answer     acknowledges a block before it has synced it
+my ($defect) = @ARGV;
+$| = 1;
+$SIG{PIPE} = 'IGNORE';
+
+# The image has no modules, so this uses the number of fsync on x86-64.
+sub fsync {
+    syscall(74, fileno shift) == 0 or die "cannot sync: $!\n";
+}
+
+sub save_settings {
+    open(my $file, '>', 'data/settings.new') or die "cannot write: $!\n";
+    syswrite($file, "{}\n") or die "cannot write: $!\n";
+    fsync($file) if $defect ne 'unsynced-rename';
+    rename('data/settings.new', 'data/settings') or die "cannot write: $!\n";
+}
+
+my $hours = 0;
+sub log_clock_steps {
+    my $now = 0 + sprintf('%.0f', (time - $^T) / 3600);
+    return if $now == $hours;
+    $hours = $now;
+    system($^X, '-e', 'printf qq(clock: node %+d h, child %+.0f h\n), $ARGV[1], (time - $ARGV[0]) / 3600', $^T, $hours);
+}
+
+sub answer {
+    my ($client, $body) = @_;
+    my $status = defined $body ? '200 OK' : '404 Not Found';
+    print $client "HTTP/1.0 $status\r\nContent-Length: ", length "$body", "\r\n\r\n$body";
+    close $client;
+}
+
+die "the settings are empty\n" if -z 'data/settings';
+open(my $store, '+>>', 'data/blocks') or die "cannot write: $!\n";
+seek($store, 0, 0);
+my @blocks = grep { /\n/ } <$store>;
+# A torn write can leave a part of the last line.
+truncate($store, length join('', @blocks)) or die "cannot write: $!\n";
+fsync($store) if $defect ne 'missing-sync';
+
+my ($af_inet, $sock_stream, $sol_socket, $so_reuseaddr) = (2, 1, 1, 2);
+socket(my $server, $af_inet, $sock_stream, 0) or die $!;
+setsockopt($server, $sol_socket, $so_reuseaddr, 1) or die $!;
+bind($server, pack('S n x12', $af_inet, 26601)) or die $!;
+listen($server, 256) or die $!;
+$/ = "\r\n\r\n";
+while (accept(my $client, $server)) {
+    my ($call, $argument) = <$client> =~ m{^GET /(\w+)/?(\d*)};
+    log_clock_steps();
+    if ($call ne 'add') {
+        answer($client, $call eq 'block' ? $blocks[$argument - 1] : scalar @blocks);
+        next;
+    }
+    push @blocks, qq("id-$argument"\n);
+    syswrite($store, $blocks[-1]) or die "cannot write: $!\n";
+    answer($client, $blocks[-1]) if $defect eq 'early-answer';
+    save_settings();
+    fsync($store) if $defect ne 'missing-sync';
+    answer($client, $blocks[-1]) if $defect ne 'early-answer';
+}
