@@ -24,7 +24,11 @@ run() { # PART
     sim) make --no-print-directory sim ;;
     judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth -- --show-output ;;
     statistics) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='binary(scenarios) & test(/^soak::/)' ;;
-    power) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='package(netsplit-interposer) & test(/^soak::/)' ;;
+    power)
+        make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='package(netsplit-interposer) & test(/^soak::/)'
+        scripts/setup.sh chains
+        scripts/soak/power.sh "$bin"
+        ;;
     examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
     dist)
         make --no-print-directory dist
