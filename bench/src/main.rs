@@ -16,6 +16,7 @@ mod explore;
 mod files;
 mod harness;
 mod idle_nodes;
+mod interposer;
 mod kubernetes;
 mod ledger;
 mod links;
@@ -60,7 +61,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, ethereum, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, ethereum, interposer, logs, explore, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         Some(ORPHAN_KILLER_COMMAND) => run_orphan_killer().map_err(anyhow::Error::from),
         Some(chains::NODE_COMMAND) => chains::run_node(&std::env::args().nth(2).unwrap_or_default()),
         Some(cosmos::node::COMMAND) => cosmos::node::run(),
+        Some(interposer::CLOCK_COMMAND) => interposer::time_the_clock(),
         _ => bench(&Cli::parse()),
     };
     match result {

@@ -39,6 +39,7 @@ pub enum Part {
     Chains,
     Cosmos,
     Ethereum,
+    Interposer,
     Logs,
     Explore,
     Links,
@@ -150,6 +151,9 @@ pub async fn all(
     }
     if wanted(Part::Ethereum) {
         rows.extend(crate::ethereum::rows(harness));
+    }
+    if wanted(Part::Interposer) {
+        rows.extend(crate::interposer::rows(harness, plan.loads, plan.load_seconds));
     }
     if wanted(Part::Explore) {
         rows.push(crate::explore::row(harness, plan.search_minutes));
