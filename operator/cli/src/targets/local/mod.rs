@@ -218,7 +218,7 @@ impl Supervised {
         let mut restarted = Self { dir: self.dir.clone(), client, started: None };
         restarted.wait_for_start().await?;
         let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
-        anyhow::ensure!(state.problem.is_empty(), "testnet `{name}` cannot start: {}", state.problem);
+        anyhow::ensure!(state.state != "failed", "testnet `{name}` cannot start: {}", state.problem);
         Ok(())
     }
 }
