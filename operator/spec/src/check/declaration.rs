@@ -39,6 +39,10 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if let Some(unsupported) = &chain.unsupported {
         unsupported.check(report);
     }
+    if chain.send_is_final && chain.loses_recent_blocks {
+        let message = "would excuse the loss of transactions that `sendIsFinal` promises to keep: remove one of the two";
+        report.problem("spec.losesRecentBlocks", message);
+    }
     let companions = [
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
         ("sendIsFinal", chain.send_is_final, "send", chain.send.is_some()),

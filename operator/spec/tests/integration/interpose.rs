@@ -85,3 +85,10 @@ fn a_node_without_power_cannot_lose_it_again() {
         assert!(problems.contains("`fault-0/2` also powers off `v-0`, from 15s to 17s"), "{problems}");
     }
 }
+
+#[test]
+fn a_chain_cannot_both_promise_and_lose_acknowledged_writes() {
+    let text = format!("{}  losesRecentBlocks: true\n", netsplit_spec::bundled::find("etcd").unwrap().text);
+    let problems = netsplit_spec::parse(&text, "c.yaml").unwrap_err().to_string();
+    assert!(problems.contains("spec.losesRecentBlocks: would excuse"), "{problems}");
+}
