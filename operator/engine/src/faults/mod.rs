@@ -213,7 +213,7 @@ impl FaultTable {
         }
         self.apply_all(&mut entries).await?;
         let applied = Some(unix_ms());
-        for fault in entries.active.iter_mut().filter(|fault| !fault.effect.is_shutdown()) {
+        for fault in entries.active.iter_mut().filter(|fault| !fault.effect.begins_when_down()) {
             fault.applied_at_ms = fault.applied_at_ms.or(applied);
         }
         self.publish(&entries);
@@ -258,7 +258,7 @@ impl FaultTable {
         }
         let now = Instant::now();
         let now_ms = unix_ms();
-        for fault in entries.active[before..].iter_mut().filter(|fault| !fault.effect.is_shutdown()) {
+        for fault in entries.active[before..].iter_mut().filter(|fault| !fault.effect.begins_when_down()) {
             fault.begin(now, now_ms);
         }
         self.publish(entries);

@@ -1,5 +1,5 @@
-//! Starts the duration of a fault that shuts nodes down only once they are down, so that a slow shutdown does
-//! not use up the fault's time.
+//! Starts the duration of a fault that shuts nodes down or cuts their power only once they are down, so that a
+//! slow shutdown or power loss does not use up the fault's time.
 
 use netsplit_backend::{NodeState, NodeStatus, ProcessStatus};
 use netsplit_observe::NodeView;
@@ -9,7 +9,7 @@ use super::{Entries, Fault, FaultTable, upgrades};
 use crate::unix_ms;
 
 impl FaultTable {
-    /// Begins each shutdown fault whose nodes are all down. An upgrade is only sent to the backend at this
+    /// Begins each such fault whose nodes are all down. An upgrade is only sent to the backend at this
     /// point, so its `for` separates the last log lines of the old version from those of the new one.
     pub(super) async fn begin_after_shutdowns(
         &self,
@@ -34,13 +34,18 @@ impl FaultTable {
     }
 }
 
-fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
+pub(super) fn can_begin(fault: &Fault, nodes: &[NodeStatus]) -> bool {
     let has_stopped = |node: &NodeStatus| {
         let process = fault.effect.single_process().and_then(|name| node.runs.process(name));
         is_known_to_be_down(node) || process.is_some_and(ProcessStatus::is_kept_down)
     };
     let is_down = |name: &String| nodes.iter().any(|node| node.name == *name && has_stopped(node));
-    fault.applied_at_ms.is_none() && fault.effect.is_shutdown() && fault.nodes().iter().all(is_down)
+    let awaits_loss = fault.effect.is_power_off()
+        && fault.nodes().iter().any(|node| !fault.interposed.losses.contains_key(node));
+    fault.applied_at_ms.is_none()
+        && fault.effect.begins_when_down()
+        && !awaits_loss
+        && fault.nodes().iter().all(is_down)
 }
 
 /// Returns whether a node is known to be down. After a takeover, a suspended node counts as starting until

@@ -108,7 +108,7 @@ impl State {
     /// shutdown. Returns `None` while that repeat is not over.
     fn delay_ms(&self, fault: usize, zero_ms: u64) -> Option<u64> {
         let previous = fault.checked_sub(1).map(|previous| &self.faults[previous]).filter(|previous| {
-            previous.plan.effect.is_shutdown() && self.faults[fault].plan.is_repeat_of(&previous.plan)
+            previous.plan.effect.begins_when_down() && self.faults[fault].plan.is_repeat_of(&previous.plan)
         });
         let Some(previous) = previous else { return Some(0) };
         let applied_ms = previous.applied_at_ms.filter(|_| previous.is_over())?;

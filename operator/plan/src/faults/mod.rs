@@ -207,8 +207,12 @@ impl<N> Effect<N> {
         }
     }
 
-    /// Returns whether the fault asks nodes to shut down. Such a fault counts as applied only once they are
-    /// down.
+    /// Returns whether the fault counts as applied only once its nodes are down, because that can take a while.
+    pub fn begins_when_down(&self) -> bool {
+        self.is_shutdown() || self.is_power_off()
+    }
+
+    /// Returns whether the fault asks nodes to shut down.
     pub fn is_shutdown(&self) -> bool {
         self.process().is_some_and(|process| process.what.is_shutdown())
     }

@@ -5,7 +5,7 @@ use netsplit_plan::experiment::Reason;
 use netsplit_spec::{DiskErrors, FaultKind};
 
 use super::*;
-use crate::faults::settings::tests::status;
+use crate::faults::{settings::tests::status, shutdowns::can_begin};
 
 /// Returns a node that has had one power loss, which overflowed its undo log, and five failed calls.
 fn node(change: impl FnOnce(&mut Evidence)) -> [NodeStatus; 1] {
@@ -135,4 +135,16 @@ fn a_shifted_clock_is_proven_by_a_reading_with_its_offset() {
     let missed = node(|evidence| evidence.status.causes = vec![Cause::new(CauseKind::ClockNotShifted, "sh")]);
     proves(&mut fault, Setting::default(), &missed);
     assert_eq!(reasons(&fault), [Reason::ClockNotShifted]);
+}
+
+#[test]
+fn the_time_of_a_power_off_begins_after_its_power_loss() {
+    let mut fault = power_off();
+    let begins = [node(|_| {}), node(lose_power)].map(|nodes| {
+        let down = nodes
+            .map(|status| NodeStatus { state: NodeState::Exited { code: None, signal: Some(9) }, ..status });
+        note_power_losses(&mut fault, &down);
+        can_begin(&fault, &down)
+    });
+    assert_eq!(begins, [false, true]);
 }
