@@ -29,7 +29,8 @@ pub(super) async fn recount(session: &Session, finals: &Keeping) -> Recount {
     }
     let kept = finals.so_far();
     let has_overflowed = kept.has_overflowed;
-    let Some(wanted) = Wanted::of(&kept) else { return Recount::default() };
+    let excused = kept.forgotten;
+    let Some(wanted) = Wanted::of(&kept) else { return Recount { excused, ..Recount::default() } };
     drop(kept);
     let network = network(&session.backend);
     let serving = || session.plan.nodes.iter().filter(|node| node.serves_honestly());
@@ -43,7 +44,7 @@ pub(super) async fn recount(session: &Session, finals: &Keeping) -> Recount {
     };
     let reads: Vec<_> = serving().map(|node| read(node.index)).collect();
     let chains = stream::iter(reads).buffered(AT_ONCE).collect().await;
-    Recount { reported: wanted.transactions.len() as u64, has_overflowed, chains }
+    Recount { reported: wanted.transactions.len() as u64, excused, has_overflowed, chains }
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

@@ -192,6 +192,7 @@ impl Check {
                 )]
             }
             Kind::Durability => vec![Checked::Recount(Recount {
+                excused: 0,
                 reported: 9,
                 has_overflowed: false,
                 chains: nodes.map(chain).collect(),

@@ -102,6 +102,8 @@ pub enum ScriptEnd {
 pub struct Recount {
     /// The number of transactions that were reported as final, and remembered for this comparison.
     pub reported: u64,
+    /// The number of further transactions whose blocks were lost in a way that `losesRecentBlocks` excuses.
+    pub excused: u64,
     /// Whether there were more transactions than could be remembered.
     pub has_overflowed: bool,
     pub chains: Vec<ChainRead>,

@@ -369,7 +369,7 @@ fn logs_are_read_to_their_end_only_after_the_last_script() {
 fn recount(reported: u64, has_overflowed: bool, found: &[Found]) -> impl Fn(u64) -> Vec<Checked> + use<> {
     let chains: Vec<_> =
         found.iter().cloned().enumerate().map(|(node, found)| ChainRead { node, found }).collect();
-    move |_| vec![Checked::Recount(Recount { reported, has_overflowed, chains: chains.clone() })]
+    move |_| vec![Checked::Recount(Recount { reported, excused: 0, has_overflowed, chains: chains.clone() })]
 }
 
 #[test]
@@ -387,6 +387,11 @@ fn durability_needs_transactions_and_their_blocks() {
         "validator-1 is missing 2 of 9",
     );
     fails(&of(9, false, &[Repeated(wrong())]), Reason::TransactionRepeated, "c0ffee, was final in block 12");
+    let after_loss = |_| {
+        let chains = vec![ChainRead { node: 0, found: EachOnce }];
+        vec![Checked::Recount(Recount { reported: 9, excused: 4, has_overflowed: false, chains })]
+    };
+    passes(&run("durability", after_loss), "on 1 node, not counting 4 lost in blocks");
     let acknowledged = Missing(Wrong { height: None, ..wrong() });
     fails(&of(9, false, &[acknowledged]), Reason::TransactionLost, "c0ffee, was acknowledged by `send`");
     is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");

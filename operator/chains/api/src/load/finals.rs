@@ -22,6 +22,8 @@ pub struct Kept {
     /// The transactions that a node has acknowledged as final, and that the load has not seen in a block. Each
     /// has the lowest height that its block can have.
     pub acknowledged: BTreeMap<Id, u64>,
+    /// The number of transactions that were [forgotten](Finals::forget_from) with their blocks.
+    pub forgotten: u64,
     /// Whether later transactions were left out because the limit was reached.
     pub has_overflowed: bool,
 }
@@ -63,11 +65,12 @@ impl Finals {
         }
     }
 
-    /// Forgets the transactions that may have been in the blocks from this height on.
+    /// Forgets the transactions of the blocks from this height on.
     pub fn forget_from(&self, height: u64) {
         if let Some(kept) = &mut *self.0.lock() {
+            let before = kept.finals.len();
             kept.finals.retain(|one| one.height < height);
-            kept.acknowledged.clear();
+            kept.forgotten += (before - kept.finals.len()) as u64;
         }
     }
 }
@@ -105,5 +108,6 @@ mod tests {
         assert!(keeping.so_far().acknowledged.is_empty());
         finals.forget_from(5);
         assert_eq!(keeping.so_far().finals, blocks[..1]);
+        assert_eq!(keeping.so_far().forgotten, 1);
     }
 }

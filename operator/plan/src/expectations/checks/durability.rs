@@ -17,6 +17,10 @@ impl Durability {
             .iter()
             .find_map(|news| if let Checked::Recount(recount) = news { Some(recount) } else { None })?;
         let reported = counted(recount.reported as usize, "transaction");
+        let excused = match recount.excused {
+            0 => String::new(),
+            count => format!(", not counting {count} lost in blocks that `losesRecentBlocks` excuses"),
+        };
         let name = |chain: &ChainRead| step.record.nodes.name(chain.node);
         let broken = |chain: &ChainRead| {
             let (reason, what, Wrong { count, id, height }) = match &chain.found {
@@ -49,9 +53,10 @@ impl Durability {
                 Reason::RunNotWatched,
                 "another operator took over, and does not know what was final before",
             ),
-            None if recount.reported == 0 => {
-                Finding::invalid(Reason::NoTransferFinalized, "no transaction was reported final")
-            }
+            None if recount.reported == 0 => Finding::invalid(
+                Reason::NoTransferFinalized,
+                format!("no transaction was reported final{excused}"),
+            ),
             None if recount.has_overflowed => Finding::invalid(
                 Reason::TooManyTransactions,
                 format!("more than {MAX_DURABLE} transactions were final"),
@@ -67,7 +72,7 @@ impl Durability {
                     String::new()
                 };
                 Finding::Met {
-                    detail: format!("{reported}, each once on {}{rest}", counted(whole, "node")),
+                    detail: format!("{reported}, each once on {}{excused}{rest}", counted(whole, "node")),
                     measured_ms: None,
                 }
             }
