@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     Cause, CauseKind, failed_to, fd_path, listener,
-    protocol::{Features, Request, Status},
+    protocol::{Features, Request, Role, Status},
 };
 
 const MAX_ANSWER: u64 = 64 << 20;
@@ -48,29 +48,28 @@ impl Client {
     /// Call this after any other `pre_exec`. The command holds a connection until it is dropped.
     /// If the listener stops, `spawn` waits until the owner kills the node. It has no time limit, because the
     /// node may be paused at that moment.
-    pub fn attach(&self, command: &mut Command) -> io::Result<()> {
-        self.attach_with(command, true, None)
+    pub fn attach(&self, command: &mut Command, role: Role) -> io::Result<()> {
+        self.attach_with(command, role, None)
     }
 
     /// Works like [`Self::attach`] for a command that is not part of the node, but runs in its folder.
     ///
-    /// The command keeps the true clock, so that it cannot prove a clock fault. It is killed if the listener
-    /// does not let it start within twice the timeout, so `spawn` always returns.
+    /// It is killed if the listener does not let it start within twice the timeout, so `spawn` always returns.
     pub fn attach_command(&self, command: &mut Command) -> io::Result<()> {
-        self.attach_with(command, false, Some(self.timeout * 2))
+        self.attach_with(command, Role::Command, Some(self.timeout * 2))
     }
 
     pub(crate) fn attach_with(
         &self,
         command: &mut Command,
-        shifts_clock: bool,
+        role: Role,
         start_limit: Option<Duration>,
     ) -> io::Result<()> {
         let stream = self.connect()?;
         let answer = exchange(&stream, Request::Status);
         let offered = answer.map_err(|error| io::Error::other(self.cause_of(&error)))?.features;
-        let features = Features { clock: offered.clock && shifts_clock, ..offered };
-        listener::install_before_exec(command, features, start_limit, stream);
+        let features = Features { clock: offered.clock && role != Role::Command, ..offered };
+        listener::install_before_exec(command, features, role, start_limit, stream);
         Ok(())
     }
 

@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use crate::{Client, Config, Listener, listener, protocol::Request};
+use crate::{
+    Client, Config, Listener, listener,
+    protocol::{Request, Role},
+};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -71,7 +74,7 @@ fn start(listener: Command, scratch: &Path) -> io::Result<Listener> {
 }
 
 fn run_trial(listener: &Client, mut trial: Command) -> io::Result<()> {
-    listener.attach_with(&mut trial, true, Some(TIMEOUT))?;
+    listener.attach_with(&mut trial, Role::Node, Some(TIMEOUT))?;
     let exit = trial.stdin(Stdio::null()).stdout(Stdio::null()).status()?;
     let mut status = listener.request(Request::Status)?;
     if status.features.clock {

@@ -13,7 +13,7 @@
 //! ```
 //!
 //! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
-//! descriptor hands over a seccomp filter, and has no answer. Its one byte is 1 if the clock is to be shifted.
+//! descriptor hands over a seccomp filter, and has no answer. Its one byte is the [`Role`].
 
 use std::{
     collections::BTreeSet,
@@ -67,6 +67,25 @@ pub enum Request {
     Settle,
 }
 
+/// What an attached command and its descendants are to the node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Node,
+    /// All faults apply, but its readings of the clock prove nothing about the node.
+    Sidecar,
+    /// A user's script or command. Only a power loss applies, and its calls are not counted.
+    Command,
+}
+
+impl TryFrom<u8> for Role {
+    type Error = io::Error;
+
+    fn try_from(byte: u8) -> io::Result<Self> {
+        let role = [Self::Node, Self::Sidecar, Self::Command].into_iter().find(|role| *role as u8 == byte);
+        role.ok_or_else(|| invalid(format!("the role {byte} is unknown")))
+    }
+}
+
 /// The mechanisms that a listener was started with.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Features {
@@ -85,6 +104,8 @@ pub struct DiskCounts {
     pub stalled: u64,
     pub no_space: u64,
     pub io_errors: u64,
+    /// The part of `io_errors` that [`DiskFault::fail_syncs`] has caused.
+    pub failed_syncs: u64,
 }
 
 /// Proof that a process, or a fork of it, has read the shifted clock during the latest clock fault.
@@ -147,13 +168,14 @@ pub struct Status {
 impl Status {
     /// Adds what another listener of the same node has observed. Faults, leases and readings stay as they are.
     pub fn merge(&mut self, other: Self) {
-        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors } = other.counts;
+        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors, failed_syncs } = other.counts;
         self.counts.writes += writes;
         self.counts.syncs += syncs;
         self.counts.delayed += delayed;
         self.counts.stalled += stalled;
         self.counts.no_space += no_space;
         self.counts.io_errors += io_errors;
+        self.counts.failed_syncs += failed_syncs;
         self.attached += other.attached;
         self.refused.extend(other.refused);
         for cause in other.causes {
@@ -247,12 +269,12 @@ impl FromStr for Request {
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors } = self.counts;
+        let DiskCounts { writes, syncs, delayed, stalled, no_space, io_errors, failed_syncs } = self.counts;
         writeln!(f, "features {} {}", self.features.disk, self.features.clock)?;
         writeln!(f, "attached {}", self.attached)?;
         writeln!(f, "leases {} {}", self.disk_lease.as_millis(), self.clock_lease.as_millis())?;
         writeln!(f, "faults {} {} {}", self.fault, self.offset_ms, self.is_stalled)?;
-        writeln!(f, "counts {writes} {syncs} {delayed} {stalled} {no_space} {io_errors}")?;
+        writeln!(f, "counts {writes} {syncs} {delayed} {stalled} {no_space} {io_errors} {failed_syncs}")?;
         for ClockReading { pid, at_ms, offset_ms } in &self.readings {
             writeln!(f, "reading {pid} {at_ms} {offset_ms}")?;
         }
@@ -299,7 +321,7 @@ impl FromStr for Status {
                     status.offset_ms = parse(offset)?;
                     status.is_stalled = parse(is_stalled)?;
                 }
-                (["counts", writes, syncs, delayed, stalled, no_space, io_errors], _) => {
+                (["counts", writes, syncs, delayed, stalled, no_space, io_errors, failed_syncs], _) => {
                     status.counts = DiskCounts {
                         writes: parse(writes)?,
                         syncs: parse(syncs)?,
@@ -307,6 +329,7 @@ impl FromStr for Status {
                         stalled: parse(stalled)?,
                         no_space: parse(no_space)?,
                         io_errors: parse(io_errors)?,
+                        failed_syncs: parse(failed_syncs)?,
                     };
                 }
                 (["reading", pid, at, offset], _) => status.readings.push(ClockReading {
@@ -426,7 +449,15 @@ mod tests {
                 fault,
                 offset_ms,
                 is_stalled: true,
-                counts: DiskCounts { writes: 6, syncs: 1, delayed: 2, stalled: 3, no_space: 4, io_errors: 5 },
+                counts: DiskCounts {
+                    writes: 6,
+                    syncs: 1,
+                    delayed: 2,
+                    stalled: 3,
+                    no_space: 4,
+                    io_errors: 7,
+                    failed_syncs: 5,
+                },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
                 refused: ["io_setup".to_owned()].into(),
                 causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),

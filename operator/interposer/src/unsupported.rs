@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use crate::{Config, Unsupported, protocol::Features};
+use crate::{
+    Config, Unsupported,
+    protocol::{Features, Role},
+};
 
 /// Fails, because the listener needs x86-64.
 pub fn serve(_: &Config) -> io::Result<ExitCode> {
@@ -19,6 +22,6 @@ pub fn check_kernel() -> Result<(), Unsupported> {
     Err(Unsupported::Architecture)
 }
 
-pub(crate) fn install_before_exec(_: &mut Command, _: Features, _: Option<Duration>, _: UnixStream) {
+pub(crate) fn install_before_exec(_: &mut Command, _: Features, _: Role, _: Option<Duration>, _: UnixStream) {
     unreachable!("no listener can have answered on this architecture");
 }

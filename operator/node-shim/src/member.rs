@@ -11,6 +11,7 @@ use std::{
     time::{Duration, Instant, SystemTime},
 };
 
+use netsplit_interposer::protocol::Role;
 use nix::{
     errno::Errno,
     fcntl::{FcntlArg, OFlag, fcntl},
@@ -250,9 +251,10 @@ impl Member {
 
     /// Returns the new process, or `None` if its container does not run yet.
     fn spawn(&mut self, command: &CommandLine) -> Result<Option<Pid>, LaunchError> {
+        let role = if self.name == MAIN_PROCESS { Role::Node } else { Role::Sidecar };
         match &mut self.container {
             Some(container) => container.start(command, self.writer.as_fd()),
-            None => spawn(command.build()?, self.writer.as_fd()).map(Some),
+            None => spawn(command.build()?, role, self.writer.as_fd()).map(Some),
         }
     }
 
@@ -279,10 +281,10 @@ impl Member {
 }
 
 /// Starts a child with both of its streams going to `output`. The caller reaps it, together with its orphans.
-pub(crate) fn spawn(mut command: Command, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
+pub(crate) fn spawn(mut command: Command, role: Role, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
     tie_to_parent(&mut command);
     if let Some(listener) = interposition::own_listener() {
-        listener.attach(&mut command).map_err(|error| error.to_string())?;
+        listener.attach(&mut command, role).map_err(|error| error.to_string())?;
     }
     let started = output
         .try_clone_to_owned()

@@ -15,6 +15,7 @@ use std::{
 use nix::{errno::Errno, libc};
 
 use super::filter::{ARCH_X86_64, X32_BIT};
+use crate::protocol::Role;
 
 /// The maximum number of syncs, and of waits, that can be delayed at once.
 pub const MAX_HELD: usize = 4096;
@@ -33,6 +34,7 @@ pub struct Call {
     filter: Arc<OwnedFd>,
     id: u64,
     arch: u32,
+    pub role: Role,
     pub thread: u32,
     pub number: i64,
     pub args: [u64; 6],
@@ -51,7 +53,7 @@ pub fn enable_fast_wake_up(filter: &OwnedFd) -> nix::Result<()> {
 
 impl Call {
     /// Takes a call from a readable filter. Returns `None` if a signal has withdrawn the call.
-    pub fn receive(filter: &Arc<OwnedFd>) -> io::Result<Option<Self>> {
+    pub fn receive(filter: &Arc<OwnedFd>, role: Role) -> io::Result<Option<Self>> {
         let data = libc::seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
         let mut raw = libc::seccomp_notif { id: 0, pid: 0, flags: 0, data };
         // SAFETY: This request fills in one `seccomp_notif`.
@@ -62,6 +64,7 @@ impl Call {
                 filter: Arc::clone(filter),
                 id: raw.id,
                 arch: raw.data.arch,
+                role,
                 thread: raw.pid,
                 number: raw.data.nr.into(),
                 args: raw.data.args,

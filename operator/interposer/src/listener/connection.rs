@@ -64,7 +64,7 @@ impl Connection {
         if let Some(ControlMessageOwned::ScmRights(fds)) = attachment {
             // SAFETY: The kernel has just created these descriptors, so nothing else owns them.
             let filters: Vec<_> = fds.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }).collect();
-            filters.into_iter().try_for_each(|filter| node.attach(filter, buffer[0] == 1))?;
+            filters.into_iter().try_for_each(|filter| node.attach(filter, buffer[0].try_into()?))?;
             return Ok(true);
         }
         self.input.extend(&buffer[..count]);

@@ -26,7 +26,10 @@ use nix::{
     time::ClockId,
 };
 
-use crate::{Unsupported, protocol::Features};
+use crate::{
+    Unsupported,
+    protocol::{Features, Role},
+};
 
 pub const ARCH_X86_64: u32 = 0xc000_003e;
 /// The numbers of the x32 ABI have this bit.
@@ -175,6 +178,7 @@ fn kill_unless_executed(limit: Duration) -> nix::Result<()> {
 pub fn install_before_exec(
     command: &mut Command,
     features: Features,
+    role: Role,
     start_limit: Option<Duration>,
     listener: UnixStream,
 ) {
@@ -183,7 +187,7 @@ pub fn install_before_exec(
         // A change of user clears this flag until the exec, which would keep the listener from tracing it.
         prctl::set_dumpable(true)?;
         start_limit.map_or(Ok(()), kill_unless_executed)?;
-        Ok(send_descriptor(&listener, &install(&code)?, features.clock.into())?)
+        Ok(send_descriptor(&listener, &install(&code)?, role as u8)?)
     };
     // SAFETY: The hook only makes system calls. It neither allocates nor locks.
     unsafe { command.pre_exec(hook) };

@@ -44,7 +44,7 @@ use self::{
 };
 use crate::{
     Config, failed_to, fd_path, invalid,
-    protocol::{Request, Status},
+    protocol::{Request, Role, Status},
 };
 
 const MAX_CONNECTIONS: usize = 128;
@@ -127,7 +127,7 @@ fn now() -> Duration {
 /// The filter of one attached command.
 struct Filter {
     fd: Arc<OwnedFd>,
-    shifts_clock: bool,
+    role: Role,
 }
 
 struct Node {
@@ -137,16 +137,17 @@ struct Node {
 }
 
 impl Node {
-    fn attach(&mut self, filter: OwnedFd, shifts_clock: bool) -> io::Result<()> {
+    fn attach(&mut self, filter: OwnedFd, role: Role) -> io::Result<()> {
         if self.filters.len() == MAX_FILTERS {
             return Err(io::Error::other("too many commands are attached"));
         }
         call::enable_fast_wake_up(&filter)?;
         self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
-        if !self.filters.iter().any(|filter| filter.shifts_clock) {
+        if self.filters.iter().all(|filter| filter.role == Role::Command) {
+            self.disk.iter_mut().for_each(|disk| disk.tracker.outside.note_restart());
             self.clock.iter().for_each(Clock::forget_programs);
         }
-        self.filters.push(Filter { fd: Arc::new(filter), shifts_clock });
+        self.filters.push(Filter { fd: Arc::new(filter), role });
         Ok(())
     }
 
@@ -165,16 +166,16 @@ impl Node {
                     self.disk.iter_mut().for_each(|disk| disk.tracker.begin_idle());
                 }
             } else if events.contains(PollFlags::POLLIN)
-                && let Some(call) = Call::receive(&self.filters[index].fd)?
+                && let Some(call) = Call::receive(&self.filters[index].fd, self.filters[index].role)?
             {
-                self.dispatch(call, self.filters[index].shifts_clock)?;
+                self.dispatch(call)?;
             }
         }
         Ok(())
     }
 
-    fn dispatch(&mut self, call: Call, shifts_clock: bool) -> io::Result<()> {
-        let clock = self.clock.as_mut().filter(|_| shifts_clock);
+    fn dispatch(&mut self, call: Call) -> io::Result<()> {
+        let clock = self.clock.as_mut().filter(|_| call.role != Role::Command);
         if let Err(error) = call.check_readable() {
             self.disk.iter_mut().for_each(|disk| disk.tracker.miss(&call, &error));
             if let Some(clock) = clock {

@@ -34,7 +34,7 @@ fn failed_calls_are_counted_and_make_nothing_durable() {
     assert_eq!([guest.ask("write"), guest.ask("fsync")], [i64::from(EIO); 2]);
     assert_eq!(
         lab.cut(&mut guest, None).counts,
-        DiskCounts { writes: 1, io_errors: 2, ..DiskCounts::default() }
+        DiskCounts { writes: 1, io_errors: 2, failed_syncs: 1, ..DiskCounts::default() }
     );
     assert_eq!(lab.left("f"), "old");
 }

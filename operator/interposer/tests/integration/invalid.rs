@@ -3,7 +3,8 @@
 use std::{os::unix::process::ExitStatusExt as _, process::Command, time::Duration};
 
 use netsplit_interposer::{
-    Cause, CauseKind, Config, Listener, Unsupported, probe, probe_running, protocol::Request,
+    Cause, CauseKind, Config, Listener, Unsupported, probe, probe_running,
+    protocol::{DiskCounts, DiskFault, Request, Role},
 };
 use nix::{
     libc::ENOSYS,
@@ -173,14 +174,36 @@ fn a_command_is_killed_if_the_listener_stops_before_it_has_started() {
 }
 
 #[test]
-fn a_command_has_the_disk_of_the_node_but_not_its_clock() {
+fn a_command_suffers_only_a_power_loss_and_proves_no_fault() {
     let lab = Lab::new();
     lab.request(Request::Clock { offset_ms: 1000, lease: LEASE });
+    lab.request(Request::Disk { fault: DiskFault { full: true, ..DiskFault::default() }, lease: LEASE });
     let mut command = unprivileged("sh");
     lab.listener.client.attach_command(&mut command).unwrap();
     run(command.args(["-c", "date >f"]).current_dir(&lab.data));
+    let status = lab.power_off(None, || Ok(()));
+    assert_eq!((status.counts, lab.status().readings), (DiskCounts::default(), Vec::new()));
+    assert_eq!(lab.left("f"), "gone");
+}
+
+#[test]
+fn the_clock_of_a_sidecar_is_shifted_but_proves_nothing() {
+    let lab = Lab::new();
+    lab.request(Request::Clock { offset_ms: 3_600_000, lease: LEASE });
+    let mut command = unprivileged("date");
+    lab.listener.client.attach(&mut command, Role::Sidecar).unwrap();
+    let shown = String::from_utf8(command.arg("+%s").output().unwrap().stdout).unwrap();
+    assert!(shown.trim().parse::<u64>().unwrap() > std::time::UNIX_EPOCH.elapsed().unwrap().as_secs());
     assert_eq!(lab.status().readings, []);
-    assert_ne!(lab.status().counts.writes, 0);
+}
+
+#[test]
+fn a_file_outside_that_the_node_keeps_writing_is_untracked_without_any_sync() {
+    let lab = Lab::new();
+    let mut guest = lab.start("sh", &[]);
+    guest.ask("echo >../pid; echo >../blocks; sleep 1.1; echo >>../blocks; echo 0");
+    assert!(lab.cut(&mut guest, None).causes[0].detail.contains("blocks"));
+    assert_eq!(lab.cut(&mut lab.script("unlink ../blocks, put ../pid"), None).causes, []);
 }
 
 mod extended {

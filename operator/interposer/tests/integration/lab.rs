@@ -16,7 +16,7 @@ use std::{
 
 use netsplit_interposer::{
     Client, Config, Listener, power_off,
-    protocol::{Request, Status},
+    protocol::{Request, Role, Status},
 };
 use nix::unistd::geteuid;
 use tempfile::TempDir;
@@ -135,7 +135,7 @@ impl Guest {
         ours.set_read_timeout(Some(PATIENCE)).unwrap();
         command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
         if let Some(listener) = listener {
-            listener.attach(&mut command).unwrap();
+            listener.attach(&mut command, Role::Node).unwrap();
         }
         let process = command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         Self { process, stream: BufReader::new(ours) }

@@ -13,6 +13,7 @@ use std::{
     },
 };
 
+use netsplit_interposer::protocol::Role;
 use nix::{
     poll::{PollFd, PollFlags},
     sys::{
@@ -133,5 +134,5 @@ fn start(launch: &Launch, output: &str) -> Result<Pid, LaunchError> {
              `shareProcessNamespace`, `runAsUser` or `runAsGroup`"
         )
     })?;
-    member::spawn(launch.command_of(&launch.command, &current_folder()?)?, output.as_fd())
+    member::spawn(launch.command_of(&launch.command, &current_folder()?)?, Role::Sidecar, output.as_fd())
 }

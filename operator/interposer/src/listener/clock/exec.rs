@@ -16,6 +16,7 @@ use super::{
 use crate::{
     listener::call::{Call, Memory, Reply},
     model::PAGE,
+    protocol::Role,
 };
 
 /// The listener answers an `execve` with these invalid arguments with a descriptor of the shared page. Unlike
@@ -56,7 +57,7 @@ fn follow(call: &Call, shared: &Shared) -> io::Result<()> {
         let mask = tracee.replace_signal_mask(u64::MAX)?;
         tracee.step()?;
         let registers = tracee.registers()?;
-        let result = replace_vdso(&mut tracee, &registers, shared);
+        let result = replace_vdso(&mut tracee, &registers, shared, call.role);
         // This fails if the thread was killed, so that the error above is not counted as a miss.
         tracee.set_registers(&registers)?;
         tracee.replace_signal_mask(mask)?;
@@ -67,7 +68,12 @@ fn follow(call: &Call, shared: &Shared) -> io::Result<()> {
     Ok(tracee.control(Control::Detach { signal: stop.signal })?)
 }
 
-fn replace_vdso(tracee: &mut Tracee, registers: &user_regs_struct, shared: &Shared) -> io::Result<()> {
+fn replace_vdso(
+    tracee: &mut Tracee,
+    registers: &user_regs_struct,
+    shared: &Shared,
+    role: Role,
+) -> io::Result<()> {
     const READ: u64 = libc::PROT_READ as u64;
     const WRITE: u64 = libc::PROT_WRITE as u64;
     const EXECUTE: u64 = libc::PROT_EXEC as u64;
@@ -87,9 +93,10 @@ fn replace_vdso(tracee: &mut Tracee, registers: &user_regs_struct, shared: &Shar
     inject(libc::SYS_close, &[fd])?;
     let page = page?;
     let image = inject(libc::SYS_mmap, &[0, PAGE, READ | WRITE, PRIVATE, u64::MAX])?;
-    memory
-        .0
-        .write_all_at(&shared.kernel.wrapper(kernel, page, page + shared.page.assign_slot(pid)), image)?;
+    memory.0.write_all_at(
+        &shared.kernel.wrapper(kernel, page, page + shared.page.assign_slot(pid, role)),
+        image,
+    )?;
     inject(libc::SYS_mprotect, &[image, PAGE, READ | EXECUTE])?;
     memory.0.write_all_at(&image.to_ne_bytes(), pointer)
 }

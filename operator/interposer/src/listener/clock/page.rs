@@ -15,9 +15,12 @@ use nix::{
     sys::memfd::{MFdFlags, memfd_create},
 };
 
-use crate::{model::PAGE, protocol::ClockReading};
+use crate::{
+    model::PAGE,
+    protocol::{ClockReading, Role},
+};
 
-const SLOTS: usize = 170;
+const SLOTS: usize = 169;
 const NANOS_PER_MS: i64 = 1_000_000;
 
 /// All times are in nanoseconds.
@@ -28,6 +31,8 @@ pub struct Layout {
     pub until: AtomicI64,
     /// Programs that find no free slot share the first one.
     slots: [Slot; SLOTS],
+    /// Receives the readings of sidecars, which are not reported.
+    ignored: Slot,
 }
 
 /// The latest shifted reading of a program, which it records itself.
@@ -95,7 +100,10 @@ impl SharedPage {
     /// Assigns a slot to a new program, and returns its offset in the page.
     ///
     /// Slots are reused in turn, so that the reading of a short-lived program stays visible for a while.
-    pub fn assign_slot(&self, pid: u32) -> u64 {
+    pub fn assign_slot(&self, pid: u32, role: Role) -> u64 {
+        if role != Role::Node {
+            return offset_of!(Layout, ignored) as u64;
+        }
         let slots = &self.layout.slots;
         let take = |index: &usize| {
             let owner = slots[*index].pid.load(SeqCst);

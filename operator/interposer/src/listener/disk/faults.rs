@@ -51,6 +51,7 @@ impl Faults {
         let fault = self.active(now);
         if (needs.write && fault.fail_writes) || (needs.sync && fault.fail_syncs) {
             self.counts.io_errors += 1;
+            self.counts.failed_syncs += u64::from(needs.sync && fault.fail_syncs);
             Some(libc::EIO)
         } else if needs.space && fault.full {
             self.counts.no_space += 1;

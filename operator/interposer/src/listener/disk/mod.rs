@@ -15,7 +15,7 @@ use nix::libc;
 
 use self::{
     decode::{Operation, decode},
-    faults::Faults,
+    faults::{Faults, Needs},
     tracker::Tracker,
 };
 use super::{
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     Cause, CauseKind, Config, failed_to,
-    protocol::{DiskFault, Loss, Status},
+    protocol::{DiskFault, Loss, Role, Status},
 };
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -103,12 +103,15 @@ impl Disk {
             Operation::Other
         });
         let now = now();
+        let is_affected = call.role != Role::Command;
         match &operation {
             Operation::Refused(name) => {
                 self.refused.insert((*name).to_owned());
                 return call.reply(Reply::Fail(libc::ENOSYS));
             }
-            Operation::FreeSpace { file, buffer } if file.is_inside && self.faults.active(now).full => {
+            Operation::FreeSpace { file, buffer }
+                if is_affected && file.is_inside && self.faults.active(now).full =>
+            {
                 let written = files::statfs_without_space(&file.link)
                     .and_then(|bytes| call.memory()?.0.write_all_at(&bytes, *buffer));
                 // The kernel reports a bad address or descriptor itself.
@@ -116,7 +119,7 @@ impl Disk {
             }
             _ => {}
         }
-        let needs = operation.needs();
+        let needs = if is_affected { operation.needs() } else { Needs::default() };
         if may_hold && needs.sync && self.faults.delays_sync(now) {
             if self.held.len() < MAX_HELD {
                 self.held.push((call, now));

@@ -1,7 +1,7 @@
 //! Finds data that the node keeps outside of its folder, for which a power loss would be no more than a kill.
 //!
-//! A sync alone does not show that, because programs also sync temporary files and caches. A file counts once
-//! the node changes it after a sync, and only for as long as it exists.
+//! Programs also write temporary files and caches there. A file counts once the node changes it after a sync
+//! or keeps writing to it, and only for as long as it exists.
 
 use std::{
     collections::BTreeMap,
@@ -16,32 +16,50 @@ use super::{
 };
 use crate::model::{FileId, MAX_FILES};
 
+/// The time that it may take to write a file once.
+const WRITING_TIME: Duration = Duration::from_secs(1);
+/// No program expects the files in these folders to survive a power loss.
+const VOLATILE: [&str; 3] = ["/proc", "/sys", "/dev"];
+
 /// The time of creation distinguishes the files that get one inode number in turn.
 type Identity = (FileId, Option<SystemTime>);
 
-struct Synced {
+#[derive(Default)]
+struct Written {
     path: PathBuf,
+    is_synced: bool,
+    /// The first change since the node's latest start.
+    first_at: Option<Duration>,
+    /// The latest change that counts.
     changed_at: Option<Duration>,
 }
 
 #[derive(Default)]
-pub struct OutsideFiles(BTreeMap<Identity, Synced>);
+pub struct OutsideFiles(BTreeMap<Identity, Written>);
 
 impl OutsideFiles {
     pub fn record(&mut self, file: &Target, change: &Change, now: Duration) {
-        let identity = identity_of(&file.metadata);
-        if let Some(known) = self.0.get_mut(&identity) {
-            known.path.clone_from(&file.path);
-            if !matches!(change, Change::Sync) {
-                known.changed_at = Some(now);
-            }
-        } else if matches!(change, Change::Sync | Change::SyncedWrite(_)) {
-            if self.0.len() >= MAX_FILES {
-                let stalest = self.0.iter().min_by_key(|(_, known)| known.changed_at).map(|(key, _)| *key);
-                self.0.retain(|key, _| Some(*key) != stalest);
-            }
-            self.0.insert(identity, Synced { path: file.path.clone(), changed_at: None });
+        if VOLATILE.iter().any(|folder| file.path.starts_with(folder)) {
+            return;
         }
+        let known = self.0.entry(identity_of(&file.metadata)).or_default();
+        known.path.clone_from(&file.path);
+        let is_late = now > *known.first_at.get_or_insert(now) + WRITING_TIME;
+        if !matches!(change, Change::Sync) && (known.is_synced || is_late) {
+            known.changed_at = Some(now);
+        }
+        known.is_synced |= matches!(change, Change::Sync | Change::SyncedWrite(_));
+        if self.0.len() > MAX_FILES
+            && let Some((&stalest, _)) =
+                self.0.iter().min_by_key(|(_, known)| (known.changed_at, known.first_at))
+        {
+            self.0.remove(&stalest);
+        }
+    }
+
+    /// Lets the node write a file once at each start, as it does with its process id.
+    pub fn note_restart(&mut self) {
+        self.0.values_mut().for_each(|known| known.first_at = None);
     }
 
     /// Returns a file with the node's data that has changed after this time.

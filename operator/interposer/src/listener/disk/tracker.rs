@@ -28,7 +28,7 @@ use crate::{
     invalid,
     listener::{call::Call, now},
     model::{Contents as _, FileId, Gap, MAX_FILES, Model, NameChange, WRITE_BACK_AGE},
-    protocol::Loss,
+    protocol::{Loss, Role},
 };
 
 /// Stores into a mapping are invisible, so a mapped file is copied after each sync, up to this size.
@@ -57,7 +57,7 @@ pub struct Tracker {
     mapped: BTreeMap<FileId, File>,
     /// The latest unrecorded change of each kind. It matters only to a power loss that could have lost it.
     gaps: Vec<(Duration, Cause)>,
-    outside: OutsideFiles,
+    pub outside: OutsideFiles,
     visitors: Option<Visitors>,
     /// The latest time at which a visitor may have run.
     visited_at: Duration,
@@ -258,7 +258,7 @@ impl Tracker {
         let is_ours = self.model.is_tracked(id) || (file.is_inside && is_named_file);
         if is_ours {
             self.claim(id, &file.link, &file.path)?;
-        } else if is_named_file {
+        } else if is_named_file && call.role != Role::Command {
             self.outside.record(file, &change, now());
         }
         match change {
