@@ -19,7 +19,7 @@ use netsplit_plan::{
     DiskFailure, Effect, Offset,
     experiment::{LostFile, LostKind, PowerLoss, Problem},
 };
-use netsplit_spec::Renames;
+use netsplit_spec::{DiskErrors, Renames};
 
 use super::{Fault, nodes::is_suspended};
 use crate::{listeners, unix_ms};
@@ -173,7 +173,14 @@ pub(super) fn require_power_losses(fault: &mut Fault, nodes: &[NodeStatus], proo
 fn affected_calls(effect: &Effect<String>, status: &Status) -> (u64, &'static str) {
     match effect.disk_failure() {
         Some(DiskFailure::Full) => (status.counts.no_space, "failed with ENOSPC"),
-        Some(DiskFailure::Errors(_)) => (status.counts.io_errors, "failed with EIO"),
+        Some(DiskFailure::Errors(errors)) => {
+            let calls = match errors {
+                DiskErrors::Writes => status.counts.io_errors.saturating_sub(status.counts.failed_syncs),
+                DiskErrors::Syncs => status.counts.failed_syncs,
+                DiskErrors::All => status.counts.io_errors,
+            };
+            (calls, "failed with EIO")
+        }
         None => (status.counts.delayed, "delayed"),
     }
 }

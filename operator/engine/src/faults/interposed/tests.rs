@@ -2,7 +2,7 @@
 
 use netsplit_backend::interposer::protocol::{ClockReading, Features, Loss};
 use netsplit_plan::experiment::Reason;
-use netsplit_spec::{DiskErrors, FaultKind};
+use netsplit_spec::FaultKind;
 
 use super::*;
 use crate::faults::{settings::tests::status, shutdowns::can_begin};
@@ -17,6 +17,7 @@ fn node(change: impl FnOnce(&mut Evidence)) -> [NodeStatus; 1] {
     evidence.status.features = Features { disk: true, clock: true };
     evidence.status.counts.syncs = 3;
     evidence.status.counts.io_errors = 5;
+    evidence.status.counts.failed_syncs = 5;
     evidence.status.loss = Some(Loss { names: NameRules::Journal, torn_seed: None, lost: Vec::new() });
     change(&mut evidence);
     let mut status = status();
@@ -103,6 +104,7 @@ fn a_failing_disk_is_proven_by_new_errors_and_is_over_once_its_node_runs() {
         node(|evidence| {
             evidence.status.fault.fail_syncs = true;
             evidence.status.counts.io_errors = errors;
+            evidence.status.counts.failed_syncs = errors;
         })
     };
     let mut fault = prepared(&FaultKind::FailingDisk { disk: names(), errors: DiskErrors::Syncs });
@@ -147,4 +149,21 @@ fn the_time_of_a_power_off_begins_after_its_power_loss() {
         can_begin(&fault, &down)
     });
     assert_eq!(begins, [false, true]);
+}
+
+#[test]
+fn overlapping_disk_errors_are_each_proven_by_their_own_calls() {
+    let sent = Setting { fail_writes: true, fail_syncs: true, ..Setting::default() };
+    for is_sync in [false, true] {
+        let nodes = node(|evidence| {
+            evidence.status.fault.fail_writes = true;
+            evidence.status.fault.fail_syncs = true;
+            evidence.status.counts.io_errors += 1;
+            evidence.status.counts.failed_syncs += u64::from(is_sync);
+        });
+        let proofs = [DiskErrors::Writes, DiskErrors::Syncs, DiskErrors::All].map(|errors| {
+            proves(&mut prepared(&FaultKind::FailingDisk { disk: names(), errors }), sent, &nodes)
+        });
+        assert_eq!(proofs, [!is_sync, is_sync, true]);
+    }
 }
