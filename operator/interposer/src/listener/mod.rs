@@ -93,9 +93,13 @@ pub fn serve(config: &Config) -> io::Result<ExitCode> {
             connections.push(Connection::new(socket.accept().map_err(failed_to("accept a client"))?.0)?);
         }
         if next_is_ready()
-            && let Some(code) = owner.take().and_then(Owner::exit_code)
+            && let Some(exit) = owner.take().and_then(Owner::exit).transpose()?
         {
-            exit_code = code?;
+            // An exit that was not requested either ends a run, or is part of the testnet's start.
+            if let Some(disk) = node.disk.as_mut().filter(|_| exit.was_requested) {
+                disk.tracker.abandon().map_err(failed_to("record the unsynced changes"))?;
+            }
+            exit_code = exit.code;
             break;
         }
     }

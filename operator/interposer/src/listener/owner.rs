@@ -18,10 +18,16 @@ use nix::{
 
 use crate::{Config, SOCKET_VARIABLE, failed_to};
 
+pub struct Exit {
+    pub code: ExitCode,
+    /// Whether a signal had asked the listener to stop.
+    pub was_requested: bool,
+}
+
 pub struct Owner {
     /// A pipe that hangs up when the owner has exited.
     pub lifeline: OwnedFd,
-    waiter: Option<JoinHandle<io::Result<ExitCode>>>,
+    waiter: Option<JoinHandle<io::Result<Exit>>>,
 }
 
 impl Owner {
@@ -58,22 +64,27 @@ impl Owner {
         Ok(Self { lifeline: reader.into(), waiter: Some(waiter) })
     }
 
-    /// Returns the exit code of an owner that was a child. Call this once the lifeline has hung up.
-    pub fn exit_code(self) -> Option<io::Result<ExitCode>> {
+    /// Returns the exit of an owner that was a child. Call this once the lifeline has hung up.
+    pub fn exit(self) -> Option<io::Result<Exit>> {
         Some(self.waiter?.join().unwrap_or_else(|_| Err(io::Error::other("the owner's waiter panicked"))))
     }
 }
 
-fn forward_signals(mut child: Child, signals: SigSet) -> io::Result<ExitCode> {
+fn forward_signals(mut child: Child, signals: SigSet) -> io::Result<Exit> {
+    let mut was_requested = false;
     loop {
         if let Some(exit) = child.try_wait()? {
             let code = exit.code().or(exit.signal().map(|signal| 128 + signal));
-            return Ok(code.map_or(ExitCode::FAILURE, |code| ExitCode::from(code as u8)));
+            let code = code.map_or(ExitCode::FAILURE, |code| ExitCode::from(code as u8));
+            return Ok(Exit { code, was_requested });
         }
         match signals.wait()? {
             Signal::SIGCHLD => {}
             // An image can name any of these as the signal that stops its container.
-            _ => kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?,
+            _ => {
+                was_requested = true;
+                kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?;
+            }
         }
     }
 }

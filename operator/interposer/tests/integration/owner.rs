@@ -63,3 +63,29 @@ fn a_state_folder_on_another_mount_is_refused() {
     let output = Command::new(LISTENER).args(config.to_args()).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("on the same mount"), "{output:?}");
 }
+
+#[test]
+fn a_container_that_is_stopped_with_unsynced_changes_invalidates_the_next_power_loss() {
+    let lab = Lab::new();
+    let config = Config {
+        name: "sidecar".into(),
+        socket: lab.path("other"),
+        owner: vec!["sh".into()],
+        ..lab.config.clone()
+    };
+    let client = Client { socket: config.socket.clone(), timeout: PATIENCE };
+    let stop = "kill $PPID";
+    for (writes, end, causes) in [("echo >a", stop, 1), ("echo >b; sync b", stop, 0), ("echo >c", "exit", 0)]
+    {
+        let mut command = Command::new(LISTENER);
+        command.args(config.to_args());
+        let mut container = Guest::start(command, None);
+        until(|| client.check().is_ok());
+        let mut shell = Command::new("sh");
+        shell.current_dir(&lab.data);
+        assert_eq!(Guest::start(shell, Some(&client)).ask(&format!("{writes}; echo $?")), 0);
+        container.send(end);
+        until(|| container.process.try_wait().unwrap().is_some());
+        assert_eq!(lab.power_off(None, || Ok(())).causes.len(), causes, "{writes}");
+    }
+}

@@ -1,5 +1,6 @@
 //! Handles the calls that concern files: decodes each, applies the faults, and records what passes.
 
+mod abandoned;
 mod decode;
 mod faults;
 mod files;

@@ -15,6 +15,7 @@ use std::{
 };
 
 use super::{
+    abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
     files::{Folder, Name, Target, id_of},
     outside::OutsideFiles,
@@ -58,6 +59,7 @@ pub struct Tracker {
     /// The latest unrecorded change of each kind. It matters only to a power loss that could have lost it.
     gaps: Vec<(Duration, Cause)>,
     pub outside: OutsideFiles,
+    abandoned: Abandoned,
     visitors: Option<Visitors>,
     /// The latest time at which a visitor may have run.
     visited_at: Duration,
@@ -103,14 +105,26 @@ impl Tracker {
             outside: OutsideFiles::default(),
             visitors: visitors.unwrap_or_default(),
             visited_at: Duration::ZERO,
+            abandoned: Abandoned::next_to(&config.socket),
             idle: Snapshot::default(),
         })
     }
 
+    fn unsynced_paths(&self) -> impl Iterator<Item = PathBuf> {
+        let files = self.model.files().flat_map(|file| fs::read_link(link_to(file)));
+        files.chain(self.model.names().cloned())
+    }
+
+    /// Tells later listeners if the undo log ends while a power loss could still take something back.
+    pub fn abandon(&mut self) -> io::Result<()> {
+        self.sweep();
+        self.adopt_syncs_of_peers()?;
+        self.unsynced_paths().next().map_or(Ok(()), |path| self.abandoned.record(&path))
+    }
+
     /// Notes that no attached process is left.
     pub fn begin_idle(&mut self) {
-        let files = self.model.files().flat_map(|file| fs::read_link(link_to(file)));
-        self.idle = Snapshot::of(files.chain(self.model.names().cloned()));
+        self.idle = Snapshot::of(self.unsynced_paths());
     }
 
     /// Counts everything as synced if a file of the undo log was edited while the node was down.
@@ -192,7 +206,7 @@ impl Tracker {
         self.mapped.clear();
         self.end_idle();
         self.sweep();
-        causes.extend(self.gaps.drain(..).map(|(_, cause)| cause));
+        causes.extend(self.gaps.drain(..).map(|(_, cause)| cause).chain(self.abandoned.take()));
         if let Some(path) = self.outside.changed_after(now().saturating_sub(WRITE_BACK_AGE)) {
             let detail = format!("{}: it is outside of the node's folder; move it there", path.display());
             Cause::new(CauseKind::UntrackedFile, detail).add_to(causes);
