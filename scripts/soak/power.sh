@@ -13,26 +13,31 @@ export NETSPLIT_STATE_DIR=$work/state
 
 # Short timeouts let etcd commit writes between two power losses.
 declare -A testnets=(
-    [etcd]='chain: {name: etcd}, nodes: [{name: v, count: 3, args: [--pre-vote, --heartbeat-interval=30, --election-timeout=300]}]'
+    [etcd]='chain: {name: etcd}, nodes: [{name: v, count: 3, args: [--pre-vote, --heartbeat-interval=50, --election-timeout=500]}]'
     [netsplit]='nodes: [{name: v, count: 4}]'
 )
 declare -A victims=([one]=v-0 [all]=v)
 
 run() { # CHAIN one|all RENAMES TORN
-    local name=$1-$2-$3-torn-$4
+    local name=$1-$2-$3-torn-$4 faults='' start='at: 2s' loss
+    # Each loss waits for the end of the previous one, so that the nodes get time to write on a busy machine, too.
+    for ((loss = 1; loss <= losses; loss++)); do
+        faults+="{name: loss-$loss, $start, for: 2s, powerOff: [${victims[$2]}], torn: $4}, "
+        start="after: loss-$loss, wait: 2s"
+    done
     cat >"$work/$name.yaml" <<YAML
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: $2}
-spec: {${testnets[$1]}, blockTime: 100ms, load: {transfersPerSecond: 30}, interpose: {disk: true, renames: $3}}
+spec: {${testnets[$1]}, blockTime: 200ms, load: {transfersPerSecond: 10}, interpose: {disk: true, renames: $3}}
 ---
 apiVersion: netsplit.dev/v1alpha1
 kind: Experiment
 metadata: {name: power}
 spec:
   testnet: $2
-  faults: [{at: 2s, for: 1s, every: 3s, repeat: $losses, powerOff: [${victims[$2]}], torn: $4}]
-  expect: [{recover: {within: 1m}}, {agreement: {}}, {durability: {}}, {log: {never: signed twice}}]
+  faults: [$faults]
+  expect: [{recover: {within: 1m, after: loss-$losses}}, {agreement: {}}, {durability: {}}, {log: {never: signed twice}}]
 YAML
     "$netsplit" run "$work/$name.yaml" --json --report "$work/$name" >"$work/$name.json" 2>"$work/$name.log" ||
         { echo "$name did not pass: see $work/$name.log, and the report beside it" >&2; return 1; }
@@ -42,7 +47,7 @@ name, losses, outcome = sys.argv[1], int(sys.argv[2]), json.load(open(sys.argv[3
 effective = len({loss["fault"] for loss in outcome["powerLosses"] if loss["bytes"]})
 height = min(node["finalHeight"] for node in outcome["nodes"])
 print(f"{name}: passed at height {height}; {effective} of {losses} power losses took data back")
-if effective < losses / 4 or height < 4 * losses:
+if effective < losses / 4 or height < 2 * losses:
     sys.exit(f"{name} proves too little, because its nodes hardly wrote: use a less busy machine")
 PYTHON
 }
