@@ -28,7 +28,7 @@ pub fn the_built_in_chain_survives_a_power_loss_of_all_nodes(lab: &Lab) {
         "load": { "transfersPerSecond": 10 },
     });
     // By then, the light node has saved a header.
-    let faults = json!([{ "at": "2s", "for": "1s", "powerOff": ["v", "light"] }]);
+    let faults = json!([{ "at": "2s", "for": "3s", "powerOff": ["v", "light"] }]);
     let expect = json!([
         { "recover": { "within": "1m" } },
         { "agreement": {} },
@@ -93,7 +93,7 @@ impl Storing<'_> {
     }
 
     fn crash(&self, kind: &str, expect: &Value) -> (i32, Outcome) {
-        self.place.lab().experiment(&self.write(&json!([{ "at": "1s", "for": "1s", kind: ["v"] }]), expect))
+        self.place.lab().experiment(&self.write(&json!([{ "at": "1s", "for": "2s", kind: ["v"] }]), expect))
     }
 
     pub fn a_node_that_syncs_survives_power_losses(&self) {

@@ -58,7 +58,8 @@ while (accept(my $client, $server)) {
     push @blocks, qq("id-$argument"\n);
     syswrite($store, $blocks[-1]) or die "cannot write: $!\n";
     answer($client, $blocks[-1]) if $defect eq 'early-answer';
-    save_settings();
+    # An unsynced file becomes durable after 30 s, so that defect needs a recent one.
+    save_settings() if @blocks == 1 or $defect eq 'unsynced-rename';
     fsync($store) if $defect ne 'missing-sync';
     answer($client, $blocks[-1]) if $defect ne 'early-answer';
 }
