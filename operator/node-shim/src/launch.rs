@@ -51,7 +51,7 @@ const WIPE_MARKER: &str = ".netsplit/forget";
 const SPECIFIED_FILES: &str = ".netsplit/given";
 /// The marker file that exists once the whole result of a ceremony has been written.
 const RESULT_WRITTEN: &str = ".netsplit/result-written";
-const VOLUME_HINT: &str =
+pub(crate) const VOLUME_HINT: &str =
     ". In a pod, use a storage class that applies `fsGroup`, or set the Chain's `user` to the volume's owner";
 
 /// Everything that is needed to start a node.

@@ -12,7 +12,10 @@ use std::{
 use netsplit_interposer::{Config, Unsupported, check_kernel, probe_running};
 
 use super::{SOCKET_VARIABLE, UNSUPPORTED_EXTENSION, own_listener};
-use crate::{launch::remove, member::say};
+use crate::{
+    launch::{VOLUME_HINT, remove},
+    member::say,
+};
 
 /// The flag that makes the shim's program call [`serve`]. The listener's arguments follow it.
 pub const FLAG: &str = "--listener";
@@ -34,7 +37,15 @@ pub fn serve(arguments: impl Iterator<Item = OsString>) -> io::Result<ExitCode> 
             record_refusal(&config.socket, &why)?;
             Err(Command::new(shim).args(arguments).env(SOCKET_VARIABLE, &config.socket).exec())
         }
-        _ => netsplit_interposer::serve(&config),
+        _ => netsplit_interposer::serve(&config).map_err(with_volume_hint),
+    }
+}
+
+/// The listener is the first process that writes to the node's volume.
+fn with_volume_hint(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => io::Error::new(error.kind(), format!("{error}{VOLUME_HINT}")),
+        _ => error,
     }
 }
 
@@ -54,4 +65,15 @@ pub fn trial() -> io::Result<()> {
 fn record_refusal(socket: &Path, why: &Unsupported) -> io::Result<()> {
     say(&why.to_string());
     fs::write(socket.with_extension(UNSUPPORTED_EXTENSION), why.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_denied_access_gets_the_hint_about_the_volume() {
+        let has_hint = |kind: io::ErrorKind| with_volume_hint(kind.into()).to_string().contains("`fsGroup`");
+        assert_eq!([io::ErrorKind::PermissionDenied, io::ErrorKind::NotFound].map(has_hint), [true, false]);
+    }
 }
