@@ -136,6 +136,8 @@ fn waiting_message((namespace, name): &Key, fleet: &Fleet, experiment: &Experime
     let has_begun = experiment.status.as_ref().is_some_and(|status| status.started_at.is_some());
     let reference = ObjectRef::new(name).within(namespace);
     match fleet.stores().and_then(|stores| stores.testnets.get(&reference)) {
+        // A new operator's store may still be empty.
+        None if has_begun => format!("waits for testnet {name}, which the new operator has not found yet"),
         None => format!("waits for testnet {name}, which does not exist"),
         Some(_) if has_begun => {
             format!("waits until the new operator has connected to the nodes of testnet {name}")
