@@ -18,6 +18,9 @@ pub(crate) struct LoadSeen {
     last: Option<(u64, LoadObserved)>,
     /// Whether the load has ended, or another load has replaced it.
     is_broken: bool,
+    /// Whether blocks were lost, so that the counts include transfers that are not final any more.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub has_lost_blocks: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stragglers: Option<Stragglers>,
     #[serde(default, skip_serializing_if = "super::is_default")]
@@ -266,6 +269,11 @@ impl LoadSeen {
         let (Some((from_ms, first)), Some((to_ms, last))) = (&self.first, &self.last) else {
             return Err(Problem::new(Reason::NoLoad, "no load ran"));
         };
+        if self.has_lost_blocks {
+            let text = "the chain lost final blocks with their transfers, so netsplit restarted the load: \
+                        measure this in a run that does not crash all nodes at once";
+            return Err(Problem::new(Reason::LoadReplaced, text));
+        }
         let replaced = || Problem::new(Reason::LoadReplaced, "the load was replaced during the run");
         let spread = last.latencies.since(&first.latencies).filter(|_| !self.is_broken);
         let mut spread = spread.and_then(|spread| spread.since(&self.earlier)).ok_or_else(replaced)?;

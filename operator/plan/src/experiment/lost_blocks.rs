@@ -130,6 +130,7 @@ impl State {
             validity.forget_above(kept);
         }
         self.closing.forget_above(kept);
+        self.load.has_lost_blocks = true;
         self.with_judges(log.now_ms, false, |judge, record| judge.forget_above(kept, record));
         let blocks = if lost.height < top {
             format!("blocks {} to {top}", lost.height)

@@ -12,6 +12,10 @@ const ALL: &str = "kill: [validator, full]";
 
 /// Runs a fault after which the nodes continue from block 5 with other blocks. `edit` changes that.
 fn verdict(fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict {
+    verdict_of("recover: {within: 3s}, agreement, validity", fault, edit)
+}
+
+fn verdict_of(expect: &str, fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict {
     let edit = Box::new(move |now, observed: &mut Observed| {
         observed.loses_recent_blocks = true;
         for node in observed.nodes.iter_mut().filter(|node| node.final_height > TOP) {
@@ -26,11 +30,10 @@ fn verdict(fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict 
         }
         edit(now, observed);
     });
-    let valid = experiment(&format!(
-        "faults: [{{at: 5s, for: 2s, {fault}}}]\n  settle: 6s\n  expect: [recover: {{within: 3s}}, agreement, validity]"
-    ));
+    let valid =
+        experiment(&format!("faults: [{{at: 5s, for: 2s, {fault}}}]\n  settle: 6s\n  expect: [{expect}]"));
     let dead = Box::new(|now| (5_100..8_000).contains(&now));
-    World { dead, edit, ..World::default() }.run(&valid, &|_| false).verdict
+    World { dead, edit, load_latency_ms: Some(100), ..World::default() }.run(&valid, &|_| false).verdict
 }
 
 fn old_block(height: u64) -> FinalBlock {
@@ -99,4 +102,11 @@ fn a_loss_just_before_the_run_is_no_fork() {
         }
     });
     assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
+}
+
+#[test]
+fn lost_transfers_do_not_count_as_throughput() {
+    let verdict = verdict_of("throughput: {atLeast: 1}", ALL, |_, _| ());
+    assert_eq!(verdict.reason_codes, [Reason::LoadReplaced, Reason::RecentBlocksLost], "{verdict:?}");
+    assert!(verdict.reasons[0].contains("the chain lost final blocks"), "{verdict:?}");
 }
