@@ -78,13 +78,10 @@ fn forward_signals(mut child: Child, signals: SigSet) -> io::Result<Exit> {
             let code = code.map_or(ExitCode::FAILURE, |code| ExitCode::from(code as u8));
             return Ok(Exit { code, was_requested });
         }
-        match signals.wait()? {
-            Signal::SIGCHLD => {}
-            // An image can name any of these as the signal that stops its container.
-            _ => {
-                was_requested = true;
-                kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?;
-            }
+        // An image can name any of the others as the signal that stops its container.
+        if signals.wait()? != Signal::SIGCHLD {
+            was_requested = true;
+            kill(Pid::from_raw(child.id() as i32), Signal::SIGTERM)?;
         }
     }
 }
