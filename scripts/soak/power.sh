@@ -11,10 +11,12 @@ chains=("${@:3}")
 work=$(mktemp -d)
 export NETSPLIT_STATE_DIR=$work/state
 
-# Short timeouts let etcd commit writes between two power losses.
+# Short timeouts let etcd commit writes between two power losses. Its load is low, because each write is a block that
+# netsplit must read from every member in that time.
 declare -A testnets=(
-    [etcd]='chain: {name: etcd}, nodes: [{name: v, count: 3, args: [--pre-vote, --heartbeat-interval=50, --election-timeout=500]}]'
-    [netsplit]='nodes: [{name: v, count: 4}]'
+    [etcd]='chain: {name: etcd}, blockTime: 1s, load: {transfersPerSecond: 5},
+        nodes: [{name: v, count: 3, args: [--pre-vote, --heartbeat-interval=50, --election-timeout=500]}]'
+    [netsplit]='blockTime: 200ms, load: {transfersPerSecond: 10}, nodes: [{name: v, count: 4}]'
 )
 declare -A victims=([one]=v-0 [all]=v)
 
@@ -29,7 +31,7 @@ run() { # CHAIN one|all RENAMES TORN
 apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: $2}
-spec: {${testnets[$1]}, blockTime: 200ms, load: {transfersPerSecond: 10}, interpose: {disk: true, renames: $3}}
+spec: {${testnets[$1]}, interpose: {disk: true, renames: $3}}
 ---
 apiVersion: netsplit.dev/v1alpha1
 kind: Experiment
