@@ -21,8 +21,9 @@ done
 fn testnet(lab: &Lab, name: &str, is_interposed: bool) -> String {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
     // The height must not follow a shifted clock, so the node makes the raw system call `time`.
+    // Its other reading proves the fault.
     let node = include_str!("../../everywhere/two_processes.pl")
-        .replace("time - $genesis_time", "syscall(201, 0) - $genesis_time");
+        .replace("time - $genesis_time", "syscall(201, 0) + 0 * time() - $genesis_time");
     let chain = json!({
         "files": { "node.pl": { "text": node }, "sidecar.sh": { "text": SIDECAR } },
         "sidecars": [{ "name": "app", "command": format!("sh sidecar.sh {now}") }],
