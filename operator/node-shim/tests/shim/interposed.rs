@@ -4,13 +4,13 @@ use std::{
     fs,
     io::Read as _,
     path::Path,
-    process::{Child, Command},
+    process::{Child, Command, Stdio},
 };
 
 use netsplit_node_shim::{
     ProcessFault, Request, State,
     interposer::{CauseKind, model::NameRules, protocol::Features},
-    interposition::{Evidence, FLAG, Interposition, STATE, read_evidence},
+    interposition::{Evidence, FLAG, Interposition, STATE, client, read_evidence, socket},
     launch::Launch,
 };
 use nix::sys::signal::Signal;
@@ -86,8 +86,16 @@ fn a_power_loss_reaches_back_over_a_kill_and_ends_scripts() {
 fn a_power_loss_completes_before_a_released_node_starts() {
     let pod = Pod::new(WRITER);
     pod.0.until_logged("init\nstart\n");
-    pod.0.suspend(POWER_OFF, LONG);
+    // The shim does not kill this process, so the power loss has to wait for it.
+    let mut command = Command::new("cat");
+    client(socket(pod.0.folder.path(), "node")).attach_command(&mut command).unwrap();
+    let mut survivor = command.stdin(Stdio::piped()).spawn().unwrap();
+    let launcher = pod.0.suspend(POWER_OFF, LONG).pid;
     pod.0.send(Request::Free);
+    until("the launcher is gone", || (!super::exists(launcher)).then_some(()));
+    assert_eq!(pod.0.send(Request::Status).restarts, 0);
+    drop(survivor.stdin.take());
+    survivor.wait().unwrap();
     pod.0.until("the node runs again", |status| status.restarts == 1);
     assert_eq!(pod.evidence().lost_bytes, 6);
 }
