@@ -258,3 +258,15 @@ fn a_halt_excuses_the_crash_of_a_sidecar_only_if_that_has_logged_the_line() {
         ends(&logged_by("node"), Phase::Failed, &Reason::NodeExited, "process `app`");
     }
 }
+
+#[test]
+fn the_height_in_a_line_does_not_count_if_the_node_is_seen_below_it_afterwards() {
+    let old = Old { stops: 9_600..u64::MAX, logs_at: Some(9_500), exits_at: Some(11_000), ..CORRECT };
+    let run = old.run_edited(&HALT.replace("halted", "halted at 30"), |now, observed| {
+        if (9_500..11_000).contains(&now) {
+            observed.nodes[0].final_height = 28;
+            observed.nodes[0].new_blocks.clear();
+        }
+    });
+    ends(&run, Phase::Invalid, &Reason::FaultNotApplied, "last seen at height 28");
+}
