@@ -119,7 +119,7 @@ fn nanoseconds_a_reading(harness: &Harness, is_shifted: bool) -> Result<f64> {
     testnet.experiment(if is_shifted {
         "settle: 0s, faults: [{at: 0s, for: 2s, clock: [member], offset: 1h}]"
     } else {
-        "baseline: 1s, settle: 1s, expect: [agreement: {}]"
+        "baseline: 1s, settle: 1s, expect: [log: {never: panicked}]"
     })?;
     let log = testnet.run(&["logs", "member-0", "--process", "timer", "-n", "1000"])?.stdout;
     let mut batches: Vec<(f64, u64)> =
