@@ -25,7 +25,9 @@ pub fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(place: &dyn Pla
 
     let height = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() - now + 15;
     let halt = json!({ "height": height, "log": format!("needed at {height}"), "resumeLog": "^resumed" });
-    let schedule = format!("{perl} -e 'open(PLAN, q(>data/plan)) or die; print PLAN {height}'");
+    // The node would read an empty plan as a halt at height 0, so the file has to appear whole.
+    let write = format!("open(PLAN, q(>data/next)) or die; print PLAN {height}; close PLAN");
+    let schedule = format!("{perl} -e '{write}; rename(q(data/next), q(data/plan)) or die'");
     let experiment = json!({
         "testnet": "halts",
         "settle": "0s",
