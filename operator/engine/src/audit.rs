@@ -21,6 +21,8 @@ use crate::Session;
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two audits while the run waits for blocks.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The first of these pauses, which then double. A healthy node is rarely more than a moment behind.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// The number of attempts that one audit makes to read a node's older blocks. The run allows `HISTORY_MS` for
 /// the first audit only, so one failed call among thousands must not end that audit.
 const READ_ATTEMPTS: u32 = 3;
@@ -35,6 +37,7 @@ impl Auditor {
         let session = Arc::clone(session);
         tokio::spawn(async move {
             let mut histories = vec![None; session.plan.nodes.len()];
+            let mut pause = FIRST_PAUSE;
             loop {
                 let answers = tokio::select! {
                     answers = audit(&session, &mut histories, with_states) => answers,
@@ -43,7 +46,8 @@ impl Auditor {
                 if sender.send(answers).await.is_err() {
                     return;
                 }
-                sleep(PAUSE).await;
+                sleep(pause).await;
+                pause = PAUSE.min(2 * pause);
             }
         });
         Self(receiver)

@@ -28,6 +28,8 @@ use crate::{
 
 /// The interval between two steps, which is well below the shortest useful `within`.
 const STEP_EVERY: Duration = Duration::from_millis(50);
+/// The interval before a step that starts the audit or a check.
+const STEP_SOON: Duration = Duration::from_millis(5);
 /// How long a run that has its verdict waits for the final measurements of its links.
 const FINAL_LINKS_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -148,7 +150,11 @@ async fn drive(
         }
         let (next, actions) = experiment::step(&state, unix_ms(), &observed);
         // A process that takes over has to know which scripts were started.
-        let acts = actions.iter().any(acts) || next.due_checks() != state.due_checks();
+        let changes_checks = next.due_checks() != state.due_checks();
+        let acts = actions.iter().any(acts) || changes_checks;
+        if changes_checks || next.wants_audit() != state.wants_audit() {
+            tick.reset_after(STEP_SOON);
+        }
         let stored = next == state || journal.save(&next, acts).await?;
         state = next;
         if !valid.expect.is_empty() {
@@ -199,6 +205,7 @@ async fn record_final_links(
         if record_links(session, owner, recorder, unix_ms().saturating_sub(started_ms)) {
             return;
         }
+        session.faults.measure_links_soon();
     }
 }
 
@@ -259,6 +266,7 @@ fn outcome(
         dropped: fault.dropped(),
         proven: fault.was_proven && unaffected(fault).is_none(),
         evidence: unaffected(fault).unwrap_or_else(|| fault.proof_text()),
+        recovery: state.recovery(&fault.name).unwrap_or_default(),
     };
     let faults = seen.borrow().iter().filter(|f| f.owner == valid.name).map(fault).collect();
     let node = |view: NodeView| NodeOutcome {
@@ -287,8 +295,10 @@ fn outcome(
         graph: None,
         cost: None,
         mining: None,
+        pace: state.measured_pace(),
         power_losses: state.power_losses().to_vec(),
         scripts: Vec::new(),
+        hangs: Vec::new(),
     })
 }
 

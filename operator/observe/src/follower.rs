@@ -14,6 +14,8 @@ use crate::timeline::{NodeEvent, NodeEventKind};
 
 /// The timeout for reading a block again that the node has already reported.
 const READ_AGAIN_WITHIN: Duration = Duration::from_secs(1);
+/// How much each node of the testnet adds to the delay between two attempts, until a node has reported a block.
+const START_BACKOFF_PER_NODE: Duration = Duration::from_millis(1);
 
 /// Follows one node's blocks forever. After each interruption, it resumes at the height after the last block
 /// it received.
@@ -154,7 +156,12 @@ impl Follower {
         }
         self.shared.changed();
         sleep(self.backoff).await;
-        self.backoff = (self.backoff * 2).min(self.shared.config.backoff_limit);
+        // A run waits for the first block of every node, and asking a few nodes more often costs little.
+        let growth = match self.last {
+            None => self.backoff.min(START_BACKOFF_PER_NODE * self.shared.nodes.len() as u32),
+            Some(_) => self.backoff,
+        };
+        self.backoff = (self.backoff + growth).min(self.shared.config.backoff_limit);
     }
 
     /// Continues at the node's newest block after the next block was pruned, and counts the blocks in between

@@ -25,6 +25,8 @@ use crate::{progress, selector};
 
 /// How often the state is checked for changes to send to watchers.
 const WATCH_EVERY: Duration = Duration::from_millis(100);
+/// The shorter interval, per node, while a watcher waits for the first final blocks.
+const WATCH_START_EVERY: Duration = Duration::from_millis(5);
 
 /// The number of events that can be queued for a slow reader.
 const PENDING_EVENTS: usize = 64;
@@ -91,6 +93,9 @@ impl Control for Service {
                     () = sender.closed() => return,
                 }
                 let state = testnet.state().await;
+                if state.nodes.iter().any(|node| node.final_height <= state.resumed_height) {
+                    tick.reset_after(WATCH_EVERY.min(WATCH_START_EVERY * state.nodes.len() as u32));
+                }
                 if last.as_ref() != Some(&state) {
                     last = Some(state.clone());
                     if sender.send(Ok(state)).await.is_err() {

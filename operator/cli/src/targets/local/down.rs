@@ -22,7 +22,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(30);
 /// How long to retry removing a directory that nodes still write to. If the supervisor was killed, the kernel
 /// kills its nodes promptly, but one after another.
 const LAST_WRITES: Duration = Duration::from_secs(5);
-const POLL: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(5);
 
 /// Stops the supervisor if one runs, then removes the directory unless its data is to be kept.
 pub async fn take_down(dir: &TestnetDir, keep_data: bool) -> Result<()> {
