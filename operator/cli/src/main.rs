@@ -161,7 +161,8 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Completions(args) => commands::completions::run(&args),
         Command::Run(args) if args.dry_run => {
             // A dry run must work without a cluster, so it does not look for a running testnet there.
-            let target = matches!(place.on, Place::Machine).then_some(&Local as &dyn Target);
+            let local = Local::default();
+            let target = matches!(place.on, Place::Machine).then_some(&local as &dyn Target);
             runtime()?.block_on(commands::dry_run::run(target, &args))?;
         }
         Command::Explore(args) if args.dry_run.is_some() => commands::search::dry_run(&args)?,
@@ -178,7 +179,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         (Place::Machine, None) => {
             // Check the lease here, because the supervisor could report a malformed value only in its log.
             netsplit_supervisor::lease::here()?;
-            Box::new(Local)
+            Box::new(Local::default())
         }
         (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone()).await?),
     };

@@ -9,7 +9,7 @@ use netsplit_engine::for_backend;
 use netsplit_plan::TestnetPlan;
 use netsplit_spec::Interpose;
 
-use crate::{ceremony, programs};
+use crate::{CeremonyCache, ceremony, programs};
 
 /// Returns the files and commands of each node, after running the ceremony if necessary. The `state_dir` of
 /// `config` must be the testnet's directory.
@@ -19,6 +19,7 @@ pub async fn artifacts(
     interpose: Interpose,
     places: &[NodePlace],
     config: &LocalConfig,
+    cache: Option<&CeremonyCache>,
 ) -> Result<Vec<netsplit_backend::NodeArtifacts>> {
     let hosts: Vec<_> =
         places.iter().map(|place| NodeHost::local(place.address, place.directory.clone())).collect();
@@ -36,7 +37,7 @@ pub async fn artifacts(
         firsts.filter(|first| **first == program.name).for_each(|first| found.clone_into(first));
     }
     if let Some(ceremony) = ceremony {
-        ceremony::complete(&ceremony, &mut nodes, config).await?;
+        ceremony::complete(&ceremony, &mut nodes, config, cache).await?;
     }
     Ok(nodes.into_iter().map(|node| for_backend(node, interpose)).collect())
 }

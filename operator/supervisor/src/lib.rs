@@ -28,6 +28,7 @@ mod web;
 use std::{path::Path, sync::Arc};
 
 use anyhow::{Context as _, Result};
+pub use ceremony::CeremonyCache;
 pub use exec::{ExecAnswer, ExecRequest};
 use netsplit_chain_api::Catalog;
 use netsplit_engine::Shutdown;
@@ -38,6 +39,7 @@ use self::testnet::Testnet;
 /// Runs the supervisor until the testnet is taken down. That happens on request, on a signal, or when the
 /// testnet's owner or its network is gone.
 pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
+    let cache = CeremonyCache::take_from_stdin().context("cannot take the cache of `setup`")?;
     let dir = TestnetDir::at(root)?;
     let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;
     let spec = std::fs::read(dir.spec_file())
@@ -53,7 +55,7 @@ pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
     let start = async {
         testnet.listen_for_nodes(&testnet.members()).await?;
         prometheus = web::start(&testnet).await?;
-        testnet.start().await
+        testnet.start(cache).await
     };
     tokio::select! {
         started = start => match started {

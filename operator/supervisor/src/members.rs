@@ -6,14 +6,14 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Result;
 use netsplit_backend::{Backend, NodePlace};
 use netsplit_backend_local::LocalConfig;
-use netsplit_chain_api::Catalog;
+use netsplit_chain_api::{ArtifactsError, Chain};
 use netsplit_engine::Session;
 use netsplit_host::paths::TestnetDir;
 use netsplit_live_view::Monitor;
 use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
 use netsplit_spec::{Testnet as Spec, node_names};
 
-use crate::{launch, lease};
+use crate::{CeremonyCache, launch, lease};
 
 /// How many blocks below the newest one the observer starts when the nodes already have data. A node that is
 /// further behind is observed once it has caught up to that height.
@@ -39,10 +39,10 @@ impl Members {
         spec: Spec,
         genesis: Option<Genesis>,
         backend: Arc<dyn Backend>,
-        catalog: Catalog,
+        chain_of: impl FnOnce(&TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError>,
     ) -> Result<Arc<Self>> {
         let plan = TestnetPlan { genesis, ..plan_testnet(&spec) };
-        let chain = catalog(&plan)?;
+        let chain = chain_of(&plan)?;
         let places = backend.places(&node_names(&spec))?;
         let session = Session::new(spec, plan, chain, backend, lease::here()?)?;
         Ok(Arc::new(Self {
@@ -53,10 +53,11 @@ impl Members {
         }))
     }
 
-    pub async fn start_nodes(&self, dir: &TestnetDir) -> Result<()> {
+    pub async fn start_nodes(&self, dir: &TestnetDir, cache: Option<&CeremonyCache>) -> Result<()> {
         let Session { spec, plan, chain, backend, .. } = &*self.session;
         let config = LocalConfig::new(dir.root.clone())?;
-        let artifacts = launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config).await?;
+        let artifacts =
+            launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config, cache).await?;
         // Set up the links before the nodes send their first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;

@@ -22,7 +22,7 @@ use netsplit_engine::{
 };
 use netsplit_host::{disk, paths::TestnetDir};
 use netsplit_links::PeerPorts;
-use netsplit_plan::{experiment::ExitObserved, plan_testnet};
+use netsplit_plan::{TestnetPlan, experiment::ExitObserved, plan_testnet};
 use netsplit_proto::control;
 use netsplit_spec::Testnet as Spec;
 use tokio::{
@@ -38,7 +38,7 @@ use super::{
     members::{Forwards, Members},
     metrics_stack::targets,
 };
-use crate::{options::Observe, progress, quality};
+use crate::{CeremonyCache, options::Observe, progress, quality};
 
 /// How long the supervisor of a failed testnet keeps running, so that the error can be read.
 pub const FAILED_LINGER: Duration = Duration::from_secs(10);
@@ -93,8 +93,10 @@ impl Testnet {
         let backend = Arc::new(LocalBackend::launch(config).await?);
         addresses.block = backend.block().or(addresses.block);
         let genesis = crate::genesis::resolve(&dir, &*chain, has_data)?;
+        // Compiling a Chain starts workers, so it is repeated only if the plan has changed.
+        let chain_of = |plan: &TestnetPlan| if plan.genesis.is_some() { catalog(plan) } else { Ok(chain) };
         let members =
-            watch::Sender::new(Members::place(spec.clone(), genesis, Arc::clone(&backend) as _, catalog)?);
+            watch::Sender::new(Members::place(spec.clone(), genesis, Arc::clone(&backend) as _, chain_of)?);
         Ok(Arc::new(Self {
             observe,
             page: OnceLock::new(),
@@ -112,9 +114,9 @@ impl Testnet {
     }
 
     /// Starts the nodes, and everything that observes them.
-    pub async fn start(&self) -> Result<()> {
+    pub async fn start(&self, cache: Option<CeremonyCache>) -> Result<()> {
         let members = self.members();
-        members.start_nodes(&self.dir).await?;
+        members.start_nodes(&self.dir, cache.as_ref()).await?;
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
         members.follow(&self.dir, newest).await
@@ -167,7 +169,7 @@ impl Testnet {
         let replace = async {
             self.store(&wanted)?;
             self.listen_for_nodes(&members).await?;
-            members.start_nodes(&self.dir).await?;
+            members.start_nodes(&self.dir, None).await?;
             members.follow(&self.dir, newest).await
         };
         if let Err(error) = replace.await {
@@ -353,6 +355,7 @@ impl Testnet {
         let links = (measured > 0).then_some(control::LinkCounts { measured, as_asked });
         let seen = self.session().faults.watch();
         let faults = seen.borrow().iter().filter(|f| f.healed_at_ms.is_none()).map(fault).collect();
+        let hangs = members.session.hangs().await.into_iter().map(progress::to_hang).collect();
         let is_overdue = unix_ms() > self.started_ms + SILENT_START_MS;
         let obstacle = || members.session.obstacle().filter(|_| is_overdue);
         control::Testnet {
@@ -373,6 +376,7 @@ impl Testnet {
             links,
             genesis_time: plan.genesis.as_ref().map_or(0, |genesis| genesis.time),
             is_late_for_genesis: members.session.late_for_genesis().is_some(),
+            hangs,
             resumed_height: self.resumed.get().copied().unwrap_or_default(),
         }
     }

@@ -24,16 +24,16 @@ pub struct ExploreArgs {
     pub seed: Option<u64>,
     /// Inject only these kinds of faults, separated by commas: `halves`, `minority`, `bridge`, `one-way`,
     /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk`, `full-disk`,
-    /// `disk-errors`, `power-off` or `torn-writes` [default: all kinds that the testnet supports without
-    /// `interpose`]
+    /// `disk-errors`, `power-off`, `torn-writes`, `kill-process`, `pause-process`, `restart-process` or
+    /// `upgrade` [default: all kinds that the testnet supports, except `torn-writes`]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub kinds: Vec<Kind>,
-    /// The shortest and the longest duration of a fault, such as `2s..10s`. By default, the shortest is two
-    /// block times but at least 1s, and the longest is three times the shortest
+    /// The shortest and the longest duration of a fault, such as `2s..10s`. By default, they follow the
+    /// chain's measured block time and time to finality
     #[arg(long, value_name = "SHORTEST..LONGEST")]
     pub lengths: Option<Lengths>,
     /// How long each node may take to finalize a new block after the last heal [default: derived from the
-    /// testnet, and at least 10s]
+    /// chain's measured pace, and at least 10s]
     #[arg(long, value_name = "DURATION")]
     pub recover: Option<Duration>,
     /// The load during storms, such as `2000/s`. A storm is a run that repeats one fault under high load. By
@@ -110,6 +110,9 @@ pub struct SearchArgs {
     /// chain with slow finality]
     #[arg(long, value_name = "DURATION")]
     pub timeout: Option<Duration>,
+    /// Run the Chain's setup ceremony for every testnet, instead of reusing the output of an equal one
+    #[arg(long)]
+    pub fresh_setup: bool,
     /// Print the result as JSON on standard output, and progress on standard error
     #[arg(long)]
     pub json: bool,

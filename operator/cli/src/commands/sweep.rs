@@ -26,6 +26,9 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
         target.check(&variant.testnet).await?;
     }
     args.report.as_deref().map_or(Ok(()), report::prepare)?;
+    if !args.common.fresh_setup {
+        target.reuse_ceremonies()?;
+    }
     output::survive_closed_output();
     let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
     let mut runner = SweepRunner {

@@ -72,6 +72,11 @@ pub trait Target {
     /// Fails if [`Self::launch`] would reject this testnet. Starts nothing.
     async fn check(&self, testnet: &Testnet) -> Result<()>;
 
+    /// Lets later calls of [`Self::launch`] reuse the output of equal setup ceremonies, if the target can.
+    fn reuse_ceremonies(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Starts a testnet for one run. If its name is in use, the target may choose another name, which it
     /// prints. If `own` is set and the target supports it, the testnet stops when the returned states are
     /// dropped.

@@ -96,6 +96,45 @@ impl CeremonyJob {
         Ok(())
     }
 
+    /// Encodes the whole folder in which a ceremony has run, unless it is larger than `max_bytes`.
+    pub fn pack(root: &Path, mut max_bytes: usize) -> Result<Vec<u8>, CeremonyError> {
+        let mut files = Vec::new();
+        collect(root, Path::new(""), &mut files, &mut max_bytes)
+            .map_err(cannot(format!("read {}", root.display())))?;
+        Ok(postcard::to_stdvec(&files)?)
+    }
+
+    /// Creates the folder `root`, which must not exist, from the output of [`Self::pack`].
+    pub fn unpack(packed: &[u8], root: &Path) -> Result<(), CeremonyError> {
+        let files: Vec<ArtifactFile> = postcard::from_bytes(packed)?;
+        let restore = |file: &ArtifactFile| {
+            let path = root.join(&file.path);
+            if file.mode & FOLDER == 0 { write(root, file) } else { fs::create_dir(&path) }?;
+            // The umask may have removed a permission that a step has set.
+            fs::set_permissions(path, fs::Permissions::from_mode(file.mode & !FOLDER))
+        };
+        fs::create_dir(root)
+            .and_then(|()| files.iter().try_for_each(restore))
+            .map_err(cannot(format!("restore {}", root.display())))
+    }
+
+    /// Returns the contents of everything that the commands are given: arguments, variables and files.
+    pub fn inputs(&self) -> Vec<&[u8]> {
+        let mut inputs: Vec<&[u8]> =
+            self.nodes.iter().flat_map(|(_, files)| files).map(|file| &file.bytes[..]).collect();
+        for step in &self.ceremony.steps {
+            match step {
+                CeremonyStep::Run(CeremonyCommand { words, environment, .. }) => {
+                    let values = environment.iter().map(|(_, value)| value);
+                    inputs.extend(words.iter().chain(values).map(String::as_bytes));
+                }
+                CeremonyStep::Write(file) => inputs.push(&file.bytes[..]),
+                CeremonyStep::Copy { .. } | CeremonyStep::Patch(_) | CeremonyStep::Bech32 { .. } => {}
+            }
+        }
+        inputs
+    }
+
     fn lay_out(&self, root: &Path) -> io::Result<()> {
         if root.exists() {
             fs::remove_dir_all(root)?;

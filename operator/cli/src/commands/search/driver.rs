@@ -2,18 +2,23 @@
 
 use std::{
     collections::BTreeSet,
+    sync::LazyLock,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream::FuturesUnordered};
-use netsplit_explore::{Event, Generator, Job, Limits, Purpose, Search, Style, Trial};
+use netsplit_engine::outcome::RunOutcome;
+use netsplit_explore::{
+    Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
+};
 use netsplit_plan::experiment::{ExitCode, Phase, Reason};
 use netsplit_report::search::{Folder, View};
-use netsplit_spec::{Experiment, Testnet};
+use netsplit_spec::{Experiment, Testnet, format_duration};
 
+use super::setup;
 use crate::{
-    cli::SearchArgs,
+    cli::{Place, SearchArgs},
     commands::{
         request,
         run::{self, Finished, Options, Output, Run},
@@ -48,6 +53,9 @@ struct Done {
 
 impl Driver<'_> {
     pub async fn run(&self, mut search: Search) -> Result<ExitCode> {
+        if !self.args.fresh_setup {
+            self.target.reuse_ceremonies()?;
+        }
         output::survive_closed_output();
         let interrupt = Interrupt::catch(&[Signal::CtrlC, Signal::Terminate])?;
         if search.counts.runs() > 0 {
@@ -56,6 +64,7 @@ impl Driver<'_> {
             eprintln!("resuming after run {} in {place}; findings so far: {found}", search.counts.runs());
         }
         self.folder.write(&self.view(&search))?;
+        self.write_bug_reports(&search, &search.findings)?;
         let ended = self.run_all(&mut search, &interrupt).await;
         interrupt.mark_shutting_down();
         let view = self.view(&search);
@@ -105,7 +114,7 @@ impl Driver<'_> {
             output: Output::Quiet,
         };
         let finished = async {
-            let testnet = renamed(job.case.testnet(&self.testnet));
+            let testnet = renamed(job.case.testnet(&self.testnet), &suffix(self.target.kind(), slot));
             let experiment = Experiment { testnet: testnet.name.clone(), ..job.case.experiment.clone() };
             let asked = request::generated(experiment, &self.file)?;
             Run::new(self.target, &asked, options, interrupt).on_new(&testnet).await
@@ -122,6 +131,7 @@ impl Driver<'_> {
         }
         let lines_of = |node: &str| Some(&outcome.logs.iter().find(|log| log.node == node)?.lines[..]);
         let trial = Trial::of(&outcome.verdict).with_crash_messages(lines_of);
+        let mut trial = search.weigh_hangs(trial, &outcome.hangs);
         let why = match &trial {
             Trial::Passed => String::new(),
             Trial::Failed(failures) => {
@@ -131,6 +141,13 @@ impl Driver<'_> {
         };
         let seconds = search.round_lasted().as_secs();
         eprintln!("{:>3}:{:02}  {}{why}  {}", seconds / 60, seconds % 60, outcome.verdict.phase, label(&job));
+        for hang in &outcome.hangs {
+            eprintln!("        {}", hang.detail);
+        }
+        for note in self.learn(search, &job, &mut trial, &measured(&outcome, lasted)) {
+            eprintln!("        {note}");
+        }
+        let earlier = search.findings.clone();
         let events = search.record(job, &trial, lasted, &self.testnet);
         anyhow::ensure!(
             has_report,
@@ -144,7 +161,35 @@ impl Driver<'_> {
             eprintln!("        {}", self.apply(search, &event, slot)?);
         }
         // Save after every run, because a CI system may kill the command at any time.
-        self.folder.write(&self.view(search))
+        self.folder.write(&self.view(search))?;
+        self.write_bug_reports(search, &earlier)
+    }
+
+    /// Writes the Markdown report of each finding that has none, or that differs from its `earlier` state.
+    fn write_bug_reports(&self, search: &Search, earlier: &[Finding]) -> Result<()> {
+        for finding in &search.findings {
+            if !earlier.contains(finding) || !self.folder.has_bug_report(finding.number) {
+                let setup = setup::describe(&finding.case, &self.testnet, self.args.timeout.map(|it| it.0))?;
+                self.folder.write_bug_report(finding, &setup)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the search learn from a run, and returns notes for the user.
+    fn learn(&self, search: &mut Search, job: &Job, trial: &mut Trial, run: &Measured<'_>) -> Vec<String> {
+        let Some(generator) = self.generator else { return Vec::new() };
+        let before = generator.recover(&search.history.pace);
+        let untested = search.learn(generator, job, trial, run);
+        let mut notes = Vec::from_iter(untested.map(|why| format!("not counted as tested, because {why}")));
+        let limit = generator.recover(&search.history.pace);
+        if limit != before {
+            notes.push(format!(
+                "limit for recovery, adjusted to the chain's pace: {}",
+                format_duration(limit)
+            ));
+        }
+        notes
     }
 
     /// Updates the saved files for an event, and returns a description of the event.
@@ -182,10 +227,19 @@ impl Driver<'_> {
     }
 }
 
-/// Returns a copy of the testnet with the same seed and a random suffix on its name, because other runs and
-/// the user's own testnet may be running at the same time.
-fn renamed(testnet: Testnet) -> Testnet {
-    let suffix = format!("-{:05x}", rand::random_range(0..1_u32 << 20));
+/// Returns a random suffix for a testnet's name, because other runs and the user's own testnet may be running at
+/// the same time.
+fn suffix(place: Place, slot: usize) -> String {
+    static OF_COMMAND: LazyLock<u32> = LazyLock::new(rand::random);
+    // The name determines the folders and addresses, so the runs of a slot need the same name to have equal
+    // ceremonies. A cluster may still be deleting the objects of the previous run.
+    let number: u32 =
+        if matches!(place, Place::Machine) { OF_COMMAND.wrapping_add(slot as u32) } else { rand::random() };
+    format!("-{:05x}", number % (1 << 20))
+}
+
+/// Returns a copy of the testnet with the same seed, and with a suffix on its name.
+fn renamed(testnet: Testnet, suffix: &str) -> Testnet {
     let name = testnet.name.clone();
     let mut renamed = Testnet { name: format!("{name}{suffix}"), seed: Some(testnet.seed()), ..testnet };
     if netsplit_spec::validate_testnet(&renamed).is_err() {
@@ -195,6 +249,17 @@ fn renamed(testnet: Testnet) -> Testnet {
     renamed
 }
 
+fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
+    let faults = outcome.faults.iter().map(|fault| MeasuredFault {
+        // The outcome puts the name of the experiment first.
+        id: fault.id.split_once('/').map_or(fault.id.as_str(), |(_, id)| id).to_owned(),
+        is_applied: fault.applied_at_ms.is_some(),
+        is_proven: fault.proven,
+        recovery: fault.recovery,
+    });
+    Measured { verdict: &outcome.verdict, lasted, pace: outcome.pace, faults: faults.collect() }
+}
+
 /// Returns a one-line description of a job.
 fn label(job: &Job) -> String {
     /// The maximum number of faults to list. If there are more, only their number is shown.
@@ -202,7 +267,12 @@ fn label(job: &Job) -> String {
     let name = &job.case.experiment.name;
     match &job.purpose {
         Purpose::Explore { style: Style::Storm, .. } => {
-            format!("{name}, a storm: {}", job.case.lines().join("; "))
+            let count = job.case.experiment.faults.len();
+            let mut lines = job.case.lines();
+            if count > 1 {
+                lines.splice(1..count, [format!("{} more faults", count - 1)]);
+            }
+            format!("{name}, a storm: {}", lines.join("; "))
         }
         Purpose::Explore { style: Style::Mix, kinds } => {
             format!("{name}: {}", kinds.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", "))

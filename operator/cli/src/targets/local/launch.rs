@@ -20,7 +20,7 @@ use netsplit_host::{
 };
 use netsplit_proto::control::WatchTestnetRequest;
 use netsplit_spec::{Testnet, node_names};
-use netsplit_supervisor::options::Observe;
+use netsplit_supervisor::{CeremonyCache, options::Observe};
 use tokio::process::{Child, Command};
 
 use super::{
@@ -183,7 +183,7 @@ pub struct Start {
 impl Start {
     /// Starts the supervisor. Do not cancel this future, because that could leave a supervisor without an
     /// owner.
-    pub async fn begin(self) -> Result<Launched> {
+    pub async fn begin(self, cache: Option<&CeremonyCache>) -> Result<Launched> {
         let dir = self.dir;
         std::fs::DirBuilder::new()
             .recursive(true)
@@ -207,7 +207,7 @@ impl Start {
                 _ => {}
             }
         }
-        let mut supervisor = spawn(&dir)?;
+        let mut supervisor = spawn(&dir, cache)?;
         let mut client = connect(&dir, &mut supervisor).await?;
         drop(self.lock);
         // Dropping this stream stops a testnet that the command owns.
@@ -223,15 +223,18 @@ impl Start {
 
 /// Runs all checks that are possible before anything is started or removed.
 pub async fn check(testnet: &Testnet) -> Result<()> {
-    preflight::check(testnet)?;
     let demand = Demand {
         nodes: node_names(testnet).len(),
         family: testnet.ip_family.map(family).unwrap_or_default(),
         links: testnet.links.is_some(),
         listeners: testnet.interpose.is_on(),
     };
-    netsplit_backend_local::preflight(demand).await?;
-    Ok(())
+    // The kernel's features are tested in another process, which has to start before this thread blocks.
+    let (of_kernel, of_testnet) =
+        futures::future::join(netsplit_backend_local::preflight(demand), async { preflight::check(testnet) })
+            .await;
+    of_testnet?;
+    Ok(of_kernel?)
 }
 
 /// Runs the additional checks for a testnet that does not resume from stored data.
@@ -248,15 +251,17 @@ pub fn check_edit(before: &Testnet, wanted: &Testnet) -> Result<(), Usage> {
 
 /// Spawns the supervisor with tokio, which reaps the child when it exits. A search starts thousands of
 /// supervisors, which would otherwise remain as zombies.
-fn spawn(dir: &TestnetDir) -> Result<Child> {
+fn spawn(dir: &TestnetDir, cache: Option<&CeremonyCache>) -> Result<Child> {
     let exe = std::env::current_exe().context("cannot find netsplit's own executable")?;
     let log = File::create(dir.log_file())
         .with_context(|| format!("cannot create {}", dir.log_file().display()))?;
     let errors = log.try_clone().context("cannot share the supervisor's log")?;
+    let input =
+        cache.map(CeremonyCache::to_stdin).transpose().context("cannot share the cache of `setup`")?;
     Command::new(exe)
         .arg("__outer")
         .arg(&dir.root)
-        .stdin(Stdio::null())
+        .stdin(input.unwrap_or_else(Stdio::null))
         .stdout(log)
         .stderr(errors)
         // Keep the supervisor out of the terminal's foreground process group. Ctrl-C then reaches only the

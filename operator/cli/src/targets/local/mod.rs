@@ -12,7 +12,7 @@ mod page;
 use std::{
     fs::File,
     process::ExitCode,
-    sync::LazyLock,
+    sync::{LazyLock, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -31,7 +31,7 @@ use netsplit_proto::control::{
     GetTestnetRequest, HealRequest, LoadProgress, Node, RestartRequest, RunExperimentRequest, RunLoadRequest,
 };
 use netsplit_spec::Testnet;
-use netsplit_supervisor::options::Observe;
+use netsplit_supervisor::{CeremonyCache, options::Observe};
 use tonic::{Response, Streaming};
 
 use self::client::Client;
@@ -47,8 +47,10 @@ const OTHERS_START: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The testnets of this user on this machine.
-#[derive(Clone, Copy, Debug)]
-pub struct Local;
+#[derive(Debug, Default)]
+pub struct Local {
+    ceremonies: OnceLock<CeremonyCache>,
+}
 
 #[async_trait(?Send)]
 impl Target for Local {
@@ -106,8 +108,14 @@ impl Target for Local {
         Ok(launch::check_new(testnet)?)
     }
 
+    fn reuse_ceremonies(&self) -> Result<()> {
+        let cache = CeremonyCache::new().context("cannot create the cache of `setup`: pass --fresh-setup")?;
+        self.ceremonies.get_or_init(|| cache);
+        Ok(())
+    }
+
     async fn launch(&self, testnet: &Testnet, own: bool, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_signalled(launch::for_run(testnet, own)).await??.begin().await
+        interrupt.unless_signalled(launch::for_run(testnet, own)).await??.begin(self.ceremonies.get()).await
     }
 
     async fn up(
@@ -118,7 +126,7 @@ impl Target for Local {
         observe: Observe,
         interrupt: &Interrupt,
     ) -> Result<Launched> {
-        interrupt.unless_signalled(launch::up(testnet, own, fresh, observe)).await??.begin().await
+        interrupt.unless_signalled(launch::up(testnet, own, fresh, observe)).await??.begin(None).await
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -126,7 +134,7 @@ impl Target for Local {
     }
 
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_signalled(launch::resume(name)).await??.begin().await
+        interrupt.unless_signalled(launch::resume(name)).await??.begin(None).await
     }
 
     async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<String> {
@@ -213,7 +221,7 @@ impl Supervised {
         );
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        launch::up(wanted, false, false, self.observed()?).await?.begin().await?;
+        launch::up(wanted, false, false, self.observed()?).await?.begin(None).await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
         let mut restarted = Self { dir: self.dir.clone(), client, started: None };
         restarted.wait_for_start().await?;
