@@ -210,6 +210,18 @@ mod extended {
     use super::*;
 
     #[test]
+    fn files_outside_that_the_node_keeps_adding_or_replacing_are_untracked() {
+        for (names, causes) in [("a b", 0), ("a b c", 1), ("a a", 1)] {
+            let lab = Lab::new();
+            let mut guest = lab.start("sh", &[]);
+            let writes: Vec<_> =
+                names.split(' ').map(|name| format!("echo >../t; mv ../t ../{name}")).collect();
+            guest.ask(&format!("{}; echo 0", writes.join("; sleep 1.1; ")));
+            assert_eq!(lab.cut(&mut guest, None).causes.len(), causes, "{names}");
+        }
+    }
+
+    #[test]
     fn a_process_that_enters_a_container_invalidates_the_loss_of_earlier_changes() {
         let lab = Lab::new();
         let config = Config {

@@ -1,7 +1,8 @@
 //! Finds data that the node keeps outside of its folder, for which a power loss would be no more than a kill.
 //!
 //! Programs also write temporary files and caches there. A file counts once the node changes it after a sync
-//! or keeps writing to it, and only for as long as it exists.
+//! or keeps writing or replacing it, and only for as long as it exists. Files that are written once count if the
+//! node keeps adding more of them.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +13,15 @@ use std::{
 
 use super::{
     decode::Change,
-    files::{Target, id_of},
+    files::{Name, Target, id_of},
 };
 use crate::model::{FileId, MAX_FILES};
 
 /// The time that it may take to write a file once.
 const WRITING_TIME: Duration = Duration::from_secs(1);
+/// The length of a series of new files that counts. Its files are more than [`WRITING_TIME`] apart. A shorter one
+/// may be a process id from the start, and a temporary file that is still in use.
+const SERIES: usize = 3;
 /// No program expects the files in these folders to survive a power loss.
 const VOLATILE: [&str; 3] = ["/proc", "/sys", "/dev"];
 
@@ -57,6 +61,18 @@ impl OutsideFiles {
         }
     }
 
+    /// Follows a file to its new name, where it continues the history of the file that it replaces.
+    pub fn rename(&mut self, from: &Name, to: &Name, now: Duration) {
+        let mut take = |name: &Name| self.0.remove_entry(&identity_of(name.metadata.as_ref()?));
+        let Some((identity, mut moved)) = take(from).filter(|_| !to.is_inside) else { return };
+        if let Some(first_at) = take(to).and_then(|(_, replaced)| replaced.first_at) {
+            moved.first_at = Some(first_at);
+            moved.changed_at = (now > first_at + WRITING_TIME).then_some(now).or(moved.changed_at);
+        }
+        moved.path.clone_from(&to.path);
+        self.0.insert(identity, moved);
+    }
+
     /// Lets the node write a file once at each start, as it does with its process id.
     pub fn note_restart(&mut self) {
         self.0.values_mut().for_each(|known| known.first_at = None);
@@ -64,11 +80,15 @@ impl OutsideFiles {
 
     /// Returns a file with the node's data that has changed after this time.
     pub fn changed_after(&self, time: Duration) -> Option<&Path> {
-        let found = self.0.iter().find(|(identity, file)| {
-            file.changed_at > Some(time)
+        let recent = self.0.iter().filter(|(identity, file)| {
+            file.changed_at.max(file.first_at) > Some(time)
                 && file.path.metadata().is_ok_and(|present| identity_of(&present) == **identity)
         });
-        found.map(|(_, file)| file.path.as_path())
+        let mut files: Vec<&Written> = recent.map(|(_, file)| file).collect();
+        let changed = files.iter().copied().find(|file| file.changed_at > Some(time));
+        files.sort_by_key(|file| file.first_at);
+        files.dedup_by(|later, earlier| later.first_at <= earlier.first_at.map(|at| at + WRITING_TIME));
+        changed.or(files.get(SERIES - 1).copied()).map(|file| file.path.as_path())
     }
 }
 

@@ -170,7 +170,10 @@ impl Tracker {
             Operation::SyncAll { .. } => self.sync_all(),
             Operation::Create(name) => self.change_name(call, None, &name, name.metadata.is_none()),
             Operation::Remove(name) => self.change_name(call, None, &name, name.metadata.is_some()),
-            Operation::Rename(from, to) => self.change_name(call, Some(&from), &to, from.metadata.is_some()),
+            Operation::Rename(from, to) => {
+                self.outside.rename(&from, &to, now());
+                self.change_name(call, Some(&from), &to, from.metadata.is_some())
+            }
             Operation::Irreversible { names, .. } if names.iter().any(|name| name.is_inside) => {
                 self.add_in_flight(call, None, names.into_iter().map(|name| name.path).collect());
                 self.commit_journal()
