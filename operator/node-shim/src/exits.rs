@@ -90,7 +90,7 @@ impl Exit {
         let Summary { lines, panic, recent_panic, has_suspect } = output.summary();
         let panic = panic.or(recent_panic.filter(|_| cause == Cause::ByItself && !status.success()));
         let may_hide_panic = has_suspect && is_panic_code(status);
-        let id = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        let id = id_at(SystemTime::now());
         Self {
             id,
             process: process.to_owned(),
@@ -167,6 +167,11 @@ impl Journal {
         Self { folder: folder.map(Path::to_owned), exits: Vec::new(), survived: 0 }
     }
 
+    /// Continues the journal of a launcher that has exited.
+    fn resume(folder: &Path) -> io::Result<Self> {
+        Ok(Self { exits: decode(&read(folder)?).unwrap_or_default(), ..Self::new(Some(folder)) })
+    }
+
     /// Records an exit and rewrites the file. If the write fails, the next call writes this exit too.
     pub fn add(&mut self, mut exit: Exit) -> io::Result<()> {
         exit.id = exit.id.max(self.exits.last().map_or(0, |last| last.id + 1));
@@ -209,11 +214,30 @@ pub fn account_for_launcher(folder: &Path) -> io::Result<()> {
     if processes::read(folder, UNFINISHED_FILE)?.is_empty() {
         return Ok(());
     }
-    let mut journal =
-        Journal { exits: decode(&read(folder)?).unwrap_or_default(), ..Journal::new(Some(folder)) };
+    let mut journal = Journal::resume(folder)?;
     let exit = Exit::new(MAIN_PROCESS, ExitStatus::from_raw(SIGKILL), Cause::Shutdown, &Tail::default());
     journal.add(Exit { may_hide_panic: true, ..exit })?;
     journal.set_unfinished(false)
+}
+
+/// Records a kill for each of these processes that has no exit since `asked_at`.
+pub(crate) fn add_missing_kills(folder: &Path, running: &[String], asked_at: SystemTime) -> io::Result<()> {
+    let mut journal = Journal::resume(folder)?;
+    for process in running {
+        if !journal.exits.iter().any(|exit| exit.process == *process && exit.id >= id_at(asked_at)) {
+            journal.add(Exit::new(
+                process,
+                ExitStatus::from_raw(SIGKILL),
+                Cause::Killed,
+                &Tail::default(),
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+fn id_at(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_micros() as u64
 }
 
 fn encode(exits: &[Exit]) -> String {
@@ -365,5 +389,21 @@ mod tests {
         assert_eq!((exits.len(), &exits[0], journal.decisive_exit()), (MAX_EXITS, &crash, Some(&crash)));
         assert!(exits.is_sorted_by(|earlier, later| earlier.id < later.id));
         assert_eq!(decode("line 1\nx"), None);
+    }
+
+    #[test]
+    fn only_the_kills_that_a_launcher_has_not_recorded_are_added() {
+        let folder = tempfile::tempdir().unwrap();
+        let asked_at = SystemTime::now();
+        let killed = |name| Exit::new(name, ExitStatus::from_raw(SIGKILL), Cause::Killed, &Tail::default());
+        let mut journal = Journal::new(Some(folder.path()));
+        journal.add(Exit { id: 1, ..killed("app") }).unwrap();
+        journal.add(killed("node")).unwrap();
+        add_missing_kills(folder.path(), &["app".to_owned(), "node".to_owned()], asked_at).unwrap();
+        let exits = Journal::resume(folder.path()).unwrap().exits;
+        assert_eq!(
+            exits.iter().map(|exit| exit.process.as_str()).collect::<Vec<_>>(),
+            ["app", "node", "app"]
+        );
     }
 }

@@ -1,6 +1,6 @@
 //! Starts, suspends, resumes and reaps the node's process.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use netsplit_node_shim::{
     BY_SIGNAL, FaultAction, Lease, ProcessFault, Request, State, Status, containers, control,
@@ -58,6 +58,8 @@ pub(super) struct Node {
     is_ending: bool,
     /// The time at which the launcher's process group gets SIGKILL, unless the launcher exits first.
     kill_at: Option<Instant>,
+    /// The time at which the running launcher was first asked to kill the node.
+    kill_asked_at: Option<SystemTime>,
     /// The signal by which the shim itself was asked to end.
     terminated_by: Option<Signal>,
     listeners: Option<Listeners>,
@@ -90,6 +92,7 @@ impl Node {
             first_request_by: Some(now + FIRST_REQUEST),
             is_ending: false,
             kill_at: None,
+            kill_asked_at: None,
             terminated_by: None,
             listeners,
             power_off: None,
@@ -152,9 +155,7 @@ impl Node {
 
     /// Sends a running process the signals that bring it into the state that the current fault asks for.
     fn apply_fault(&mut self, now: Instant) {
-        if self.child.is_none() {
-            return;
-        }
+        let Some(launcher) = self.child else { return };
         let action = self.fault().map(|fault| fault.action(self.program.is_launched()));
         self.must_wipe_data |= action == Some(FaultAction::ShutDownAndWipe);
         match action {
@@ -165,6 +166,12 @@ impl Node {
             Some(FaultAction::Kill | FaultAction::PowerOff { .. }) => self.kill(now),
             _ if self.is_ending => {}
             Some(FaultAction::ShutDown | FaultAction::ShutDownAndWipe) => self.end(now),
+            Some(FaultAction::ShutDownAndKill { after_ms }) => {
+                if let Err(error) = control::limit_shutdown(launcher, &self.program.folder, after_ms) {
+                    say(format_args!("cannot limit the node's shutdown: {error}"));
+                }
+                self.end(now);
+            }
             // The node was meant to fail and has not exited yet, but may be about to. Restart it now.
             None | Some(FaultAction::Resume) if self.needs_start => self.end(now),
             Some(FaultAction::AwaitExit) => {
@@ -181,6 +188,7 @@ impl Node {
             self.needs_start = true;
             self.is_ending = true;
             self.kill_at = Some(now + control::KILL_TIME);
+            self.kill_asked_at.get_or_insert_with(SystemTime::now);
             containers::freeze();
             self.send("kill", |launcher| control::kill(launcher, &self.program.folder));
         }
@@ -315,6 +323,11 @@ impl Node {
                 containers::signal(Signal::SIGKILL);
                 if let Err(error) = netsplit_node_shim::exits::account_for_launcher(&self.program.folder) {
                     say(format_args!("cannot record the exit of the node: {error}"));
+                }
+                if let Some(asked_at) = self.kill_asked_at.take().filter(|_| self.kill_at.is_none())
+                    && let Err(error) = control::account_for_late_kill(pid, &self.program.folder, asked_at)
+                {
+                    say(format_args!("cannot record the kill of the node: {error}"));
                 }
                 (self.state, self.is_ending, self.kill_at) = (state, false, None);
             }

@@ -351,10 +351,34 @@ impl Node {
         if self.ends_within(limit).await { Ok(()) } else { self.kill_group(Cause::GraceExpired).await }
     }
 
+    /// Shuts the node down, and kills it if that takes longer than `after_ms`.
+    async fn interrupt(&self, after_ms: u64, grace: Duration) -> Result<(), String> {
+        let Some(pid) = self.current.lock().running() else { return Ok(()) };
+        let limit = Duration::from_millis(after_ms);
+        if self.current.lock().is_launcher {
+            control::limit_shutdown(Pid::from_raw(pid.cast_signed()), &self.records(), after_ms)
+                .map_err(|error| format!("cannot limit the shutdown of {}: {error}", self.spec.name))?;
+        } else if limit < grace && self.request_shutdown()? && !self.ends_within(limit).await {
+            return self.crash().await;
+        }
+        self.end(grace).await
+    }
+
     /// Kills the node at once, as a crash would.
     async fn crash(&self) -> Result<(), String> {
+        let asked_at = std::time::SystemTime::now();
         self.request_kill()?;
-        if self.ends_within(control::KILL_TIME).await { Ok(()) } else { self.kill_group(Cause::Killed).await }
+        if self.ends_within(control::KILL_TIME).await {
+            return Ok(());
+        }
+        let launcher = self.current.lock().pid.map(|pid| Pid::from_raw(pid.cast_signed()));
+        self.kill_group(Cause::Killed).await?;
+        if let Some(Err(error)) =
+            launcher.map(|pid| control::account_for_late_kill(pid, &self.records(), asked_at))
+        {
+            tracing::warn!(node = self.spec.name, %error, "cannot record the kill of a node");
+        }
+        Ok(())
     }
 
     /// Sends SIGKILL to all processes, including a launcher.
@@ -432,6 +456,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
         let ended = match action {
             FaultAction::Kill | FaultAction::PowerOff { .. } => node.crash().await,
             FaultAction::AwaitExit => node.kill(Signal::SIGCONT).map(drop),
+            FaultAction::ShutDownAndKill { after_ms } => node.interrupt(after_ms, grace).await,
             _ => node.end(grace).await,
         };
         return ended.map_err(Failure::Failed);
