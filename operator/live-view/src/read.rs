@@ -148,6 +148,7 @@ pub(crate) fn fault(session: &Session, fault: &faults::Fault) -> Fault {
     Fault {
         id: fault.id.clone(),
         kind: fault.effect.label().to_owned(),
+        affects_disk_or_clock: fault.effect.affects_disk_or_clock(),
         title: title(&fault.effect),
         state: fault.state().to_owned(),
         link_sets: by_index.into_iter().flat_map(|links| links.link_sets).collect(),

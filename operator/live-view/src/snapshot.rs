@@ -173,6 +173,9 @@ pub struct Links {
 pub struct Fault {
     pub id: String,
     pub kind: String,
+    /// Whether the fault acts on disks or clocks, so that only its evidence shows its effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub affects_disk_or_clock: bool,
     /// A one-line description that stays short with any number of nodes.
     pub title: String,
     /// The fault's state: `applying`, `proven` or `violated`.

@@ -136,6 +136,10 @@ impl<N: Clone + Ord> Effect<N> {
             FaultKind::FullDisk { disk, .. } if fault.is_interposed => {
                 Self::failing_disk(disk, DiskFailure::Full)
             }
+            FaultKind::Restart { restart } => Self::Process(SuspensionFault {
+                kill_after_ms: fault.kill_after.map(|after| after.as_millis() as u64),
+                ..SuspensionFault::new(NodeFault::Restart, restart.clone())
+            }),
             _ => Self::of(kind, fault.ramp),
         }
     }
@@ -149,6 +153,16 @@ impl<N: Clone + Ord> Effect<N> {
 }
 
 impl<N> Effect<N> {
+    pub fn affects_disk_or_clock(&self) -> bool {
+        match self {
+            Self::Disk(_) | Self::Clock(_) => true,
+            Self::Process(process) => {
+                matches!(process.what, NodeFault::FullDisk | NodeFault::FailingDisk | NodeFault::PowerOff)
+            }
+            Self::Cut(_) | Self::Link(_) => false,
+        }
+    }
+
     pub fn kind(&self) -> &dyn Kind<N> {
         match self {
             Self::Cut(cut) => cut,
@@ -197,6 +211,7 @@ impl<N> Effect<N> {
                 is_at_halt: process.is_at_halt,
                 is_torn: process.is_torn,
                 failure: process.failure,
+                kill_after_ms: process.kill_after_ms,
             }),
             Self::Clock(clock) => {
                 Effect::Clock(ClockFault { nodes: rename(&clock.nodes), offset: clock.offset })

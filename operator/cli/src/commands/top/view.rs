@@ -150,8 +150,8 @@ impl View {
         let Snapshot { faults, evidence, links, .. } = &self.snapshot;
         let faults = faults.iter().enumerate().map(|(place, fault)| {
             // The table of nodes shows what the other faults do.
-            let is_hidden = matches!(fault.kind.as_str(), "power off" | "disk" | "clock");
-            let effect = evidence.get(place).filter(|_| is_hidden).map(|text| format!("; {text}"));
+            let effect =
+                evidence.get(place).filter(|_| fault.affects_disk_or_clock).map(|text| format!("; {text}"));
             (Tone::Fault, format!("{}: {}{}", fault.state, fault.title, effect.unwrap_or_default()))
         });
         faults.chain(links.off.iter().map(|link| (Tone::Bad, format!("off: {}", link.problem)))).collect()
