@@ -78,6 +78,8 @@ struct Entries {
     /// The newest measurements of links.
     links: LinksEvidence,
     links_at: Option<Instant>,
+    /// Whether a run is waiting for the next measurement of the links.
+    are_links_awaited: bool,
     /// The number of desired states that were sent to the backend. An observation from an older generation
     /// says nothing about a newer one.
     generation: u64,
@@ -237,12 +239,16 @@ impl FaultTable {
             fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
             fault.advance_ramp(unix_ms());
         }
-        for fault in faults.iter_mut().filter(|fault| fault.effect.upgrade().is_some()) {
-            let statuses = self.backend.nodes().await?;
-            upgrades::prepare(fault, statuses);
-        }
-        for fault in faults.iter_mut().filter(|fault| self.needs_listeners(&fault.effect)) {
-            interposed::prepare(fault, &self.backend.nodes().await?)?;
+        if faults.iter().any(|fault| fault.effect.upgrade().is_some() || self.needs_listeners(&fault.effect))
+        {
+            let nodes = self.backend.nodes().await?;
+            for fault in &mut faults {
+                if fault.effect.upgrade().is_some() {
+                    upgrades::prepare(fault, nodes.clone());
+                } else if self.needs_listeners(&fault.effect) {
+                    interposed::prepare(fault, &nodes)?;
+                }
+            }
         }
         entries.healed.extend(faults.extract_if(.., |fault| fault.is_open()));
         let excess = entries.healed.len().saturating_sub(MAX_HEALED);
