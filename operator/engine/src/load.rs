@@ -32,14 +32,21 @@ impl Session {
     }
 }
 
+struct Background {
+    rate: u32,
+    generator: LoadGenerator,
+    /// See [`LoadReport::final_before_restart`].
+    final_before_restart: Option<u64>,
+}
+
 pub struct LoadSlot {
     /// The source of transfers, or `None` for a chain that does not support load.
     source: Option<LoadSource>,
     time_to_finality: Duration,
     /// The finalized transfers of all loads of this testnet.
     pub(crate) finals: Finals,
-    /// The rate and the generator of the load in the testnet's spec, unless that load is paused.
-    background: Mutex<Option<(u32, LoadGenerator)>>,
+    /// The load in the testnet's spec, unless it is paused.
+    background: Mutex<Option<Background>>,
     /// A lock that is taken while a manual load runs.
     by_hand: Mutex<()>,
     /// The reports of the load that was started last.
@@ -68,7 +75,8 @@ impl LoadSlot {
     pub async fn start_background(&self, rate: u32) -> Result<()> {
         let mut background = self.background.lock().await;
         if background.is_none() {
-            *background = Some((rate, self.generator(LoadConfig::new(rate))?));
+            let generator = self.generator(LoadConfig::new(rate))?;
+            *background = Some(Background { rate, generator, final_before_restart: None });
         }
         Ok(())
     }
@@ -76,7 +84,7 @@ impl LoadSlot {
     /// Stops the spec's load until it is started again, and waits a limited time for its last transfers.
     /// Returns the rate if the load was running.
     pub async fn pause_background(&self) -> Option<u32> {
-        let (rate, generator) = self.background.lock().await.take()?;
+        let Background { rate, generator, .. } = self.background.lock().await.take()?;
         generator.stop();
         generator.finish().await;
         Some(rate)
@@ -85,8 +93,11 @@ impl LoadSlot {
     /// Restarts the spec's load if it is running, so that it fetches the nonces of its accounts again.
     pub async fn restart_background(&self) -> Result<()> {
         let mut background = self.background.lock().await;
-        if let Some((rate, _)) = background.take() {
-            *background = Some((rate, self.generator(LoadConfig::new(rate))?));
+        if let Some(Background { rate, generator, final_before_restart }) = background.take() {
+            let earlier = final_before_restart.unwrap_or(0) + generator.live().borrow().committed;
+            drop(generator);
+            let generator = self.generator(LoadConfig::new(rate))?;
+            *background = Some(Background { rate, generator, final_before_restart: Some(earlier) });
         }
         Ok(())
     }
@@ -139,12 +150,15 @@ impl LoadSlot {
     /// Returns the progress of the spec's load, or `None` if it is not running.
     pub async fn report(&self) -> Option<LoadReport> {
         let background = self.background.lock().await;
-        background.as_ref().map(|(_, generator)| generator.live().borrow().clone())
+        background.as_ref().map(|load| LoadReport {
+            final_before_restart: load.final_before_restart,
+            ..load.generator.live().borrow().clone()
+        })
     }
 
     /// Returns the part of [`Self::report`] that every run needs, and that is cheap to copy at each step.
     pub async fn accepted(&self) -> Option<Accepted> {
-        let live = self.background.lock().await.as_ref()?.1.live();
+        let live = self.background.lock().await.as_ref()?.generator.live();
         let report = live.borrow();
         Some(Accepted {
             count: report.accepted,

@@ -5,9 +5,10 @@ pub mod sample;
 
 mod power_losses;
 mod processes;
+mod recoveries;
 
 use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
-pub use netsplit_plan::experiment::{LostFile, LostKind, PowerLoss};
+pub use netsplit_plan::experiment::{LostFile, LostKind, MeasuredPace, PowerLoss, Recovery};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -37,6 +38,8 @@ pub struct RunOutcome {
     pub cost: Option<Cost>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mining: Option<Mining>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pace: Option<MeasuredPace>,
     /// The figures of the testnet's load while the experiment ran. They are absent if there was no load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
@@ -44,6 +47,9 @@ pub struct RunOutcome {
     /// The exits of the nodes' processes, with `atMs` as in the timeline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<ExitEvent>,
+    /// The nodes that hung without a fault, if the run did not pass; `netsplit run` adds them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hangs: Vec<netsplit_plan::Hang>,
     /// What each `powerOff` took back on each of its nodes, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub power_losses: Vec<PowerLoss>,
@@ -90,6 +96,8 @@ pub struct FaultOutcome {
     pub dropped: u64,
     pub proven: bool,
     pub evidence: String,
+    #[serde(default)]
+    pub recovery: Recovery,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -281,6 +289,7 @@ impl RunOutcome {
             out += &table::render(&["FAULT", ">LINKS", "PROVEN", "EVIDENCE"], &rows);
             out.push('\n');
         }
+        out.extend(self.blocks_between_faults().map(|line| line + "\n\n"));
         out += &self.lost_files();
         if !self.nodes.is_empty() {
             let row = |node: &NodeOutcome| {
@@ -377,7 +386,15 @@ fn transactions(load: &Value) -> Option<String> {
     ];
     let counts = states.map(|(key, state)| format!("{} {state}", counts[key].as_u64().unwrap_or(0)));
     let error = load["mostFrequentError"].as_str().map(|error| format!("most frequent error: {error}\n"));
-    Some(format!("transactions: {}\n{}", counts.join(", "), error.unwrap_or_default()))
+    let earlier = load["finalBeforeRestart"].as_u64().map(|count| {
+        format!(" since a loss of blocks restarted the load; about {count} more had been final before")
+    });
+    Some(format!(
+        "transactions: {}{}\n{}",
+        counts.join(", "),
+        earlier.unwrap_or_default(),
+        error.unwrap_or_default()
+    ))
 }
 
 fn word(outcome: Outcome) -> &'static str {
@@ -443,6 +460,14 @@ mod tests {
         let said = "transactions: 6 final, 5 failed, 4 refused, 3 lost, 2 pending, 1 not sent\n\
                     most frequent error: mempool is full\n";
         assert!(summary.contains(said), "{summary}");
+    }
+
+    #[test]
+    fn the_totals_of_a_restarted_load_say_what_they_leave_out() {
+        let load = serde_json::json!({ "transactions": {}, "finalBeforeRestart": 43 });
+        assert!(
+            transactions(&load).unwrap().contains("restarted the load; about 43 more had been final before")
+        );
     }
 
     #[test]

@@ -45,6 +45,10 @@ pub struct LoadReport {
     pub most_frequent_error: Option<String>,
     /// The current state of the transactions that were `offered`.
     pub transactions: Transactions,
+    /// The number of transactions that were final in the last report before a loss of blocks restarted the load.
+    /// All other fields count from the last restart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_before_restart: Option<u64>,
     /// The number of transactions that succeeded in a final block.
     pub committed: u64,
     /// The number of transactions that are in a final block but failed there.
