@@ -30,6 +30,7 @@ use crate::{
     adapters::network,
     faults::FaultTable,
     genesis::Startup,
+    hangs::HangWatch,
     identities::Identities,
     links::LinkBook,
     load::LoadSlot,
@@ -93,6 +94,7 @@ pub struct Session {
     has_run: AtomicBool,
     pub(crate) state: RwLock<State>,
     pub(crate) startup: SyncMutex<Startup>,
+    pub(crate) hang_watch: Mutex<HangWatch>,
     /// The texts for the timeline that say when `connect` is repeated after a heal.
     pub(crate) reconnections: broadcast::Sender<String>,
     last_run: SyncMutex<Option<RunView>>,
@@ -155,6 +157,7 @@ impl Session {
             stopping: SyncMutex::default(),
             software: SyncMutex::default(),
             refreshing: Mutex::default(),
+            hang_watch: Mutex::default(),
             processes: watch::Sender::default(),
             load_script: SyncMutex::default(),
             tasks: SyncMutex::default(),
@@ -176,7 +179,11 @@ impl Session {
         let followed =
             self.clients.iter().map(|client| (client.node().to_owned(), Arc::clone(client))).collect();
         let loses_recent_blocks = self.plan.loses_recent_blocks();
-        let config = ObserverConfig { from_height, loses_recent_blocks, ..ObserverConfig::default() };
+        let mut config = ObserverConfig { from_height, loses_recent_blocks, ..ObserverConfig::default() };
+        let mut chains = self.plan.nodes.iter().filter_map(|node| self.plan.declaration_of(node));
+        if chains.any(|chain| chain.block.batch.is_some()) {
+            config.blocks_kept = ObserverConfig::BATCHED_BLOCKS_KEPT;
+        }
         let observer = Arc::new(Observer::start_with(config, followed));
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock();
@@ -275,6 +282,7 @@ impl Session {
 
     pub async fn refresh_nodes(&self) -> Result<()> {
         self.read_nodes().await?;
+        self.watch_for_hangs().await;
         self.forget_lost_blocks().await?;
         self.follow_new_chain().await
     }
@@ -422,6 +430,7 @@ impl Session {
                     .suspension
                     .is_some_and(|fault| fault.is_down() || (fault == ProcessFault::MayExit && has_ended));
             }
+            seen.loss_bound = self.plan.declaration_of(planned).and_then(|chain| chain.loss_bound());
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
             seen.conduct = match planned.role {

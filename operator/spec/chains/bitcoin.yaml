@@ -8,8 +8,10 @@ spec:
   auth: "t:t"
   ports: {peer: [18444/tcp], api: 18443}
   finality: {depth: 12}
-  # The node writes its block index to disk only from time to time.
+  # The node writes its block index to disk once an hour, so it loses the whole chain of a younger testnet.
+  # The bound is an hour of blocks at the shortest `blockTime`, 10ms, plus those of `prepare`.
   losesRecentBlocks: true
+  maxLostBlocks: 360150
   # Without -whitelist, a transaction takes seconds to spread. By default, btcd does not speak the v2 transport.
   command: >-
     bitcoind -regtest -datadir=data -printtoconsole -listen=1 -bind={{ node.bind | at(18444) }} -v2transport=0

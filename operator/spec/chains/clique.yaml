@@ -9,8 +9,10 @@ spec:
   # Each signer of a cut-off minority can still sign one block.
   finality: {depth: 4, perValidator: 50%}
   quorum: 1/2
-  # After a crash, geth rewinds to the last block whose state it has written to disk.
+  # After a crash, geth rewinds to the last block whose state it has written to disk. It writes a state only after it has
+  # spent an hour on executing blocks. The bound assumes 1 ms for each block.
   losesRecentBlocks: true
+  maxLostBlocks: 3600000
   keys: {key: secp256k1}
   files:
     key: {template: "{{ node.key.secret }}", secret: true}

@@ -7,8 +7,10 @@ spec:
   install: install it with `apt-get install litecoind`
   auth: "t:t"
   finality: {depth: 12}
-  # The node writes its block index to disk only from time to time.
+  # The node writes its block index to disk once an hour, so it loses the whole chain of a younger testnet.
+  # The bound is an hour of blocks at the shortest `blockTime`, 10ms, plus those of `prepare`.
   losesRecentBlocks: true
+  maxLostBlocks: 360150
   # Without -vbparams it mines no block above 431; without -whitelist a transaction takes 10 s to spread.
   command: >-
     litecoind -regtest -datadir=data -printtoconsole -listen=1 -port=26600 -dnsseed=0 -discover=0 -upnp=0 -listenonion=0

@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use crate::batch::BatchFields;
 use crate::form::{HasForm as _, Written, between, list, text};
 use crate::misbehaviour::MisbehaviourFields;
 use crate::parameters::Parameter;
@@ -90,6 +91,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub loses_recent_blocks: bool,
+    /// The most final blocks that `losesRecentBlocks` lets a node lose. A deeper loss fails the run. Without
+    /// this field, a loss of the whole chain or of more than 128 blocks makes the run Invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_lost_blocks: Option<u32>,
     /// The faults and roles that netsplit refuses for this chain, each with a reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsupported: Option<Unsupported>,
@@ -449,6 +454,9 @@ pub struct BlockFields {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub get: Option<String>,
+    /// Expressions that fetch many blocks in one request, for a chain that makes hundreds of blocks a second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub batch: Option<BatchFields>,
     /// An expression for the block's hash, or another string that is unique to the block. Nodes agree if
     /// their IDs are equal.
     #[field(need = "id: it.hash", form = source(), or = String::new())]

@@ -96,6 +96,8 @@ impl State {
             }
         } else if let Some(fall) = self.falls.problem(&self.record(log.now_ms, false)) {
             self.end(End::Failed(vec![fall]));
+        } else if let Some(loss) = self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations()) {
+            self.end(End::Failed(vec![loss]));
         } else if !invalid.is_empty() {
             self.end_invalid(log.now_ms, invalid);
         }
@@ -265,6 +267,7 @@ impl State {
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
         invalid.extend(self.closing.doubt.clone());
+        invalid.extend(self.lost_blocks.doubt.clone().filter(|_| !self.has_no_expectations()));
         invalid.extend(self.misbehaviour.doubt.clone());
         for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {
@@ -329,19 +332,16 @@ impl State {
             reasons.push(format!("the heal of `{id}` was not confirmed: the fault ends with its lease"));
             reason_codes.push(Reason::FaultNotHealed);
         }
-        for node in &self.nodes.list {
-            let Some(exit) = &node.exit else { continue };
-            let Problem { reason, text } = self.exit_problem(node, exit);
+        let nodes = || self.nodes.list.iter();
+        let exits = nodes().filter_map(|node| Some(self.exit_problem(node, node.exit.as_ref()?)));
+        let host =
+            if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
+        let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
+        for Problem { reason, text } in exits.chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
             if !reasons.contains(&text) {
                 reasons.push(text);
                 reason_codes.push(reason);
             }
-        }
-        let remark =
-            if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
-        for Problem { reason, text } in remark.into_iter().chain(self.lost_blocks_remark()) {
-            reasons.push(text);
-            reason_codes.push(reason);
         }
         let zero_ms = self.zero_ms.unwrap_or(self.started_ms);
         let verdict = Verdict {

@@ -4,6 +4,9 @@
 //! block that the node has kept. A lower height proves nothing, because the node may still be loading its
 //! blocks, so blocks count as lost only once a node replaces one. That is excused if no node shows the old block
 //! after the outage, whether earlier or later. Any other replacement is a fork.
+//!
+//! The depth of a node's loss counts from the highest block that it has ever reported, so that repeated outages
+//! cannot wear a chain down by a few blocks each.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +16,13 @@ use serde::{Deserialize, Serialize};
 use super::{
     FaultState, FinalBlock, Observed, Problem, Reason, State, TimelineKind,
     log::{Log, listed},
+    nodes::Nodes,
 };
 
 /// The number of block times for which the final audit waits for the nodes to show or replace their blocks.
 const AWAITED_BLOCKS: u64 = 20;
+/// The deepest loss that is excused without `maxLostBlocks`.
+const RECENT_BLOCKS: u64 = 128;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LostBlocks {
@@ -27,6 +33,15 @@ pub(super) struct LostBlocks {
     /// The heights of each excused loss, as text.
     excused: Vec<String>,
     excused_at_ms: Option<u64>,
+    /// The highest block that each node has lost.
+    #[serde(default)]
+    peaks: BTreeMap<NodeIndex, u64>,
+    /// The first loss that was deeper than `maxLostBlocks`.
+    #[serde(default)]
+    pub failure: Option<Problem>,
+    /// The first loss that neither fails the run nor is excused.
+    #[serde(default)]
+    pub doubt: Option<Problem>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +58,76 @@ struct Replacement {
     height: u64,
     was: String,
     is: String,
+}
+
+/// What one node has lost.
+struct Loss<'a> {
+    node: &'a str,
+    /// The highest block that is known to have survived. It is below `from - 1` if the loss reaches the oldest
+    /// block that the streams remember.
+    kept: u64,
+    from: u64,
+    peak: u64,
+}
+
+impl Loss<'_> {
+    /// Returns why the loss is not excused.
+    fn problem(&self, bound: Option<u32>) -> Option<Problem> {
+        let Self { node, kept, from, peak } = *self;
+        let depth = peak - from + 1;
+        let limit = bound.map_or(RECENT_BLOCKS, u64::from);
+        let excuses = |kept: u64| peak - kept <= limit && (kept > 0 || bound.is_some());
+        let (reason, why) = if excuses(kept) {
+            return None;
+        } else if excuses(from - 1) {
+            let why = "netsplit does not remember the older blocks, so the loss may be deeper than \
+                       `maxLostBlocks` allows: repeat the run on a new testnet";
+            (Reason::LossNotBounded, why.to_owned())
+        } else if bound.is_some() {
+            (
+                Reason::FinalBlocksLost,
+                format!("that is {depth} blocks, but its Chain has `maxLostBlocks: {limit}`"),
+            )
+        } else {
+            let what =
+                if from == 1 { "the whole chain".to_owned() } else { format!("more than {limit} blocks") };
+            let why = format!(
+                "`losesRecentBlocks` alone does not excuse a loss of {what}: set `maxLostBlocks` in its Chain to \
+                 the number of blocks that the node may lose by design"
+            );
+            (Reason::LossNotBounded, why)
+        };
+        let blocks = blocks_text(from, peak);
+        Some(Problem::new(
+            reason,
+            format!("all nodes crashed at once, and {node} has lost the final {blocks}; {why}"),
+        ))
+    }
+}
+
+fn blocks_text(from: u64, to: u64) -> String {
+    if from < to { format!("blocks {from} to {to}") } else { format!("block {to}") }
+}
+
+impl LostBlocks {
+    /// Compares each node's loss, which begins at the height `from`, with the bound of its own Chain.
+    fn judge(&mut self, nodes: &Nodes, observed: &Observed, outage: Outage, from: u64) {
+        let mut is_excused = true;
+        for (index, node) in nodes.list.iter().enumerate().filter(|(_, node)| node.height >= from) {
+            let peak = self.peaks.entry(index).or_default();
+            *peak = node.height.max(*peak);
+            let loss = Loss { node: &node.name, kept: outage.kept, from, peak: *peak };
+            let bound = observed.node(index, &node.name).and_then(|seen| seen.loss_bound);
+            let Some(problem) = loss.problem(bound) else { continue };
+            is_excused = false;
+            let first =
+                if problem.reason == Reason::FinalBlocksLost { &mut self.failure } else { &mut self.doubt };
+            first.get_or_insert(problem);
+        }
+        if is_excused {
+            self.excused.push(blocks_text(from, outage.top));
+        }
+    }
 }
 
 impl State {
@@ -76,12 +161,18 @@ impl State {
             let node = &self.nodes.list[index];
             let Some(seen) = observed.node(index, &node.name).filter(|_| node.is_honest()) else { continue };
             for block in &seen.new_blocks {
-                self.see_block_after_outage(log, index, block);
+                self.see_block_after_outage(log, observed, index, block);
             }
         }
     }
 
-    fn see_block_after_outage(&mut self, log: &mut Log, node: NodeIndex, block: &FinalBlock) {
+    fn see_block_after_outage(
+        &mut self,
+        log: &mut Log,
+        observed: &Observed,
+        node: NodeIndex,
+        block: &FinalBlock,
+    ) {
         // The nodes may have crashed just before the run. Their new blocks are still compared with each other.
         let was_lost_earlier = !self.phase.is_after_baseline() && block.height > self.nodes.list[node].height;
         let mut replaces = block.replaces.as_deref().filter(|_| !was_lost_earlier);
@@ -105,7 +196,8 @@ impl State {
             replaces.or(self.agreement.first_report(block.height)).filter(|was| *was != block.id)
         {
             let lost = Replacement { height: block.height, was: was.to_owned(), is: block.id.clone() };
-            self.excuse_loss(log, &lost, outage.top);
+            self.lost_blocks.judge(&self.nodes, observed, outage, block.height);
+            self.rewind(log, &lost, outage.top);
             self.lost_blocks.unconfirmed.remove(&node);
         } else {
             self.lost_blocks.outage =
@@ -114,7 +206,7 @@ impl State {
     }
 
     /// Sets the record back to the last block that has survived.
-    fn excuse_loss(&mut self, log: &mut Log, lost: &Replacement, top: u64) {
+    fn rewind(&mut self, log: &mut Log, lost: &Replacement, top: u64) {
         let kept = lost.height - 1;
         for (index, node) in self.nodes.list.iter_mut().enumerate() {
             if node.height > kept {
@@ -130,15 +222,11 @@ impl State {
             validity.forget_above(kept);
         }
         self.closing.forget_above(kept);
+        self.recoveries.forget_above(kept + u64::from(self.finality.depth));
         self.load.has_lost_blocks = true;
         self.with_judges(log.now_ms, false, |judge, record| judge.forget_above(kept, record));
-        let blocks = if lost.height < top {
-            format!("blocks {} to {top}", lost.height)
-        } else {
-            format!("block {top}")
-        };
+        let blocks = blocks_text(lost.height, top);
         log.note(TimelineKind::Note, format!("the chain continues without the final {blocks}"));
-        self.lost_blocks.excused.push(blocks);
         self.lost_blocks.excused_at_ms = Some(log.now_ms);
         self.lost_blocks.outage = None;
     }
@@ -156,14 +244,50 @@ impl State {
             && (settles || (is_open && !record.has_waited_enough(waited_ms, AWAITED_BLOCKS)))
     }
 
-    /// Names the excused losses. After a fork, it is not known that all nodes had lost those blocks.
-    pub(super) fn lost_blocks_remark(&self) -> Option<Problem> {
+    /// Names the losses. After a fork, it is not known that all nodes had lost those blocks.
+    pub(super) fn lost_blocks_remarks(&self) -> Vec<Problem> {
+        if self.agreement.conflict().is_some() {
+            return Vec::new();
+        }
         let blocks = listed(self.lost_blocks.excused.iter().cloned());
-        (!blocks.is_empty() && self.agreement.conflict().is_none()).then(|| {
+        let excused = (!blocks.is_empty()).then(|| {
             let text = format!(
                 "all nodes crashed at once and lost the final {blocks}, which the Chain's `losesRecentBlocks` excuses"
             );
             Problem::new(Reason::RecentBlocksLost, text)
-        })
+        });
+        self.lost_blocks.failure.iter().chain(&self.lost_blocks.doubt).cloned().chain(excused).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_stated_bound_excuses_a_deep_loss_or_fails_the_run() {
+        for (kept, from, peak, bound, expected) in [
+            (1, 2, 129, None, None),
+            (1, 2, 130, None, Some(Reason::LossNotBounded)),
+            (0, 1, 9, None, Some(Reason::LossNotBounded)),
+            (0, 1, 500, Some(500), None),
+            (0, 1, 501, Some(500), Some(Reason::FinalBlocksLost)),
+            (0, 400, 501, Some(500), Some(Reason::LossNotBounded)),
+        ] {
+            let problem = Loss { node: "a-0", kept, from, peak }.problem(bound);
+            assert_eq!(problem.map(|problem| problem.reason), expected, "{from} to {peak}");
+        }
+    }
+
+    #[test]
+    fn losses_add_up_only_if_they_reach_further_back() {
+        let mut nodes = Nodes::new(&["a-0".to_owned()]);
+        let mut losses = LostBlocks::default();
+        let doubts = [(200, 300), (400, 500), (350, 410)].map(|(kept, top)| {
+            nodes.list[0].height = top;
+            losses.judge(&nodes, &Observed::default(), Outage { kept, top }, kept + 1);
+            losses.doubt.is_some()
+        });
+        assert_eq!(doubts, [false, false, true]);
     }
 }

@@ -1,12 +1,14 @@
 //! What the state machine observes at each step.
 
+mod load;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::load::{Accepted, CommittedAt, LoadObserved, SendErrors};
 use super::exits::ExitObserved;
 use super::is_default;
-use super::latency_histogram::LatencyHistogram;
 use super::reason::Problem;
 
 /// Everything observed since the last step.
@@ -135,6 +137,8 @@ pub struct NodeObserved {
     /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     #[serde(default)]
     pub is_mute: bool,
+    /// When the last status request that it has answered was sent.
+    pub answered_at_ms: Option<u64>,
     /// The CPU wait that was measured since the last step. It is needed only while
     /// [`State::is_watching`](super::State::is_watching) is true.
     #[serde(default)]
@@ -159,6 +163,9 @@ pub struct NodeObserved {
     /// The number of final blocks since the last step that could not be reported here, because a bounded
     /// buffer overflowed.
     pub lost_blocks: u64,
+    /// The `maxLostBlocks` of its Chain.
+    #[serde(default)]
+    pub loss_bound: Option<u32>,
     /// The latest occasion on which the node reported a final height below a block from its open stream.
     #[serde(default)]
     pub fall: Option<Fall>,
@@ -357,95 +364,6 @@ impl Observed {
     }
 }
 
-/// The number of a load's transfers that were final up to and including the block at this height.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CommittedAt {
-    pub height: u64,
-    pub committed: u64,
-}
-
-/// How many transactions of a load the nodes have accepted since its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Accepted {
-    pub count: u64,
-    /// Whether any of them has succeeded in its block.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub has_success: bool,
-    /// How many have failed in their blocks since the last success.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub failed_in_a_row: u64,
-    pub most_frequent_error: Option<String>,
-}
-
-/// Counts of a load since its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoadObserved {
-    /// The number of finalized transfers.
-    pub committed: u64,
-    /// The number of transfers that failed in their blocks.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub failed: u64,
-    /// The times from submission to finality.
-    pub latencies: LatencyHistogram,
-    /// The number of transfers that were due at the load's rate.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub offered: u64,
-    /// The number of due transfers that were never sent although the chain might have accepted them, because
-    /// their node did not answer or the sender was too slow.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub not_sent: u64,
-    /// The number of due transfers that were never sent because too many earlier ones were not final.
-    #[serde(rename = "held_back", default, skip_serializing_if = "is_default")]
-    pub throttled: u64,
-    /// The ages of the transfers that were sent and are not final.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub waiting: LatencyHistogram,
-    /// The ages of the unanswered calls that ask a node to make a transfer. The transfer of such a call may
-    /// already be final.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub open_calls: LatencyHistogram,
-    /// How long a final block has been known without its transactions being read. It may contain transfers
-    /// that seem to be waiting.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub unread_ms: u64,
-    /// The durations of the calls to make a transfer that failed, except those that failed at once.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub slow_failures: LatencyHistogram,
-    /// The part of `latencies` for transfers that were final before their call was answered. These latencies
-    /// became known only with the answer.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub final_before_answer: LatencyHistogram,
-    /// The transfers that became due while their node was hanging, by how long it had been hanging. They were
-    /// sent late or never.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub due_in_hangs: LatencyHistogram,
-    /// The transfers that a node accepted and the chain then lost, by their age when the load gave up on
-    /// them.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub lost: LatencyHistogram,
-    /// The transfers that were not accepted, keyed by the name of the node.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub send_errors: BTreeMap<String, SendErrors>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub most_frequent_error: Option<String>,
-}
-
-/// The transfers that one node did not accept.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SendErrors {
-    /// The number of refusals, excluding those that the load itself caused, such as duplicates.
-    pub refused: u64,
-    /// The number of calls that returned neither an id nor an error. The cause may be the node, or the
-    /// expression `send`.
-    pub unusable: u64,
-    /// The number of refusals whose error says that the load caused them.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub blamed_on_load: u64,
-    /// The largest number of such refusals between which the node accepted no transfer.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub blamed_in_a_row: u64,
-}
-
 /// The observed state of a fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate observation")]
@@ -473,6 +391,9 @@ pub struct FaultObserved {
     /// has refused, and to an upgrade whose nodes were released but do not run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_withdrawn: bool,
+    /// What a failing disk has done to each node, by name. Any other node of the fault may still exit.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fates: BTreeMap<String, super::Fate>,
 }
 
 /// A fault that does not belong to this run.

@@ -42,7 +42,9 @@ pub enum Reason {
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,
+    NodeHung,
     NodeExited,
+    ExitExcused,
     PodReplaced,
     AttackNotSeen,
     // What a fault did.
@@ -86,6 +88,7 @@ pub enum Reason {
     StatesNotReported,
     MisbehaviourNotJudged,
     QuorumUnknown,
+    LossNotBounded,
     NoLoad,
     LoadReplaced,
     LoadNotSent,

@@ -391,7 +391,7 @@ fn durability_needs_transactions_and_their_blocks() {
         let chains = vec![ChainRead { node: 0, found: EachOnce }];
         vec![Checked::Recount(Recount { reported: 9, excused: 4, has_overflowed: false, chains })]
     };
-    passes(&run("durability", after_loss), "on 1 node, not counting 4 lost in blocks");
+    passes(&run("durability", after_loss), "on 1 node, not counting 4 in the blocks that all nodes lost");
     let acknowledged = Missing(Wrong { height: None, ..wrong() });
     fails(&of(9, false, &[acknowledged]), Reason::TransactionLost, "c0ffee, was acknowledged by `send`");
     is_invalid(&of(9, false, &[EachOnce, unread()]), Reason::BlocksNotRead, "validator-1");

@@ -25,6 +25,7 @@ fn verdict_of(expect: &str, fault: &str, edit: impl Fn(u64, &mut Observed) + 'st
                 block.height -= LOST;
             }
         }
+        observed.nodes[1].new_blocks.extend((now == 7_500).then(|| old_block(5)));
         for answer in observed.audit.iter_mut().flatten().filter(|answer| answer.final_height > TOP) {
             answer.final_height -= LOST;
         }
@@ -51,9 +52,7 @@ fn assert_fork(verdict: &Verdict) {
 
 #[test]
 fn a_loss_on_all_nodes_at_once_is_excused_and_named() {
-    let verdict = verdict(ALL, |now, observed| {
-        observed.nodes[1].new_blocks.extend((now == 7_500).then(|| old_block(5)));
-    });
+    let verdict = verdict(ALL, |_, _| ());
     assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
     assert_eq!(verdict.reason_codes, [Reason::RecentBlocksLost]);
     assert!(verdict.reasons[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
@@ -109,4 +108,19 @@ fn lost_transfers_do_not_count_as_throughput() {
     let verdict = verdict_of("throughput: {atLeast: 1}", ALL, |_, _| ());
     assert_eq!(verdict.reason_codes, [Reason::LoadReplaced, Reason::RecentBlocksLost], "{verdict:?}");
     assert!(verdict.reasons[0].contains("the chain lost final blocks"), "{verdict:?}");
+}
+
+#[test]
+fn each_node_is_held_to_the_bound_of_its_own_chain() {
+    let within = verdict(ALL, |_, observed| observed.nodes[4].loss_bound = Some(15));
+    assert_eq!(within.phase, Phase::Passed, "{within:?}");
+    let beyond = verdict(ALL, |_, observed| observed.nodes[4].loss_bound = Some(14));
+    assert_eq!((beyond.phase, beyond.reason_codes), (Phase::Failed, vec![Reason::FinalBlocksLost]));
+    assert!(beyond.reasons[0].contains("full-0 has lost the final blocks 6 to 20; that is 15 blocks"));
+}
+
+#[test]
+fn a_loss_that_may_be_the_whole_chain_is_invalid_without_a_bound() {
+    let verdict = verdict(ALL, |now, observed| observed.nodes[1].new_blocks.retain(|_| now != 7_500));
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
 }

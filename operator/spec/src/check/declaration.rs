@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::{experiment::bounded, label, software, testnet::between};
+use crate::batch::{MAX_SIZE, MIN_SIZE};
 use crate::declaration::{Declaration, FinalityRule};
 use crate::report::Report;
 
@@ -32,6 +33,9 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
             report.problem("spec.finalityBlocks", "applies only if `finality` is an expression: remove it");
         }
     }
+    if let Some(batch) = &chain.block.batch {
+        between(report, "spec.block.batch.size", batch.size.into(), MIN_SIZE.into(), MAX_SIZE.into());
+    }
     if let Some(user) = chain.user {
         between(report, "spec.user", user.into(), 0, i32::MAX as u64);
     }
@@ -43,7 +47,12 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
         let message = "would excuse the loss of transactions that `sendIsFinal` promises to keep: remove one of the two";
         report.problem("spec.losesRecentBlocks", message);
     }
+    if let Some(blocks) = chain.max_lost_blocks {
+        between(report, "spec.maxLostBlocks", blocks.into(), 1, i32::MAX as u64);
+    }
     let companions = [
+        ("block.batch", chain.block.batch.is_some(), "block.get", chain.block.get.is_some()),
+        ("maxLostBlocks", chain.max_lost_blocks.is_some(), "losesRecentBlocks", chain.loses_recent_blocks),
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),
         ("sendIsFinal", chain.send_is_final, "send", chain.send.is_some()),
         ("senders", chain.senders.is_some(), "send", chain.send.is_some() || chain.transfers.is_some()),

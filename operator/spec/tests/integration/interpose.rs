@@ -92,3 +92,27 @@ fn a_chain_cannot_both_promise_and_lose_acknowledged_writes() {
     let problems = netsplit_spec::parse(&text, "c.yaml").unwrap_err().to_string();
     assert!(problems.contains("spec.losesRecentBlocks: would excuse"), "{problems}");
 }
+
+#[test]
+fn a_bound_on_lost_blocks_is_positive_and_needs_the_declaration() {
+    for (lines, problem) in [
+        ("maxLostBlocks: 5", "spec.maxLostBlocks: needs `losesRecentBlocks`"),
+        ("losesRecentBlocks: true\n  maxLostBlocks: 0", "spec.maxLostBlocks: "),
+    ] {
+        let text = format!("{}  {lines}\n", netsplit_spec::bundled::find("cometbft").unwrap().text);
+        let problems = netsplit_spec::parse(&text, "c.yaml").unwrap_err().to_string();
+        assert!(problems.contains(problem), "{problems}");
+    }
+}
+
+#[test]
+fn a_stored_bundled_chain_without_a_bound_gets_the_current_one() {
+    for name in ["bitcoin", "litecoin", "clique"] {
+        let current = netsplit_spec::bundled::find(name).unwrap().declaration();
+        let mut stored = (*current).clone();
+        let bound = stored.max_lost_blocks.take().unwrap();
+        assert_eq!(stored.loss_bound(), Some(bound), "{name} {}", stored.digest());
+        stored.user = Some(7);
+        assert_eq!(stored.loss_bound(), None, "a user's copy");
+    }
+}

@@ -19,7 +19,7 @@ impl Durability {
         let reported = counted(recount.reported as usize, "transaction");
         let excused = match recount.excused {
             0 => String::new(),
-            count => format!(", not counting {count} lost in blocks that `losesRecentBlocks` excuses"),
+            count => format!(", not counting {count} in the blocks that all nodes lost"),
         };
         let name = |chain: &ChainRead| step.record.nodes.name(chain.node);
         let broken = |chain: &ChainRead| {
