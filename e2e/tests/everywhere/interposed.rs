@@ -140,6 +140,7 @@ impl Storing<'_> {
         let mut chain = self.chain("missing-sync");
         chain["sendIsFinal"] = json!(false);
         chain["losesRecentBlocks"] = json!(true);
+        chain["maxLostBlocks"] = json!(100_000);
         self.up(&chain, &json!({ "disk": true }));
         let expect = json!([{ "recover": { "within": "1m" } }]);
         assert_verdict(&self.crash("powerOff", &expect), exit::PASSED, "losesRecentBlocks");
@@ -155,7 +156,8 @@ impl Storing<'_> {
             ("errors", json!("writes"), "cannot write: Input/output error"),
         ] {
             let faults = json!([{ "at": "1s", "for": "1s", "disk": ["v"], field: value }]);
-            lab.passes(&self.write(&faults, &survival()));
+            let reasons = lab.passes(&self.write(&faults, &survival())).verdict.reasons.concat();
+            assert!(reasons.contains("v-0 exited under a disk fault"), "{reasons}");
             let log = lab.ok(&["logs", "v-0"]);
             assert!(log.contains(line), "{line}: {log}");
         }

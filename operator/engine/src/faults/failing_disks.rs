@@ -3,26 +3,26 @@
 //! An error from the fault's last moment may end a node only after the heal. A node that is still running
 //! therefore keeps its permission to exit until it finalizes blocks again, or has had the time of a whole
 //! shutdown. A node that has exited is released at once, and starts.
+//!
+//! The [`Fate`] of each node tells the experiment which of these has happened, however late it sees an exit.
 
 use std::collections::BTreeMap;
 
 use netsplit_backend::{NodeState, NodeStatus};
 use netsplit_observe::NodeView;
+use netsplit_plan::experiment::Fate;
 
 use super::{Entries, Fault, FaultTable};
 use crate::unix_ms;
 
 /// How long after the heal a node may begin to shut down. Only a later block shows that it keeps working.
 const LATE_EXIT_MS: u64 = 2_000;
-/// The fault is over this long after the last release. An experiment reads the nodes less often than the
-/// faults, and has to see a restart while the fault still explains it.
-const RESTART_NOTICED_MS: u64 = 600;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Aftermath {
     /// The nodes that may still exit after the heal, each with its final height at the end of [`LATE_EXIT_MS`].
     running: BTreeMap<String, u64>,
-    released_at_ms: u64,
+    pub fates: BTreeMap<String, Fate>,
 }
 
 impl Aftermath {
@@ -30,8 +30,12 @@ impl Aftermath {
         self.running.keys()
     }
 
-    pub fn is_over(&self, now_ms: u64) -> bool {
-        self.running.is_empty() && now_ms >= self.released_at_ms + RESTART_NOTICED_MS
+    pub fn is_over(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    pub fn has_survived(&self, node: &str) -> bool {
+        self.fates.get(node) == Some(&Fate::Survived)
     }
 }
 
@@ -43,33 +47,30 @@ fn update(
     shutdown_ms: u64,
     now_ms: u64,
 ) -> bool {
-    let is_running =
-        |node: &String| nodes.iter().any(|status| status.name == *node && status.state == NodeState::Running);
-    let height =
-        |node: &String| views.iter().find(|view| view.name == *node).map_or(0, |view| view.final_height);
-    let Some(healed_at_ms) = fault.healed_at_ms else {
-        let running = fault
-            .nodes()
-            .iter()
-            .filter(|node| is_running(node))
-            .map(|node| (node.clone(), height(node)))
-            .collect();
-        fault.aftermath = Aftermath { running, released_at_ms: now_ms };
-        return false;
-    };
-    let late_ms = healed_at_ms + LATE_EXIT_MS;
-    let before = fault.aftermath.running.len();
-    fault.aftermath.running.retain(|node, known_height| {
-        if now_ms < late_ms {
-            *known_height = height(node);
-        }
-        is_running(node) && height(node) <= *known_height && now_ms < late_ms + shutdown_ms
-    });
-    let releases = fault.aftermath.running.len() < before;
-    if releases {
-        fault.aftermath.released_at_ms = now_ms;
+    if fault.healed_at_ms.is_none() {
+        let running = fault.nodes().iter().map(|node| (node.clone(), 0)).collect();
+        fault.aftermath = Aftermath { running, fates: BTreeMap::new() };
     }
-    releases
+    let late_ms = fault.healed_at_ms.map_or(u64::MAX, |at_ms| at_ms + LATE_EXIT_MS);
+    let Aftermath { running, fates } = &mut fault.aftermath;
+    let before = running.len();
+    running.retain(|node, known_height| {
+        let height = views.iter().find(|view| view.name == *node).map_or(0, |view| view.final_height);
+        if now_ms < late_ms {
+            *known_height = height;
+        }
+        let may_exit = height <= *known_height && now_ms < late_ms.saturating_add(shutdown_ms);
+        let Some(status) = nodes.iter().find(|status| status.name == *node) else { return false };
+        let fate = match status.state {
+            NodeState::Running if may_exit => return true,
+            NodeState::Running => Fate::Survived,
+            NodeState::Exited { .. } => Fate::Exited { restarts: status.restarts },
+            NodeState::Starting | NodeState::Failed { .. } => return false,
+        };
+        fates.insert(node.clone(), fate);
+        false
+    });
+    fault.healed_at_ms.is_some() && running.len() < before
 }
 
 impl FaultTable {
@@ -85,7 +86,12 @@ impl FaultTable {
             releases |=
                 fault.effect.disk_failure().is_some() && update(fault, nodes, views, shutdown_ms, unix_ms());
         }
-        if releases && let Err(error) = self.apply_all(entries).await {
+        if !releases {
+            return;
+        }
+        // The experiment must stop excusing an exit before the backend stops restarting the node.
+        self.publish(entries);
+        if let Err(error) = self.apply_all(entries).await {
             tracing::error!(%error, "cannot release a node after a disk fault; it is released when its lease expires");
         }
     }
@@ -114,14 +120,17 @@ mod tests {
             Fault { healed_at_ms: Some(1_000), ..fault }
         };
         assert_eq!(healed(&down).aftermath.nodes().count(), 0, "it starts with the heal");
-        assert!(releases(&mut healed(&running), &down, 5, 1_100));
+        let mut exits = healed(&running);
+        assert!(releases(&mut exits, &down, 5, 1_100));
+        assert_eq!(exits.observed().fates["a-0"], Fate::Exited { restarts: down[0].restarts });
         let mut works = healed(&running);
         let steps = [(6, 2_999), (6, 3_500), (7, 4_000)];
         assert_eq!(
             steps.map(|(height, now_ms)| releases(&mut works, &running, height, now_ms)),
             [false, false, true]
         );
-        assert_eq!([4_599, 4_600].map(|now_ms| works.aftermath.is_over(now_ms)), [false, true]);
+        assert!(!releases(&mut works, &down, 7, 4_001));
+        assert!(works.aftermath.is_over() && works.aftermath.has_survived("a-0"));
         let mut hangs = healed(&running);
         assert_eq!([22_999, 23_000].map(|now_ms| releases(&mut hangs, &running, 5, now_ms)), [false, true]);
     }

@@ -248,6 +248,7 @@ impl Fault {
             confirmed_open: is_over,
             is_proof_pending: self.awaits_versions || (self.awaits_node && !is_healed),
             is_withdrawn: is_healed,
+            fates: self.aftermath.fates.clone(),
         }
     }
 

@@ -18,6 +18,14 @@ const CALM_TICK: Duration = Duration::from_secs(1);
 const MEASURE_REST: u32 = 9;
 
 impl FaultTable {
+    /// Asks for a measurement of the links at the next tick, even if there is no fault. This never waits, so the
+    /// request is lost while the table is locked.
+    pub(crate) fn measure_links_soon(&self) {
+        if let Ok(mut entries) = self.entries.try_lock() {
+            entries.are_links_awaited = true;
+        }
+    }
+
     /// Heals due faults, renews leases and reads evidence for as long as the testnet runs.
     pub async fn keep(self: Arc<Self>) {
         let Some(observer) = self.observer.get().cloned() else { return };
@@ -33,7 +41,8 @@ impl FaultTable {
                 let is_calm = entries.active.is_empty()
                     && entries.healed.iter().all(Fault::is_open)
                     && entries.given.is_empty();
-                let is_due = || entries.links_at.is_none_or(|at| at.elapsed() >= CALM_TICK);
+                let is_awaited = std::mem::take(&mut entries.are_links_awaited);
+                let is_due = || is_awaited || entries.links_at.is_none_or(|at| at.elapsed() >= CALM_TICK);
                 if is_calm && !(entries.shaped && is_due()) {
                     continue;
                 }
@@ -45,7 +54,7 @@ impl FaultTable {
                 {
                     tracing::error!(%error, "cannot apply the next step of a ramp");
                 }
-                let may_exit = entries.healed.iter().any(|fault| fault.aftermath.nodes().next().is_some());
+                let may_exit = entries.healed.iter().any(|fault| !fault.aftermath.is_over());
                 (!entries.active.is_empty() || may_exit, entries.shaped, entries.generation)
             };
             // The lock is free during these calls, since the backend may be slow.

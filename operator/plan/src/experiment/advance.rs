@@ -3,14 +3,14 @@
 use netsplit_spec::{MAIN_PROCESS, NodeFault};
 
 use super::{
-    Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
+    Fate, Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
     ending::EarlyProblems,
     faults::FaultState,
     finality::highest_head,
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{FailingDisk, NodeState, Suspension, Trackers},
+    nodes::{NodeState, Suspension, Trackers},
     others::Others,
     span::Span,
 };
@@ -75,6 +75,8 @@ impl State {
         self.see_misbehaviour(log, observed);
         self.note_head(log.now_ms, observed);
         self.note_finality(log, &fresh);
+        self.see_recoveries(log.now_ms, observed, &fresh);
+        self.measure_pace(log.now_ms, observed);
         self.note_outage(observed);
         invalid.extend(self.see_halts(log, observed));
         self.note_election(log, &observed.validators);
@@ -181,7 +183,13 @@ impl State {
         if !self.faults[fault].waits_for_nodes() {
             return Vec::new();
         }
-        let runs = |name: &str| observed.nodes.iter().any(|seen| seen.name == name && seen.up);
+        let runs = |name: &str| {
+            let fate = Fate::of(&self.faults[fault], name, observed);
+            let mut running = observed.nodes.iter().filter(|seen| seen.name == name && seen.up);
+            // The node's status may be older than the fault's, and still show the process that has exited.
+            fate == Some(Fate::Survived)
+                || running.any(|seen| fate != Some(Fate::Exited { restarts: seen.restarts }))
+        };
         let others = || self.faults.iter().enumerate().filter(|(other, _)| *other != fault);
         let nodes = self.nodes.list.iter().enumerate();
         let is_awaited = |n: usize, node: &NodeState| {
@@ -202,14 +210,8 @@ impl State {
         let may_end_itself = suspending().any(|fault| {
             matches!(fault.what, NodeFault::FailingDisk | NodeFault::FullDisk | NodeFault::Join)
         }) || observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
-        let disks = self
-            .faults
-            .iter()
-            .filter(|fault| fault.suspends(node) && fault.plan.effect.disk_failure().is_some());
         Suspension {
-            failing_disk: disks
-                .map(|fault| if fault.is_active() { FailingDisk::Active } else { FailingDisk::Healing })
-                .max(),
+            failing_disk: self.failing_disk(node, observed),
             is_signalled: !may_end_itself
                 && self.faults.iter().any(|fault| fault.is_active() && fault.keeps_down(node)),
             is_suspended,

@@ -38,6 +38,7 @@ mod checked;
 mod ending;
 pub(crate) mod evidence;
 mod exits;
+mod failing_disks;
 pub(crate) mod faults;
 mod final_audit;
 mod finality;
@@ -53,6 +54,7 @@ pub(crate) mod load;
 pub(crate) mod log;
 mod lost_blocks;
 mod made_blocks;
+mod measured_pace;
 mod misbehaviour;
 pub(crate) mod nodes;
 mod observed;
@@ -67,6 +69,7 @@ mod reach;
 pub(crate) mod read_lag;
 mod reason;
 pub(crate) mod record;
+mod recoveries;
 mod results;
 mod send_errors;
 pub(crate) mod span;
@@ -84,6 +87,7 @@ pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
 pub use faults::FaultState;
 pub use latency_histogram::LatencyHistogram;
 pub use listeners::{ListenerObserved, ListenersObserved};
+pub use measured_pace::MeasuredPace;
 pub use misbehaviour::{Accusation, MisbehaviourObserved};
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
@@ -92,6 +96,7 @@ pub use observed::{
 };
 pub use power_losses::{LostFile, LostKind, PowerLoss};
 pub use reason::{Problem, Reason};
+pub use recoveries::Recovery;
 pub use results::BlockResults;
 pub use verdict::{ExitCode, ExpectationResult, Outcome, Phase, TimelineEvent, TimelineKind, Verdict};
 pub use voting_power::{PowerObserved, Voter};
@@ -104,6 +109,7 @@ use crate::faults::{Effect, PlannedFault};
 use acceptance::Acceptance;
 use agreement::Agreement;
 use ending::Ending;
+pub use failing_disks::Fate;
 use final_audit::FinalAudit;
 use gaps::Gaps;
 use height_regressions::HeightRegressions;
@@ -113,12 +119,14 @@ use listeners::Listeners;
 use load::LoadSeen;
 use log::{Log, Timeline};
 use lost_blocks::LostBlocks;
+use measured_pace::PaceMeter;
 use misbehaviour::Misbehaviour;
 use nodes::Nodes;
 use others::Others;
 use pace::Pace;
 use power_losses::PowerLosses;
 use pressure::Pressure;
+use recoveries::Recoveries;
 use validity::Validity;
 use voting_power::VotingPowers;
 
@@ -141,6 +149,10 @@ pub struct State {
     block_time_ms: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     pace: Pace,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pace_meter: PaceMeter,
+    #[serde(default, skip_serializing_if = "is_default")]
+    recoveries: Recoveries,
     nodes: Nodes,
     faults: Vec<FaultState>,
     expect: Vec<Judge>,
@@ -233,6 +245,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         if experiment.without_after.contains(&n) {
             judge.add_earlier_turns(expected, &ids, nodes);
         }
+        judge.add_awaited_faults(expected, experiment, &ids);
         judge
     };
     let planned: Vec<PlannedFault> = experiment.faults.iter().map(PlannedFault::of).collect();
@@ -248,6 +261,8 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
         pace: Pace::default(),
+        pace_meter: PaceMeter::default(),
+        recoveries: Recoveries::default(),
         nodes: Nodes { chains: experiment.chains.clone(), ..Nodes::new(&experiment.nodes) },
         faults: planned
             .iter()

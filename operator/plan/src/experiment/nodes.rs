@@ -10,6 +10,7 @@ use self::lifecycle::Ended;
 pub(crate) use self::lifecycle::Exit;
 use super::agreement::Agreement;
 use super::exits::ExitLog;
+use super::failing_disks::ExcusedExits;
 use super::gaps::{Gap, Gaps};
 use super::limits::{GAP_MS, REPORT_GRACE_MS};
 use super::log::Log;
@@ -58,7 +59,7 @@ pub(crate) struct NodeState {
     /// `following`.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub outran_stream: bool,
-    restarts: Option<u32>,
+    pub restarts: Option<u32>,
     /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
     #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
     restarts_when_kept_down: Option<u32>,
@@ -68,6 +69,8 @@ pub(crate) struct NodeState {
     /// Whether that process is known to have exited.
     #[serde(default, skip_serializing_if = "super::is_default")]
     has_exited_with_failing_disk: bool,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub excused_exits: ExcusedExits,
     /// Whether a fault has killed the node, and it has not been seen running without a fault since.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_still_killed: bool,

@@ -1,7 +1,7 @@
 //! Tests the verdicts of testnets whose nodes have seccomp listeners.
 
 use netsplit_plan::experiment::{
-    ExitCause, ExitObserved, ListenerObserved, Observed, Outcome, Phase, Problem, ProcessExit, Reason,
+    ExitCause, ExitObserved, Fate, ListenerObserved, Observed, Outcome, Phase, Problem, ProcessExit, Reason,
     Verdict,
 };
 use netsplit_spec::FaultKind;
@@ -137,6 +137,32 @@ fn a_failing_disk_excuses_one_exit_and_the_node_must_then_catch_up() {
     assert_ends(&verdict(stuck(), [6_000, 10_500, never]), Phase::Failed, Some(&Reason::NotRecovered));
 }
 
+/// Runs a full disk whose node has this fate from 10.5 s on, and is seen to be restarted at `restarts_at`.
+fn with_fate(fate: Fate, world: World, restarts_at: u64) -> Verdict {
+    let edit = move |now, observed: &mut Observed| {
+        observed.nodes[1].restarts = (now >= restarts_at).into();
+        for fault in observed.faults.iter_mut().filter(|_| now >= 10_500) {
+            fault.fates.insert("validator-1".to_owned(), fate);
+        }
+    };
+    run(FaultKind::FullDisk { disk: vec![1], full: true }, world, edit).verdict
+}
+
+#[test]
+fn a_node_that_has_survived_its_disk_may_not_exit_while_the_fault_waits_for_others() {
+    for (down_at, restarts_at) in [(10_500, u64::MAX), (u64::MAX, 10_500)] {
+        let up = Box::new(move |node, now| node != 1 || now < down_at);
+        let world = World { up, confirms_after: 2_000, ..World::default() };
+        assert_ends(&with_fate(Fate::Survived, world, restarts_at), Phase::Failed, Some(&Reason::NodeExited));
+    }
+}
+
+#[test]
+fn a_permitted_exit_is_excused_however_late_it_is_seen() {
+    let world = World { confirms_after: 500, ..World::default() };
+    assert_ends(&with_fate(Fate::Exited { restarts: 0 }, world, 11_500), Phase::Passed, None);
+}
+
 #[test]
 fn a_crash_at_the_start_fails_the_run_even_if_the_next_attempt_works() {
     let exit = ProcessExit {
@@ -159,7 +185,10 @@ fn a_crash_at_the_start_fails_the_run_even_if_the_next_attempt_works() {
         run(kind.clone(), World { up, ..World::default() }, edit).verdict.reasons.concat()
     };
     let full = FaultKind::FullDisk { disk: vec![1], full: true };
-    assert_eq!(reasons(&full, 6_000), "");
+    assert_eq!(
+        reasons(&full, 6_000),
+        "validator-1 exited under a disk fault, which is allowed: process `node` exited (2)"
+    );
     for kind in
         [full, FaultKind::Kill { kill: vec![1] }, FaultKind::PowerOff { power_off: vec![1], torn: false }]
     {

@@ -172,8 +172,9 @@ impl NodeState {
         suspension: Suspension,
     ) {
         let Suspension { is_ended, stays_ended, .. } = suspension;
+        let is_starting_again = self.is_starting_again(seen, suspension);
         // The kubelet may restart a container so quickly that only the recorded exit shows its crash.
-        if self.is_starting_again(seen, suspension)
+        if is_starting_again
             && let Some(ExitObserved { exit, .. }) =
                 new_exits.iter().find(|new| new.exit.cause == ExitCause::ByItself)
         {
@@ -217,6 +218,10 @@ impl NodeState {
         // Without a working disk, the node's other processes may crash in their shutdown, too.
         if suspension.failing_disk.is_none() {
             self.see_exits(log.now_ms, new_exits, is_expected && !suspension.is_signalled);
+        } else if !is_starting_again && self.ended != Some(Ended::ByItself) {
+            for new in new_exits {
+                self.excused_exits.add(&new.exit);
+            }
         }
         let ending =
             seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
