@@ -52,6 +52,6 @@ pub use netsplit_node_shim::{
 };
 pub use refusal::Refusal;
 pub use script_tail::ScriptTail;
-pub use settings::NodeSetting;
+pub use settings::{NodeSetting, setting_of};
 pub use software::{ProcessStatus, ProcessSuspension, Runs, Upgrade, decode_exits};
 pub use words::first_few;

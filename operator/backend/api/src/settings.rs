@@ -17,6 +17,7 @@ use std::{
 use tokio::{sync::watch, time::sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+pub use self::listeners::setting_of;
 use crate::backend::{Setting, SettingSeen};
 
 /// The pause between attempts to connect to a node.

@@ -14,6 +14,7 @@ use netsplit_backend::{
         model::NameRules,
         protocol::{Lost, Status},
     },
+    setting_of,
 };
 use netsplit_plan::{
     DiskFailure, Effect, Offset,
@@ -22,7 +23,7 @@ use netsplit_plan::{
 use netsplit_spec::{DiskErrors, Renames};
 
 use super::{Fault, nodes::is_suspended};
-use crate::{listeners, unix_ms};
+use crate::listeners;
 
 /// What the listeners have shown about one fault. The maps are keyed by node.
 #[derive(Clone, Debug, Default)]
@@ -185,14 +186,6 @@ fn affected_calls(effect: &Effect<String>, status: &Status) -> (u64, &'static st
     }
 }
 
-fn has_setting(status: &Status, sent: Setting) -> bool {
-    let disk = status.fault;
-    status.offset_ms == sent.offset_ms
-        && disk.sync_delay.as_millis() == u128::from(sent.write_delay_ms)
-        && (disk.full, disk.fail_writes, disk.fail_syncs)
-            == (sent.disk_full, sent.fail_writes, sent.fail_syncs)
-}
-
 /// Returns whether a disk or clock fault has affected each of its nodes or, after its heal, whether it is gone.
 /// The text describes what was observed. Returns `None` for any other fault.
 pub(super) fn judge_setting(
@@ -210,7 +203,7 @@ pub(super) fn judge_setting(
         doubt = doubt.or(see_node(fault, node, status, sent.get(node).copied().unwrap_or_default()).err());
     }
     if fault.healed_at_ms.is_some() {
-        let may_exit = !fault.aftermath.is_over(unix_ms());
+        let may_exit = !fault.aftermath.is_over();
         doubt = doubt.or_else(|| may_exit.then(|| "its nodes may still exit".to_owned()));
     } else {
         // A fault that another operator has proven needs no new call, which an exited node could not make.
@@ -252,7 +245,8 @@ fn see_node(fault: &mut Fault, node: &str, status: Option<&NodeStatus>, sent: Se
     let evidence =
         status.runs.interposed.as_ref().ok_or_else(|| format!("the listener of {node} does not report"))?;
     let is_healed = fault.healed_at_ms.is_some();
-    let is_current = has_setting(&evidence.status, sent);
+    // The launcher applies a `join`, so no listener reports it.
+    let is_current = setting_of(&evidence.status) == Setting { forget: false, ..sent };
     // Older evidence may have the causes and readings of an earlier fault.
     if is_current || is_healed {
         note_causes(fault, node, &evidence.status.causes);
@@ -268,6 +262,7 @@ fn see_node(fault: &mut Fault, node: &str, status: Option<&NodeStatus>, sent: Se
     }
     if is_healed {
         let must_start = fault.effect.disk_failure().is_some()
+            && !fault.aftermath.has_survived(node)
             && status.state != NodeState::Running
             && !is_suspended(status);
         return if must_start { Err(format!("{node} has not started again yet")) } else { Ok(()) };

@@ -119,7 +119,8 @@ fn disk_fault(setting: Setting) -> DiskFault {
     }
 }
 
-fn setting_of(status: &Status) -> Setting {
+/// Returns the setting that a listener has in force.
+pub fn setting_of(status: &Status) -> Setting {
     let DiskFault { sync_delay, full, fail_writes, fail_syncs } = status.fault;
     Setting {
         offset_ms: status.offset_ms,
