@@ -16,6 +16,8 @@ pub enum ProcessFault {
     Failed,
     /// The process is shut down by SIGTERM, or by SIGKILL after the grace period.
     Ended,
+    /// Like `Ended`, but a process that still runs this long after SIGTERM is killed as by `Killed`.
+    Interrupted { after_ms: u64 },
     /// The process is killed by SIGKILL.
     Killed,
     /// The process is killed, and loses what it has not synced, or with a seed a random part of that.
@@ -37,6 +39,8 @@ pub enum FaultAction {
     ShutDown,
     /// Shut the node down gracefully, and delete its data before its next start.
     ShutDownAndWipe,
+    /// Shut the node down gracefully, and kill it if that takes longer than this.
+    ShutDownAndKill { after_ms: u64 },
     /// Kill the node at once.
     Kill,
     /// Kill the node within [`Listeners::power_off`](crate::interposition::Listeners::power_off).
@@ -72,6 +76,7 @@ impl ProcessFault {
             Self::Failed if is_launched => FaultAction::ShutDownAndWipe,
             Self::Failed => FaultAction::AwaitExit,
             Self::Ended => FaultAction::ShutDown,
+            Self::Interrupted { after_ms } => FaultAction::ShutDownAndKill { after_ms },
             Self::Killed => FaultAction::Kill,
             Self::PoweredOff { torn_seed } => FaultAction::PowerOff { torn_seed },
         }
@@ -94,6 +99,7 @@ impl ProcessFault {
             Self::Paused => "pause",
             Self::Failed => "fail",
             Self::Ended => "restart",
+            Self::Interrupted { after_ms } => return format!("restart:{after_ms}"),
             Self::Killed => "kill",
             Self::PoweredOff { torn_seed: None } => "power-off",
             Self::PoweredOff { torn_seed: Some(seed) } => return format!("power-off:{seed}"),
@@ -104,6 +110,9 @@ impl ProcessFault {
     pub(crate) fn from_word(word: &str) -> Option<Self> {
         if let Some(seed) = word.strip_prefix("power-off:") {
             return Some(Self::PoweredOff { torn_seed: Some(seed.parse().ok()?) });
+        }
+        if let Some(after_ms) = word.strip_prefix("restart:") {
+            return Some(Self::Interrupted { after_ms: after_ms.parse().ok()? });
         }
         Self::ALL.into_iter().find(|fault| fault.word() == word)
     }

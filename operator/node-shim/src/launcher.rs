@@ -33,7 +33,7 @@ use nix::{
 
 use crate::{
     ProcessFault,
-    control::KILL_REQUEST,
+    control::{self, KILL_REQUEST},
     exits::{Cause, Exit, Journal},
     is_crash,
     kernel::{self, ProcessTable},
@@ -94,6 +94,9 @@ struct Launcher<'a> {
     earlier_kills: Option<u64>,
     /// Whether the grace period of the member that is being stopped has expired.
     is_overdue: bool,
+    /// The [limit of the shutdown](control::limit_shutdown), until the first SIGTERM turns it into `kill_at`.
+    kill_after: Option<Duration>,
+    kill_at: Option<Instant>,
     /// Whether the launcher had no descendant when it last reaped. This saves a scan of all processes.
     has_no_children: bool,
     /// Whether `tail` has relayed the output of a member, under this launcher or the previous one.
@@ -128,6 +131,8 @@ pub(crate) fn run(
         stopped_alone: None,
         earlier_kills: kernel::out_of_memory_kills(),
         is_overdue: false,
+        kill_after: None,
+        kill_at: None,
         has_no_children: false,
         is_tailed: tails::take_marker(),
         readers: Readers::default(),
@@ -182,6 +187,10 @@ impl Launcher<'_> {
 
     fn shut_down(&mut self, grace: Duration) -> Result<(), String> {
         self.enter(Phase::ShuttingDown);
+        match self.folder.map_or(Ok(None), control::take_shutdown_limit) {
+            Ok(limit) => self.kill_after = limit,
+            Err(error) => say(&format!("cannot read the limit of the shutdown: {error}")),
+        }
         // A sidecar or its child may exit before its turn, for example because the node is gone.
         if self.has_sidecars() {
             let table = ProcessTable::read();
@@ -208,6 +217,9 @@ impl Launcher<'_> {
             send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
             send(&left, Signal::SIGCONT);
+            if let Some(after) = self.kill_after.take() {
+                self.kill_at = Some(Instant::now() + after);
+            }
         }
         let deadline = Instant::now() + grace;
         let mut next_tick = Instant::now() + TICK;
@@ -221,6 +233,9 @@ impl Launcher<'_> {
                 }
                 next_tick = Instant::now() + TICK;
             }
+            if self.kill_at.take_if(|at| *at <= Instant::now()).is_some() {
+                self.enter(Phase::Killing);
+            }
             self.is_overdue = Instant::now() >= deadline;
             let is_killed_with_input = self.phase == Phase::Killing && self.readers.are_behind();
             if is_killed_with_input || Instant::now() >= deadline + relays::OVERTIME {
@@ -233,7 +248,7 @@ impl Launcher<'_> {
             if must_kill {
                 self.kill_member(index, &others);
             }
-            let has_exits = self.wait(Some(next_tick))?;
+            let has_exits = self.wait(Some(self.kill_at.map_or(next_tick, |at| at.min(next_tick))))?;
             send(&self.readers.take_due(Instant::now(), self.members[index].wrote_at), Signal::SIGTERM);
             // Once the member has exited, all remaining processes descend from orphans, whose exits wake the
             // launcher.

@@ -247,7 +247,8 @@ mod tests {
         let lease = Duration::from_secs(30);
         let requests = ProcessFault::ALL.map(|fault| Request::Suspend { fault, lease });
         let torn = Request::Suspend { fault: ProcessFault::PoweredOff { torn_seed: Some(u64::MAX) }, lease };
-        for request in requests.into_iter().chain([torn, Request::Free, Request::Status]) {
+        let interrupted = Request::Suspend { fault: ProcessFault::Interrupted { after_ms: 20 }, lease };
+        for request in requests.into_iter().chain([torn, interrupted, Request::Free, Request::Status]) {
             assert_eq!(request.to_string().parse(), Ok(request));
         }
         let states = [State::Starting, State::Running, State::Exited(3), State::Killed(9)];

@@ -198,6 +198,16 @@ fn a_restart_shuts_the_node_down_gracefully_and_keeps_it_down() {
     fixture.until_logged("start\nterm\nstart\n");
 }
 
+#[test]
+fn an_interrupted_shutdown_ends_with_a_kill_before_the_grace_period() {
+    let fixture = Fixture::started(&waiting(""));
+    fixture.until_logged("start\n");
+    let began = Instant::now();
+    fixture.suspend(ProcessFault::Interrupted { after_ms: 200 }, LONG);
+    fixture.until("it is killed", |status| status.state == State::Killed(9));
+    assert!((200..5_000).contains(&began.elapsed().as_millis()), "{:?}", began.elapsed());
+}
+
 /// Normally the agent sets the fault that makes the node exit. Here, the test ends the node itself.
 #[test]
 fn a_node_that_fails_by_itself_is_kept_down_and_one_that_has_not_yet_failed_is_restarted() {

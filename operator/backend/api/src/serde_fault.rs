@@ -12,6 +12,10 @@ pub(crate) enum ProcessFaultDef {
     Paused,
     Failed,
     Ended,
+    #[serde(rename_all = "camelCase")]
+    Interrupted {
+        after_ms: u64,
+    },
     Killed,
     #[serde(rename_all = "camelCase")]
     PoweredOff {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{CutState, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
+use netsplit_backend::{CutState, ExitCause, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, SuspensionFault, seed_of};
 
@@ -51,6 +51,8 @@ pub(super) fn suspensions(entries: &Entries, seed: u64) -> Vec<NodeSuspension> {
         for node in &effect.nodes {
             let fault = if effect.is_torn {
                 ProcessFault::PoweredOff { torn_seed: Some(torn_seed(seed, &fault.name, node)) }
+            } else if let Some(after_ms) = effect.kill_after_ms {
+                ProcessFault::Interrupted { after_ms }
             } else {
                 process_fault(effect.what)
             };
@@ -201,10 +203,12 @@ impl Seen<'_> {
     /// Describes the evidence of a proven fault.
     fn describe(&self, suspension: &SuspensionFault<String>) -> String {
         if suspension.ends_processes() {
-            return format!(
-                "{}: no process, no stream of blocks, and no answer",
-                suspension.nodes.join(", ")
-            );
+            let down =
+                format!("{}: no process, no stream of blocks, and no answer", suspension.nodes.join(", "));
+            return match suspension.kill_after_ms {
+                Some(_) => format!("{down}; {}", self.describe_kills(&suspension.nodes)),
+                None => down,
+            };
         }
         let is_kept_down = |node: &&str| {
             self.status(node).and_then(|status| status.suspension).is_some_and(ProcessFault::is_down)
@@ -217,6 +221,20 @@ impl Seen<'_> {
             .map(|(nodes, evidence)| format!("{}: {evidence}", nodes.join(", ")))
             .collect::<Vec<_>>()
             .join("; ")
+    }
+
+    /// Says which shutdowns were cut short. A node's exits are those since its last start.
+    fn describe_kills(&self, nodes: &[String]) -> String {
+        let was_hit = |node: &&str| {
+            let mut exits = self.status(node).into_iter().flat_map(|status| &status.runs.exits);
+            exits.any(|exit| matches!(exit.cause, ExitCause::Killed | ExitCause::GraceExpired))
+        };
+        let hit: Vec<&str> = nodes.iter().map(String::as_str).filter(was_hit).collect();
+        if hit.is_empty() {
+            "the shutdown ended without SIGKILL".to_owned()
+        } else {
+            format!("SIGKILL hit the shutdown of {}", hit.join(", "))
+        }
     }
 
     fn judge_one(&self, node: &str, what: NodeFault, since_ms: u64) -> Proof {
@@ -358,6 +376,19 @@ mod tests {
         assert!(matches!(judge(&joins, &silent(), true), Proof::Proven), "it has to run in order to end");
         let exited = NodeStatus { suspension: Some(ProcessFault::Paused), ..killed() };
         assert!(matches!(judge(&exited, &silent(), true), Proof::Violated(_)), "it ended by itself");
+    }
+
+    #[test]
+    fn the_evidence_says_whether_a_kill_has_hit_the_shutdown() {
+        let restart = SuspensionFault::new(NodeFault::Restart, vec!["a-0".to_owned()]);
+        let restart = SuspensionFault { kill_after_ms: Some(20), ..restart };
+        let evidence = |exits: &str| {
+            let mut node = killed();
+            node.runs.exits = netsplit_backend::decode_exits(exits);
+            Seen { nodes: &[node], views: &[], now_ms: SINCE, silent_ms: SILENT_MS }.describe(&restart)
+        };
+        assert!(evidence("exit 15\n7 9 killed node").ends_with("SIGKILL hit the shutdown of a-0"));
+        assert!(evidence("exit 17\n7 0 shutdown node").ends_with("ended without SIGKILL"));
     }
 
     #[test]

@@ -31,12 +31,24 @@ pub struct SuspensionFault<N = NodeIndex> {
     /// How the disks fail, if this is a [`NodeFault::FailingDisk`]. The nodes may then keep running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<DiskFailure>,
+    /// How long after SIGTERM a restart kills the nodes that are still shutting down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kill_after_ms: Option<u64>,
 }
 
 impl<N> SuspensionFault<N> {
     /// Returns a fault that acts on all processes of these nodes.
     pub fn new(what: NodeFault, nodes: Vec<N>) -> Self {
-        Self { what, nodes, process: None, to: None, is_at_halt: false, is_torn: false, failure: None }
+        Self {
+            what,
+            nodes,
+            process: None,
+            to: None,
+            is_at_halt: false,
+            is_torn: false,
+            failure: None,
+            kill_after_ms: None,
+        }
     }
 
     /// Returns whether the nodes have no process while the fault lasts.
@@ -103,6 +115,9 @@ impl<N: Display> Display for SuspensionFault<N> {
         let nodes = joined(&self.nodes, ", ");
         if let Some(failure) = self.failure {
             return write!(f, "disk {nodes} {failure}");
+        }
+        if let Some(after_ms) = self.kill_after_ms {
+            return write!(f, "{} {nodes} with SIGKILL after {after_ms}ms", self.what.as_str());
         }
         match (&self.process, &self.to) {
             (Some(process), Some(to)) => write!(f, "upgrade `{process}` of {nodes} to {to}"),

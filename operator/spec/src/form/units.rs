@@ -53,6 +53,12 @@ fn time() -> String {
     format!("({NUMBER}{SPACE}({units}){SPACE})+")
 }
 
+/// Returns the form of a duration that cannot be 0. It is always a string, so it needs no CEL rule, for which
+/// API servers have a limited budget.
+pub(crate) fn positive_duration() -> Form<Duration> {
+    with_unit("a duration such as `20ms`", units::parse_duration, time).with("type", "string")
+}
+
 /// A duration is written like `500ms` or `1m30s`. Zero needs no unit.
 impl HasForm for Duration {
     fn form() -> Form<Self> {

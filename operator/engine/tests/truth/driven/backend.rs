@@ -44,7 +44,7 @@ impl Faults {
     pub fn in_force(&self) -> Vec<What> {
         let what = |(node, fault): (&usize, &ProcessFault)| match fault {
             ProcessFault::Paused => What::Pause(vec![*node]),
-            ProcessFault::Ended => What::Restart(vec![*node]),
+            ProcessFault::Ended | ProcessFault::Interrupted { .. } => What::Restart(vec![*node]),
             ProcessFault::Failed | ProcessFault::Killed => What::Kill(vec![*node]),
             ProcessFault::MayExit | ProcessFault::PoweredOff { .. } => unreachable!("no world has listeners"),
         };

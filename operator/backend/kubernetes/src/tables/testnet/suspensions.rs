@@ -69,7 +69,10 @@ impl ShimReport {
     fn has_state(&self, fault: ProcessFault, now: Instant) -> bool {
         self.suspension(now) == Some(fault)
             && match fault {
-                ProcessFault::MayExit | ProcessFault::Failed | ProcessFault::Ended => true,
+                ProcessFault::MayExit
+                | ProcessFault::Failed
+                | ProcessFault::Ended
+                | ProcessFault::Interrupted { .. } => true,
                 ProcessFault::Killed | ProcessFault::PoweredOff { .. } => self.status.state != State::Running,
                 ProcessFault::Paused => self.status.paused,
             }

@@ -13,12 +13,14 @@ pub(crate) fn suspension(fault: ProcessFault, lease: Duration) -> wire::NodeHold
         ProcessFault::MayExit => What::MayExit,
         ProcessFault::Paused => What::Paused,
         ProcessFault::Failed => What::Failed,
-        ProcessFault::Ended => What::Ended,
+        ProcessFault::Ended | ProcessFault::Interrupted { .. } => What::Ended,
         ProcessFault::Killed => What::Killed,
         ProcessFault::PoweredOff { .. } => What::PoweredOff,
     };
     let torn_seed = if let ProcessFault::PoweredOff { torn_seed } = fault { torn_seed } else { None };
-    wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64, torn_seed }
+    let kill_after_ms =
+        if let ProcessFault::Interrupted { after_ms } = fault { Some(after_ms) } else { None };
+    wire::NodeHold { what: what.into(), lease_ms: lease.as_millis() as u64, torn_seed, kill_after_ms }
 }
 
 pub(crate) fn read_suspension(message: &wire::NodeHold) -> Result<(ProcessFault, Duration), WireError> {
@@ -26,7 +28,9 @@ pub(crate) fn read_suspension(message: &wire::NodeHold) -> Result<(ProcessFault,
         What::MayExit => ProcessFault::MayExit,
         What::Paused => ProcessFault::Paused,
         What::Failed => ProcessFault::Failed,
-        What::Ended => ProcessFault::Ended,
+        What::Ended => message
+            .kill_after_ms
+            .map_or(ProcessFault::Ended, |after_ms| ProcessFault::Interrupted { after_ms }),
         What::Killed => ProcessFault::Killed,
         What::PoweredOff => ProcessFault::PoweredOff { torn_seed: message.torn_seed },
         What::Unknown => return Err(WireError(format!("an unknown suspension {}", message.what))),
@@ -83,7 +87,10 @@ mod tests {
         let faults = [ProcessFault::Paused, ProcessFault::Failed, ProcessFault::Ended, ProcessFault::Killed];
         let power_losses =
             [None, Some(0), Some(u64::MAX)].map(|torn_seed| ProcessFault::PoweredOff { torn_seed });
-        let faults = faults.into_iter().chain(power_losses).chain([ProcessFault::MayExit]);
+        let faults = faults
+            .into_iter()
+            .chain(power_losses)
+            .chain([ProcessFault::MayExit, ProcessFault::Interrupted { after_ms: 20 }]);
         for (one, state) in faults.zip(states.into_iter().cycle()) {
             assert_eq!(read_suspension(&suspension(one, lease)), Ok((one, lease)));
             let paused = one == ProcessFault::Paused;
@@ -108,7 +115,7 @@ mod tests {
             upgrade: 0,
         };
         assert_eq!(read_status(&status(&first)), Ok(first));
-        let newer = wire::NodeHold { what: 9, lease_ms: 1, torn_seed: None };
+        let newer = wire::NodeHold { what: 9, lease_ms: 1, torn_seed: None, kill_after_ms: None };
         assert_eq!(
             read_suspension(&newer).unwrap_err().to_string(),
             "the message has an unknown suspension 9"
