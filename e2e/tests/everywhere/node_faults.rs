@@ -64,3 +64,21 @@ pub fn the_chain_goes_on_while_one_validator_is_killed_paused_or_restarted(place
     lab.ok(&["down"]);
     place.nothing_left();
 }
+
+pub fn a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress(place: &impl Place) {
+    let lab = place.lab();
+    let faults = [
+        "{name: crash, at: 2s, for: 2s, kill: [validator-0]}",
+        "{name: start, after: crash, for: 2s, kill: [validator-0]}",
+        "{after: start, awaits: progress, for: 2s, restart: [validator-0], killAfter: 1ms}",
+    ];
+    let file = lab.write("storm.yaml", &experiment("storm", &faults, &["recover: {within: 1m}"]));
+    let outcome = lab.json(&["run", &file]);
+    let recovery = &outcome["faults"][1]["recovery"];
+    assert!(recovery["progressMs"].is_u64() && recovery["blocks"].as_u64() > Some(0), "{outcome:#}");
+    // On a busy machine, the shutdown may be over before the kill.
+    let last_exit = outcome["exits"].as_array().and_then(|exits| exits.last()).expect("the node has exited");
+    let words = if last_exit["cause"] == "killed" { "SIGKILL hit" } else { "without SIGKILL" };
+    assert!(outcome["faults"][2]["evidence"].to_string().contains(words), "{outcome:#}");
+    place.nothing_left();
+}

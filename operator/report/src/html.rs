@@ -159,8 +159,14 @@ fn faults(outcome: &RunOutcome) -> Markup {
                             @if let Some(ms) = fault.healed_at_ms { " to " (time_of_day(outcome.started_ms + ms)) }
                             @if fault.applied_at_ms.is_some() { " UTC" }
                         } }
-                        td { (fault.evidence) }
+                        td { (fault.evidence) @if let Some(text) = fault.recovery_text() { br; small { (text) } } }
                     }
+                }
+            }
+            @if let Some(pace) = outcome.pace {
+                p {
+                    "Without faults, the mean block interval was " (pace.block_interval_ms)
+                    " ms, and the mean time to finality " (pace.finality_ms) " ms."
                 }
             }
         }

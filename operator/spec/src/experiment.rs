@@ -9,13 +9,15 @@ use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_TTL_SECONDS};
 use crate::checks::fault_name;
 use crate::crd::rules;
 use crate::expectation::Expectation;
-use crate::form::{HasForm as _, Written, at_least, between, label, list, selectors, some_name};
+use crate::form::{
+    HasForm as _, Written, at_least, between, label, list, positive_duration, selectors, some_name, words,
+};
 use crate::interpose::DiskErrors;
 use crate::links::LinkChange;
 use crate::problem::Origin;
 use crate::read;
 use crate::software::{Upgrade, is_relative};
-use crate::trigger::{Halt, LogTrigger};
+use crate::trigger::{Halt, LogTrigger, Milestone};
 use crate::units::{self, Offset, Share};
 
 /// A list of timed faults, and of expectations that the chain must meet. Without `expect`, an experiment only
@@ -156,6 +158,11 @@ pub struct Fault {
     /// 0.
     #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
     pub wait: Option<Duration>,
+    /// With `after` or `repeat`, the pause before the fault begins only when the nodes of the previous fault
+    /// answer again (`answer`) or have a new block (`progress`).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = words("event", &Milestone::ALL, Milestone::as_str))]
+    pub awaits: Option<Milestone>,
     /// An alternative to `at` for an `upgrade`: each node is upgraded once it has halted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,
@@ -177,6 +184,10 @@ pub struct Fault {
     /// values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
+    /// With `restart`, kills the nodes that are still shutting down this long after SIGTERM, from 1ms to 10m.
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    #[field(form = positive_duration())]
+    pub kill_after: Option<Duration>,
     #[serde(flatten)]
     #[field(flatten = read::fault::Action, with = read::fault::kind, or = FaultKind::Kill { kill: Vec::new() })]
     pub kind: FaultKind,
@@ -195,11 +206,13 @@ impl Fault {
             log: None,
             after: None,
             wait: None,
+            awaits: None,
             halt: None,
             lasts,
             every: None,
             repeat: None,
             ramp: None,
+            kill_after: None,
             kind,
         }
     }

@@ -1,4 +1,5 @@
-//! The events that can start a fault instead of a time: a line in a log, and the halt of a chain.
+//! The events that can start a fault instead of a time: a line in a log, the halt of a chain, and the return
+//! of nodes from another fault.
 
 use std::time::Duration;
 
@@ -7,6 +8,27 @@ use serde::{Deserialize, Serialize};
 use crate::checks::bounded_source;
 use crate::form::{Written, at_least, selectors};
 use crate::units;
+
+/// A stage in the return of nodes from a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Milestone {
+    /// Each node has answered a request that was sent after the heal.
+    Answer,
+    /// Each node has a block, final or not, that was made after the heal.
+    Progress,
+}
+
+impl Milestone {
+    pub(crate) const ALL: [Self; 2] = [Self::Answer, Self::Progress];
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Answer => "answer",
+            Self::Progress => "progress",
+        }
+    }
+}
 
 /// The log line that starts a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]

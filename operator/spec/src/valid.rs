@@ -1,11 +1,12 @@
 //! An experiment in which every name is resolved to a node of its testnet, so that planning cannot fail.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
 use crate::expectation::LatencyLimits;
 use crate::experiment::{Abort, FaultKind, Ramp};
+use crate::trigger::Milestone;
 use crate::units;
 
 /// The index of a node in its testnet. Nodes are ordered by group, as in the spec, and then by ordinal.
@@ -103,6 +104,9 @@ pub struct ValidFault {
     /// The ramp, which only a `link` fault can have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
+    /// The time after which the shutdown of a `restart` is cut short.
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub kill_after: Option<Duration>,
     /// The action, whose lists of nodes are sorted and have no duplicates. The `rest` of a `partition` is
     /// already resolved and always `None`. A node that is on no side keeps all its links.
     pub kind: FaultKind<NodeIndex>,
@@ -122,10 +126,21 @@ pub enum Trigger {
     /// The fault starts when this height is final on any node, and the run is at least `earliest_ms` old.
     Height { height: u64, earliest_ms: u64 },
     /// The fault starts when the previous fault in the list has been healed for this long, and is observed to
-    /// be over.
-    AfterPrevious { pause_ms: u64 },
+    /// be over. With `awaits`, the pause counts from that milestone instead of the heal.
+    AfterPrevious {
+        pause_ms: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        awaits: Option<Milestone>,
+    },
     /// Like `AfterPrevious`, but for all faults with the indices from `first` to `last`.
-    After { first: usize, last: usize, pause_ms: u64, earliest_ms: u64 },
+    After {
+        first: usize,
+        last: usize,
+        pause_ms: u64,
+        earliest_ms: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        awaits: Option<Milestone>,
+    },
     /// The fault starts when a node logs [its line](ValidFault::line), after the baseline and after
     /// `earliest_ms`. The limit `within_ms` counts from the later of these two.
     Log { earliest_ms: u64, within_ms: u64 },
@@ -137,6 +152,25 @@ pub enum Trigger {
         #[serde(default)]
         has_resume_log: bool,
     },
+}
+
+impl Trigger {
+    /// Returns the indices of the faults that the fault at index `own` follows.
+    pub fn predecessors(self, own: usize) -> Option<RangeInclusive<usize>> {
+        match self {
+            Self::AfterPrevious { .. } => own.checked_sub(1).map(|previous| previous..=previous),
+            Self::After { first, last, .. } => Some(first..=last),
+            Self::Height { .. } | Self::Log { .. } | Self::Halt { .. } => None,
+        }
+    }
+
+    /// Returns what the nodes of the [predecessors](Self::predecessors) have to reach.
+    pub fn awaits(self) -> Option<Milestone> {
+        match self {
+            Self::AfterPrevious { awaits, .. } | Self::After { awaits, .. } => awaits,
+            Self::Height { .. } | Self::Log { .. } | Self::Halt { .. } => None,
+        }
+    }
 }
 
 /// A pattern, and the nodes whose logs are searched for it.

@@ -16,3 +16,9 @@ fn a_slow_disk_and_a_full_one_are_proven_and_delay_no_other_validator() {
     let Some(place) = Namespaced::new("disks") else { return };
     disks::a_slow_disk_and_a_full_one_are_proven_and_delay_no_other_validator(&place);
 }
+
+#[test]
+fn a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress() {
+    let Some(place) = Namespaced::new("storm") else { return };
+    node_faults::a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress(&place);
+}

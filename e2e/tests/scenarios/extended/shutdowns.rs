@@ -1,4 +1,4 @@
-//! Shutdowns that take longer than the default grace period.
+//! Shutdowns that take longer than the default grace period, or are cut short.
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
@@ -7,7 +7,7 @@ use std::fs;
 use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit};
 use nix::sys::signal::Signal;
 
-use crate::{chains::planted, endings::GRACE};
+use crate::{chains::planted, endings::GRACE, everywhere::node_faults, here::Here};
 
 /// Writes an experiment that restarts one node of a chain whose grace period is a minute. The start script
 /// runs `on_term` when it gets SIGTERM.
@@ -41,4 +41,9 @@ fn ctrl_c_ends_a_run_within_ten_seconds_despite_a_long_grace_period() {
     let ended = run.wait(GRACE);
     assert!(ended.code == Some(exit::INVALID) && ended.stdout.contains("ABORTED"), "{ended:#?}");
     lab.assert_nothing_left();
+}
+
+#[test]
+fn a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress() {
+    node_faults::a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress(&Here::new());
 }

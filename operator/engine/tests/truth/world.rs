@@ -222,6 +222,7 @@ impl World {
             at: time(fault.at_ms),
             lasts: time(fault.lasts_ms),
             ramp: None,
+            kill_after: None,
             live: None,
             is_interposed: false,
             kind: match fault.what.clone() {

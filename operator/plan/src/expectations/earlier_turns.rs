@@ -3,12 +3,15 @@
 //!
 //! A turn is judged only if its limit expires before the next turn begins. In a rapid series of faults, the
 //! limit does not expire in time, and the turn says nothing about the chain.
+//!
+//! `recover` also covers the faults that its own fault `awaits`. If the chain does not recover from one of them,
+//! its own fault never begins.
 
-use netsplit_spec::ValidExpectation;
+use netsplit_spec::{ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
-use super::Judge;
-use crate::experiment::{ExpectationResult, Outcome, Reason, log::listed, record::Record};
+use super::{Judge, Rule};
+use crate::experiment::{ExpectationResult, Outcome, Problem, Reason, log::listed, record::Record};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EarlierTurns {
@@ -26,8 +29,11 @@ pub(super) struct EarlierTurns {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Turn {
-    /// The index of the turn's fault. The next turn follows it in the list of faults.
+    /// The index of the turn's fault.
     fault: usize,
+    /// The next turn, if it `awaits` this one. Otherwise the next turn follows in the list of faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    awaited_by: Option<usize>,
     judge: Judge,
 }
 
@@ -35,6 +41,52 @@ struct Turn {
 pub(super) struct Decision {
     pub result: ExpectationResult,
     pub at_ms: Option<u64>,
+}
+
+impl Judge {
+    /// Makes a `recover` also cover the awaited faults that lead up to its own, back to the nearest fault that
+    /// another `recover` refers to.
+    pub fn add_awaited_faults(
+        &mut self,
+        own: &ValidExpectation,
+        experiment: &ValidExperiment,
+        ids: &[String],
+    ) {
+        let ValidExpectation::Recover { within, fault: mut next } = *own else { return };
+        let is_covered = |n: usize| {
+            let mut all = experiment.expect.iter();
+            all.any(|other| matches!(other, ValidExpectation::Recover { fault, .. } if *fault == n))
+        };
+        while let Some(trigger) = experiment.faults[next].trigger
+            && let Some(fault) = trigger.predecessors(next).map(|all| *all.end())
+            && !is_covered(fault)
+        {
+            if trigger.awaits().is_some() {
+                let judge =
+                    Self::new(0, &ValidExpectation::Recover { within, fault }, ids, experiment.nodes.len());
+                self.earlier.after_heal_ms = Some(within.as_millis() as u64);
+                self.earlier.undecided.retain(|turn| turn.fault != fault);
+                self.earlier.undecided.push(Turn { fault, awaited_by: Some(next), judge });
+            }
+            next = fault;
+        }
+        self.earlier.undecided.sort_by_key(|turn| turn.fault);
+    }
+
+    /// Returns whether this is a `recover` that has yet to judge a healed fault.
+    pub fn awaits_recovery(&self, record: &Record<'_>) -> bool {
+        let Rule::Recover(rule) = &self.rule else { return false };
+        self.result.is_none()
+            && (record.faults[rule.fault].healed_at_ms.is_some()
+                || self.earlier.undecided.iter().any(|turn| turn.judge.awaits_recovery(record)))
+    }
+
+    /// Returns why a `recover` or one of its turns is Invalid.
+    pub fn doubt_about_recovery(&self) -> Option<Problem> {
+        let result = self.result.as_ref().or(self.earlier.worst.as_ref().map(|turn| &turn.result))?;
+        let is_doubt = matches!(self.rule, Rule::Recover(_)) && result.outcome == Outcome::Invalid;
+        Some(Problem::new(result.reason.clone().filter(|_| is_doubt)?, result.detail.as_str()))
+    }
 }
 
 impl EarlierTurns {
@@ -56,7 +108,7 @@ impl EarlierTurns {
                 Recover { .. } => Recover { within, fault },
                 _ => Converge { within, fault },
             };
-            Turn { fault, judge: Judge::new(0, &expectation, fault_ids, nodes) }
+            Turn { fault, awaited_by: None, judge: Judge::new(0, &expectation, fault_ids, nodes) }
         };
         Self {
             after_heal_ms: (!matches!(last, Stall { .. })).then_some(within.as_millis() as u64),
@@ -85,14 +137,16 @@ impl EarlierTurns {
     pub fn judge(&mut self, record: &Record<'_>) {
         for mut turn in std::mem::take(&mut self.undecided) {
             turn.judge.judge(record);
-            let next_ms = record.faults[turn.fault + 1].requested_at_ms;
+            let next_ms = record.faults[turn.awaited_by.unwrap_or(turn.fault + 1)].requested_at_ms;
             let healed_ms = record.faults[turn.fault].healed_at_ms;
             let has_expired = self.after_heal_ms.is_none_or(|limit_ms| {
                 healed_ms.is_some_and(|healed_ms| healed_ms + limit_ms <= next_ms.unwrap_or(record.now_ms))
             });
+            let is_met = turn.judge.result.as_ref().is_some_and(|result| result.outcome == Outcome::Passed);
+            let counts = has_expired || (is_met && turn.awaited_by.is_some());
             match turn.judge.result.clone() {
-                _ if !has_expired && next_ms.is_some() => self.not_judged.push(turn.fault),
-                Some(result) if has_expired => {
+                _ if !counts && next_ms.is_some() => self.not_judged.push(turn.fault),
+                Some(result) if counts => {
                     self.take(
                         record,
                         turn.fault,

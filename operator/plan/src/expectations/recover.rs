@@ -27,7 +27,7 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Recover {
     pub within_ms: u64,
-    fault: usize,
+    pub fault: usize,
     /// The highest final height when the heal began.
     target: Option<u64>,
     /// For each node, when it first finalized a block above the target.

@@ -29,7 +29,7 @@ impl State {
     }
 
     /// Records which nodes have not run since a fault killed them.
-    fn note_kills(&mut self) {
+    pub(super) fn note_kills(&mut self) {
         let is_kill = |fault: &FaultState| fault.process().is_some_and(|kill| kill.what.is_kill());
         let suspends_whole_node = |fault: &&FaultState| {
             fault

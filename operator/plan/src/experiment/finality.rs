@@ -54,7 +54,7 @@ impl State {
 
     /// Returns when the last fault ended, including faults from outside the run. Returns `u64::MAX` while one
     /// of the run's own faults is in force.
-    fn calm_since_ms(&self) -> u64 {
+    pub(super) fn calm_since_ms(&self) -> u64 {
         let ends = self.faults().map(|fault| fault.open_at_ms.unwrap_or(u64::MAX));
         ends.chain(self.others.last_end_ms()).max().unwrap_or(0)
     }

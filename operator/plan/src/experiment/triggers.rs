@@ -11,6 +11,7 @@ use super::{
     log::{Log, seconds},
     reason::{Problem, Reason},
 };
+use crate::expectations::Judge;
 
 /// Why a step cannot begin.
 enum Obstacle {
@@ -31,14 +32,6 @@ impl Observed {
 fn line_since(logs: &[LogRead], since_ms: u64) -> Option<(NodeIndex, &LogLine)> {
     let lines = logs.iter().filter_map(|read| Some((read.node, read.last.as_ref()?)));
     lines.filter(|(_, line)| line.at_ms >= since_ms).min_by_key(|(_, line)| line.at_ms)
-}
-
-/// Returns when the last of these faults was healed, once all of them are over.
-fn end_ms(faults: &[FaultState]) -> Option<u64> {
-    faults
-        .iter()
-        .map(|fault| fault.healed_at_ms.filter(|_| fault.is_over()))
-        .try_fold(0, |last, one| Some(one?.max(last)))
 }
 
 impl State {
@@ -95,13 +88,23 @@ impl State {
                 zero_ms + earliest_ms.max(self.baseline_ms)
             }
             Some(Trigger::Halt { .. }) => zero_ms,
-            Some(Trigger::AfterPrevious { pause_ms }) => {
-                end_ms(&self.faults[fault.checked_sub(1)?..fault])? + pause_ms
-            }
-            Some(Trigger::After { first, last, pause_ms, earliest_ms }) => {
-                (end_ms(&self.faults[first..=last])? + pause_ms).max(zero_ms + earliest_ms)
+            Some(Trigger::AfterPrevious { pause_ms, .. }) => self.pause_start_ms(fault)? + pause_ms,
+            Some(Trigger::After { pause_ms, earliest_ms, .. }) => {
+                (self.pause_start_ms(fault)? + pause_ms).max(zero_ms + earliest_ms)
             }
         })
+    }
+
+    /// Returns when the last predecessor of a fault was healed or reached the awaited milestone, once all of
+    /// them are over.
+    fn pause_start_ms(&self, fault: usize) -> Option<u64> {
+        let trigger = self.faults[fault].plan.trigger?;
+        let end_ms = |n: usize| match trigger.awaits() {
+            _ if !self.faults[n].is_over() => None,
+            Some(milestone) => self.recoveries.reached_at_ms(n, milestone),
+            None => self.faults[n].healed_at_ms,
+        };
+        trigger.predecessors(fault)?.try_fold(0, |last, n| Some(end_ms(n)?.max(last)))
     }
 
     /// Returns how much later than planned a fault begins, because its previous repeat had to wait for a slow
@@ -143,7 +146,9 @@ impl State {
                         format!("{text} has waited {silent} for a halt, but {missing}"),
                     )))
                 }
-                Trigger::AfterPrevious { .. } | Trigger::After { .. } => None,
+                Trigger::AfterPrevious { .. } | Trigger::After { .. } => {
+                    self.milestone_obstacle(now_ms, n, observed)
+                }
             }
         };
         let of_scripts = self.expect.iter().filter_map(|judge| {
@@ -209,9 +214,40 @@ impl State {
         Some(Obstacle::Missed(Problem::new(Reason::FaultNotApplied, text)))
     }
 
-    /// Returns how long there has been no block, if it is time to give up waiting for one. That requires that
-    /// no fault explains the stall, and that no fault which could change it is still to come.
+    /// Gives up on a fault whose `awaits` is not met. The fault must not begin anyway, because a restart could
+    /// cure a node that hangs. An exit and each `recover` are judged first, so that they decide the verdict.
+    fn milestone_obstacle(&self, now_ms: u64, fault: usize, observed: &Observed) -> Option<Obstacle> {
+        let plan = &self.faults[fault].plan;
+        let trigger = plan.trigger?;
+        let milestone = trigger.awaits()?;
+        let missing = trigger.predecessors(fault)?.find_map(|n| self.missing_for(milestone, n, observed))?;
+        let record = self.record(now_ms, false);
+        if self.exits().next().is_some() || self.expect.iter().any(|judge| judge.awaits_recovery(&record)) {
+            return None;
+        }
+        let waited_ms = self.unexplained_stall_ms(now_ms, None)?;
+        let has_failed = |judge: &Judge| {
+            judge.limit_for_nodes_ms().is_some_and(|limit_ms| waited_ms > limit_ms)
+                && judge.result().reason == Some(Reason::NotRecovered)
+        };
+        if !self.expect.iter().any(has_failed) {
+            self.permanent_stall_ms(now_ms, None)?;
+        }
+        let text = format!("fault `{}` has waited {}, but {missing}", plan.id, seconds(waited_ms));
+        let doubt = self.expect.iter().find_map(Judge::doubt_about_recovery);
+        Some(Obstacle::Stalled(Problem::new(Reason::FaultNotApplied, text).with_excuse(doubt)))
+    }
+
+    /// Returns how long there has been no block, if it is time to give up waiting for one.
     fn permanent_stall_ms(&self, now_ms: u64, last_block_ms: Option<u64>) -> Option<u64> {
+        let silent_ms = self.unexplained_stall_ms(now_ms, last_block_ms)?;
+        let blocks = 20 * (u64::from(self.finality.depth) + 1);
+        self.record(now_ms, false).has_waited_enough(silent_ms, blocks).then_some(silent_ms)
+    }
+
+    /// Returns the time since the last block or heal, unless a fault explains the stall, or a fault which could
+    /// change it is still to come.
+    fn unexplained_stall_ms(&self, now_ms: u64, last_block_ms: Option<u64>) -> Option<u64> {
         let record = self.record(now_ms, false);
         let is_to_come = |n: usize, fault: &FaultState| {
             let needs_blocks =
@@ -226,9 +262,7 @@ impl State {
         }
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let since_ms = last_block_ms.max(healed_ms).max(self.zero_ms)?;
-        let silent_ms = now_ms.saturating_sub(since_ms);
-        let blocks = 20 * (u64::from(self.finality.depth) + 1);
-        record.has_waited_enough(silent_ms, blocks).then_some(silent_ms)
+        Some(now_ms.saturating_sub(since_ms))
     }
 
     /// Ends the run as Invalid with this problem, or as Failed if the chain has already missed an

@@ -227,6 +227,13 @@ impl Unseen {
         self.open_replay().is_some() && now_ms < self.latest.at_ms + UNREAD_MS
     }
 
+    /// Returns whether the node has just passed its replay, and no poll has confirmed its head yet. A fault at
+    /// this moment would count the whole time of that replay as unseen again.
+    pub fn is_leaving_replay(&self, now_ms: u64) -> bool {
+        let stage = self.replay.map(|replay| replay.stage);
+        matches!(stage, Some(Stage::Ending(at_ms)) if now_ms < at_ms + 2 * UNREAD_MS)
+    }
+
     /// Records the highest head that answers have shown by `at_ms`. It ignores the answers of a replaying
     /// node, because they do not show how far the node really is.
     fn record_known_head(&mut self, now_ms: u64, at_ms: u64, head: u64) {

@@ -24,6 +24,7 @@ mod reasons;
 mod restarts;
 mod shutdowns;
 mod stored;
+mod storms;
 mod timelines;
 mod triggers;
 mod turns;

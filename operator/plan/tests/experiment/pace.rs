@@ -8,7 +8,7 @@ use crate::world::{EPOCH, Run, World, experiment};
 
 const SPLIT: &str = "partition: [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]";
 
-fn run(epoch_ms: u64, fields: &str) -> Run {
+pub fn run(epoch_ms: u64, fields: &str) -> Run {
     run_in(World::default(), epoch_ms, fields)
 }
 

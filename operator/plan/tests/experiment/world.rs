@@ -417,6 +417,7 @@ impl World {
                     restarts,
                     ending: (!up).then(|| "killed (9)".to_owned()),
                     following: up && following,
+                    answered_at_ms: (up && following).then_some(EPOCH + now),
                     outruns_stream: self.outruns_stream && !following,
                     final_height: node.height,
                     new_blocks,

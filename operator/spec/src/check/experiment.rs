@@ -30,6 +30,8 @@ const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
 const STALL_BLOCKS: u32 = 4;
 const LONGEST_WATCH: Duration = Duration::from_hours(1);
+/// The limits of `killAfter`. No grace period is longer.
+const KILL_AFTER: (Duration, Duration) = (Duration::from_millis(1), Duration::from_mins(10));
 
 /// The testnet of an experiment, as far as it is known.
 pub(crate) struct TestnetContext<'a> {
@@ -72,6 +74,7 @@ pub(crate) fn check(
         let path = format!("spec.faults[{n}]");
         bounded(report, &format!("{path}.at"), fault.at, (Duration::ZERO, LATEST_START));
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
+        bounded(report, &format!("{path}.killAfter"), fault.kill_after, KILL_AFTER);
         bounded(report, &format!("{path}.inTurn"), fault.in_turn(), (Duration::ZERO, LONGEST_WATCH));
         if let Some(resolver) = &mut resolver {
             let own = occurrences.iter().filter(|occurrence| occurrence.fault == n);
@@ -429,7 +432,7 @@ pub(super) fn faults_of(
         }
         return (!found.is_empty()).then_some(found);
     }
-    if experiment.faults.len() > 1 && experiment.faults.iter().any(|fault| fault.has_trigger) {
+    if !repeats::is_order_known(experiment, occurrences) {
         report.problem(
             path,
             "needs `after` with a fault's name: a fault waits for an event, so the order of the faults is not known",

@@ -45,6 +45,11 @@ struct Series {
 }
 
 impl FaultDraft {
+    /// Returns whether an event starts the fault or its repeats.
+    fn waits_for_event(&self) -> bool {
+        self.has_trigger || self.awaits.is_some()
+    }
+
     /// Returns the pause between the turns of a rolling upgrade.
     pub(super) fn in_turn(&self) -> Option<Duration> {
         match &self.kind {
@@ -79,7 +84,7 @@ fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Seri
         trigger: if time == 0 {
             first.trigger
         } else {
-            Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64 })
+            Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64, awaits: fault.awaits })
         },
         line: first.line.as_ref().filter(|_| time == 0).cloned(),
     };
@@ -154,7 +159,7 @@ pub(super) fn occurrences(
             node: None,
         };
         let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
-        if fault.has_trigger {
+        if fault.waits_for_event() {
             let series = Series {
                 nodes: vec![None; listed as usize],
                 pause: every.saturating_sub(fault.lasts.unwrap_or_default()),
@@ -172,6 +177,16 @@ pub(super) fn occurrences(
         report.problem("spec.faults", message);
     }
     all
+}
+
+/// Returns whether the order of the faults is known before the run: either all have fixed times, or each one
+/// follows the one that is listed before it.
+pub(super) fn is_order_known(draft: &Draft, all: &[Occurrence]) -> bool {
+    let follows_previous = |n: usize| {
+        all[n].fault == all[n - 1].fault
+            || matches!(all[n].trigger, Some(Trigger::After { last, .. }) if last == n - 1)
+    };
+    !draft.faults.iter().any(FaultDraft::waits_for_event) || (1..all.len()).all(follows_previous)
 }
 
 /// Collects the faults of one experiment with their nodes.
@@ -254,6 +269,7 @@ impl<'a> Resolver<'a> {
                     line: line.clone(),
                     lasts,
                     ramp: fault.ramp,
+                    kill_after: fault.kill_after,
                     kind,
                     live,
                     is_interposed: self.context.chain.interpose_for(written.key()).is_on(),

@@ -94,8 +94,10 @@ impl Place<'_> {
         };
         let other = &self.earlier[last];
         let lasts = self.draft.faults[other.fault].lasts.unwrap_or_default();
+        let pause_ms = wait.as_millis() as u64;
+        let awaits = self.draft.faults[self.fault].awaits;
         Start {
-            trigger: Some(Trigger::After { first, last, pause_ms: wait.as_millis() as u64, earliest_ms }),
+            trigger: Some(Trigger::After { first, last, pause_ms, earliest_ms, awaits }),
             line: None,
             estimate: other.at.unwrap_or_default().saturating_add(lasts).saturating_add(wait),
         }

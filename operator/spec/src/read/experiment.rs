@@ -7,6 +7,7 @@ use crate::expectation::{Expectation, ForkLimits, LatencyLimits};
 use crate::experiment::{Experiment, Fault, FaultKind, Ramp};
 use crate::report::Report;
 use crate::tree::Node;
+use crate::trigger::Milestone;
 use crate::units::Share;
 
 /// An experiment in which unreadable values are replaced by placeholders. The other fields repeat parts of it
@@ -24,10 +25,12 @@ pub(crate) struct FaultDraft {
     pub name: Option<String>,
     pub at: Option<Duration>,
     pub has_trigger: bool,
+    pub awaits: Option<Milestone>,
     pub lasts: Option<Duration>,
     pub every: Option<Duration>,
     pub repeat: Option<u32>,
     pub ramp: Option<Ramp>,
+    pub kill_after: Option<Duration>,
     pub kind: Option<FaultKind>,
 }
 
@@ -82,10 +85,12 @@ impl FaultDraft {
             name: fault.name.clone(),
             at: was_read("at").then_some(fault.at),
             has_trigger: fault.has_trigger(),
+            awaits: fault.awaits,
             lasts: was_read("for").then_some(fault.lasts),
             every: fault.every,
             repeat: fault.repeat,
             ramp: fault.ramp,
+            kill_after: fault.kill_after,
             kind: was_read("kind").then(|| fault.kind.clone()),
         }
     }

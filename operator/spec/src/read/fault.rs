@@ -110,6 +110,9 @@ pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
     if has(&"wait") && !has(&"after") {
         report.problem(&fault.path("wait"), "needs `after`, too: name the fault from whose end it counts");
     }
+    if has(&"awaits") && !has(&"after") && !has(&"repeat") {
+        report.problem(&fault.path("awaits"), "has no previous fault to wait for: add `after` or `repeat`");
+    }
     for (field, example, is_needed) in
         [("at", "at: 5s", triggers.is_empty()), ("for", "for: 15s", !has(&"upgrade"))]
     {
@@ -194,6 +197,7 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
         ("full", "disk", ""),
         ("errors", "disk", ""),
         ("torn", "powerOff", ""),
+        ("killAfter", "restart", ""),
     ];
     for given in
         ["to", "inTurn", "halt"].into_iter().filter(|given| has_kind && is_set_without(given, "upgrade"))
@@ -208,6 +212,9 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
     if ["upgrade", "halt", "process"].iter().all(|field| fault.get(field).is_some()) {
         let message = "a process that exits at a `halt` ends its whole node: remove `process`";
         report.problem(&fault.path("process"), message);
+    }
+    if ["restart", "killAfter", "process"].iter().all(|field| fault.get(field).is_some()) {
+        report.problem(&fault.path("killAfter"), "works only on whole nodes: remove it, or remove `process`");
     }
     if fault.get("upgrade").is_some() && fault.get("repeat").is_some() {
         report.problem(

@@ -175,6 +175,7 @@ fn documents_that_were_never_text_are_checked_too() {
             every: None,
             repeat: None,
             ramp: None,
+            kill_after: None,
             kind: FaultKind::Partition {
                 partition: vec![vec!["validator".to_owned()], vec!["ful".to_owned()]],
                 rest: Some(Rest::Word("isolate".to_owned())),
@@ -183,6 +184,7 @@ fn documents_that_were_never_text_are_checked_too() {
             log: None,
             after: None,
             wait: None,
+            awaits: None,
             halt: None,
         }],
         expect: Vec::new(),
