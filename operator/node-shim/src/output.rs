@@ -21,6 +21,8 @@ const HOOK_PANICS: [&str; 2] = ["The application panicked", "A panic occurred"];
 const GO_PANICS: [&str; 5] = ["panic: ", "fatal error: ", "SIGSEGV: ", "SIGABRT: ", "SIGBUS: "];
 /// The words that remain of a panic message if a relay has quoted it, or has put a prefix before it.
 const PANIC_WORDS: [&str; 3] = ["panic:", "panicked", "fatal error:"];
+/// How the frames of JavaScript and Java stack traces begin. They would push their error out of the last lines.
+const STACK_FRAMES: [&str; 2] = ["    at ", "\tat "];
 /// The time within which a process must exit for a panic message outside of a shutdown to explain that.
 const FATAL_WITHIN: Duration = Duration::from_secs(2);
 const ESCAPE: char = '\u{1b}';
@@ -81,6 +83,9 @@ impl Tail {
         {
             message.push_str("...");
             message.push_str(&shortened(printable(last.trim_ascii())));
+        }
+        if STACK_FRAMES.iter().any(|start| line.starts_with(start.as_bytes())) {
+            return;
         }
         if self.lines.len() == LAST_LINES {
             self.lines.pop_front();
@@ -175,6 +180,13 @@ mod tests {
             b"panic: cannot run '{\n\t  \"fee\": 0\n\t}': no funds\n\ngoroutine 1 [running]:\nmain.main()\n",
         );
         assert_eq!(tail.summary().recent_panic.unwrap(), "panic: cannot run '{...}': no funds");
+    }
+
+    #[test]
+    fn an_exception_stays_the_last_line_despite_its_stack_frames() {
+        let mut tail = Tail::default();
+        tail.push(format!("Error: locked\n{}", "    at open (a.js:1:2)\n".repeat(9)).as_bytes());
+        assert_eq!(tail.summary().lines, ["Error: locked"]);
     }
 
     fn panic_in(before: &str, during: &str) -> Option<String> {
