@@ -102,7 +102,7 @@ fn a_chain_that_stood_before_the_fault_makes_the_run_invalid() {
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     let words = outcome.words();
     assert!(
-        words.contains("not making progress in the baseline") || words.contains("never answered"),
+        words.contains("not making progress in the baseline") || words.contains("could not read its newest"),
         "{words}"
     );
     assert!(outcome.faults.is_empty(), "nothing was broken: {:?}", outcome.faults);

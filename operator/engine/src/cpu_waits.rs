@@ -11,7 +11,7 @@ use crate::collectors::{Collector, Snapshot};
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The accumulated wait of each node, by node name.
-type Totals = BTreeMap<String, CpuWait>;
+pub(crate) type Totals = BTreeMap<String, CpuWait>;
 
 #[derive(Default)]
 pub(crate) struct CpuWaits {
@@ -37,7 +37,7 @@ impl Collector for CpuWaits {
 
 /// Returns the increase between two samples, or `None` if a sample is missing or the totals have restarted at
 /// zero.
-fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<experiment::CpuWait> {
+pub(crate) fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<experiment::CpuWait> {
     let (before, now) = before.zip(now)?;
     Some(experiment::CpuWait {
         measured_ms: now.measured_ms.checked_sub(before.measured_ms)?,
@@ -45,13 +45,17 @@ fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<experiment:
     })
 }
 
+pub(crate) async fn sample(backend: &dyn Backend) -> Option<Totals> {
+    let totals = backend.cpu_waits().await;
+    totals.inspect_err(|error| tracing::warn!(%error, "cannot measure whether nodes are starved")).ok()
+}
+
 fn start(backend: Arc<dyn Backend>) -> mpsc::Receiver<Totals> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         while let Ok(permit) = sender.reserve().await {
-            match backend.cpu_waits().await {
-                Ok(totals) => permit.send(totals),
-                Err(error) => tracing::warn!(%error, "cannot measure whether nodes are starved"),
+            if let Some(totals) = sample(&*backend).await {
+                permit.send(totals);
             }
             sleep(PAUSE).await;
         }

@@ -45,6 +45,7 @@ pub mod faults;
 pub mod forks;
 mod genesis;
 pub mod graph;
+mod hangs;
 pub mod histogram;
 mod honest_peer;
 pub mod http;

@@ -134,6 +134,7 @@ impl Finding {
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
             (Stage::Dismissed, _) => "it did not recur, so it does not count".to_owned(),
+            _ if self.failure.is_hang() => "it needs no fault".to_owned(),
             (Stage::Done, None) if self.rate.failed == 1 => "too rare to be shrunk".to_owned(),
             (Stage::Done, None) if self.needs_its_faults() => {
                 "not shrunk: any chain would miss this expectation with weaker faults".to_owned()
@@ -184,8 +185,8 @@ impl Finding {
             self.rate = self.candidate_rate;
             self.failure = failure.clone();
             self.lasted = lasted;
-            // A shorter list of nodes yields new candidates, at the positions of the rejected ones.
-            if self.pass == Pass::Nodes {
+            // A shorter list yields new candidates, at the positions of the rejected ones.
+            if matches!(self.pass, Pass::HalfOfFaults | Pass::Nodes) {
                 self.rejected = 0;
             }
             self.choose_candidate(testnet);
@@ -201,6 +202,12 @@ impl Finding {
 
     /// Moves on to the next stage once there have been enough repeats.
     pub(crate) fn advance(&mut self, testnet: &Testnet) {
+        if self.failure.is_hang() {
+            // No fault was applied, and each further run of the search is a repeat.
+            self.case.experiment.faults.clear();
+            self.stage = Stage::Done;
+            return;
+        }
         let rate = self.rate;
         let is_reliable = self.stage == Stage::Repeating && rate.failed == rate.runs && rate.runs >= RELIABLE;
         if !rate.is_complete() && !is_reliable {

@@ -37,7 +37,12 @@ pub struct Failure {
 impl Failure {
     /// Returns whether this failure would fail any run, regardless of its faults and expectations.
     pub(crate) fn is_unconditional(&self) -> bool {
-        UNCONDITIONAL.contains(&self.symptom.reason)
+        UNCONDITIONAL.contains(&self.symptom.reason) || self.is_hang()
+    }
+
+    /// Returns whether a node hung before the run's first fault.
+    pub fn is_hang(&self) -> bool {
+        self.symptom.reason == Reason::NodeHung
     }
 
     /// Returns a short title, such as `Fork` or `NotRecovered (recover within 30s)`.
@@ -158,6 +163,7 @@ impl Trial {
                     | Reason::SeriesMissing
                     | Reason::MisbehaviourNotJudged
                     | Reason::QuorumUnknown
+                    | Reason::LossNotBounded
             )
         )
     }
@@ -177,8 +183,32 @@ impl Trial {
         )
     }
 
+    /// Returns whether a hanging node explains why this run is Invalid. With any other reason, such as a full
+    /// disk, the hang may be a consequence.
+    pub(crate) fn may_be_due_to_hang(&self) -> bool {
+        matches!(
+            self,
+            Self::Invalid(
+                Reason::TestnetNotStarted
+                    | Reason::NodeNotReady
+                    | Reason::NoProgressInBaseline
+                    | Reason::NodeNotWatched
+                    | Reason::BlocksNotRead
+                    | Reason::BlocksNotCompared
+                    | Reason::StatesNotCompared
+                    | Reason::LoadNotSent
+                    | Reason::HostOverloaded
+            )
+        )
+    }
+
+    /// Returns whether the run says anything about its experiment. A hang ends a run before its faults.
     pub(crate) fn is_judged(&self) -> bool {
-        !matches!(self, Self::Invalid(_))
+        match self {
+            Self::Passed => true,
+            Self::Failed(failures) => !failures.iter().any(Failure::is_hang),
+            Self::Invalid(_) => false,
+        }
     }
 }
 
@@ -209,7 +239,7 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
     failures
 }
 
-fn unconditional(reason: &Reason, text: &str) -> Failure {
+pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
     let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
     // Drop the logged line, because it contains times and heights, and reports of earlier releases do not
     // have it.

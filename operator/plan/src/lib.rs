@@ -20,6 +20,7 @@
 //! * `experiment/send_errors.rs` decides which refused transactions count against the chain.
 //! * `experiment/acceptance.rs` decides whether the load has reached the chain.
 //! * `experiment/verdict.rs` maps a verdict to its exit code.
+//! * `hangs.rs` decides when a node hangs without a fault.
 //! * `expected.rs` computes what a link should measure.
 //! * `preview/` computes what a dry run shows.
 
@@ -28,6 +29,7 @@ pub mod expected;
 pub mod experiment;
 mod faults;
 mod genesis;
+mod hangs;
 mod links;
 mod preview;
 mod spans;
@@ -35,6 +37,7 @@ mod testnet;
 
 pub use faults::*;
 pub use genesis::{Genesis, StartOutcome};
+pub use hangs::{Hang, HangDetector, Pulse};
 pub use links::{Base, LinkRow, base_links, faulted_links};
 pub use netsplit_spec::{NodeFault, NodeIndex, Offset, Ramp, seed_of};
 pub use preview::{Ends, LinkDoes, LinkGroup, LinkRule, LinksInForce, OnNodes, Stretch, preview};

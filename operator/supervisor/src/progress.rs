@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use anyhow::{Context as _, Result};
 use netsplit_chain_api::{Bar, LoadReport};
-use netsplit_plan::experiment::TimelineEvent;
-use netsplit_proto::control::{ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
+use netsplit_plan::{Hang, experiment::TimelineEvent};
+use netsplit_proto::control::{self, ExperimentEvent, LatencyBar, LoadKind, LoadProgress};
 
 /// The prefix of the entries in `refused_by_reason` that count transfers which were never sent, and so were
 /// not rejected by any node.
@@ -20,6 +20,10 @@ pub fn to_event(event: &TimelineEvent) -> Result<ExperimentEvent> {
         text: event.text.clone(),
         verdict: String::new(),
     })
+}
+
+pub fn to_hang(Hang { node, silent, starved, detail }: Hang) -> control::Hang {
+    control::Hang { node, silent, starved, detail }
 }
 
 /// Converts a load's report. `done` says whether it is the final report.

@@ -123,3 +123,17 @@ fn implementations_are_compared_and_a_failure_names_them() {
         &place, "/perl", &image,
     );
 }
+
+#[test]
+fn the_status_names_a_node_that_hangs_at_the_start() {
+    let Some(place) = Namespaced::new("hang") else { return };
+    let here = &place.here;
+    let mut chain = chain(here);
+    let usual = chain["command"].as_str().expect("the command is a string");
+    chain["command"] = json!(format!("{{% if node.index == 1 %}} /perl -e sleep {{% endif %}} {usual}"));
+    here.namespace.apply(&document("Chain", &chain));
+    here.namespace.apply(&document("Testnet", &testnet(2)));
+    let of_hangs = |key: &str| here.get("testnet/mock", &format!(".status.hangs[*].{key}"));
+    until("the hang is measured", place.limit(), || of_hangs("starved") == "false");
+    assert_eq!(["node", "silent"].map(of_hangs), ["v-1", "true"]);
+}

@@ -3,10 +3,14 @@
 
 use netsplit_engine::{
     outcome::{FaultOutcome, NodeOutcome, RunOutcome, Series},
+    software::Ran,
     unix_ms,
 };
-use netsplit_plan::experiment::{Phase, TimelineEvent, TimelineKind, Verdict};
-use netsplit_proto::control::{ExperimentEvent, Fault, Node, Testnet as State};
+use netsplit_plan::{
+    Hang,
+    experiment::{Phase, Reason, TimelineEvent, TimelineKind, Verdict},
+};
+use netsplit_proto::control::{self, ExperimentEvent, Fault, Node, Testnet as State};
 use netsplit_spec::Experiment;
 use serde_json::Value;
 
@@ -62,6 +66,7 @@ impl EventLog {
             dropped: fault.dropped,
             proven: fault.state == "proven",
             evidence: fault.evidence.clone(),
+            recovery: netsplit_engine::outcome::Recovery::default(),
         };
         let node = |node: &Node| NodeOutcome {
             name: node.name.clone(),
@@ -92,12 +97,47 @@ impl EventLog {
             graph: None,
             cost: None,
             mining: None,
+            pace: None,
             power_losses: Vec::new(),
-            software: Vec::new(),
+            software: testnet.map(software).unwrap_or_default(),
+            hangs: Vec::new(),
             scripts: Vec::new(),
             exits: Vec::new(),
         }
     }
+}
+
+/// Adds the nodes that hang in the testnet's last state to the outcome of a run that did not pass.
+pub fn add_hangs(outcome: &mut RunOutcome, testnet: &State) {
+    let verdict = &mut outcome.verdict;
+    if verdict.phase == Phase::Passed || !outcome.faults.is_empty() {
+        return;
+    }
+    for control::Hang { node, silent, starved, detail } in testnet.hangs.iter().cloned() {
+        // A failed run already has the reason by which searches and comparisons identify it.
+        if verdict.phase == Phase::Invalid {
+            verdict.reason_codes.resize(verdict.reasons.len(), Reason::Unspecified);
+            verdict.reason_codes.push(Reason::NodeHung);
+            verdict.reasons.push(detail.clone());
+        }
+        outcome.hangs.push(Hang { node, silent, starved, detail });
+    }
+}
+
+/// Returns what the nodes' own processes run. Nodes that run the same software share an entry.
+fn software(testnet: &State) -> Vec<Ran> {
+    let mut all: Vec<Ran> = Vec::new();
+    for node in testnet.nodes.iter().filter(|node| !node.program.is_empty()) {
+        let Node { name, version, program, image, digest, .. } = node.clone();
+        match all
+            .iter_mut()
+            .find(|ran| ran.program == program && ran.digest == digest && ran.version == version)
+        {
+            Some(ran) => ran.nodes.push(name),
+            None => all.push(Ran { nodes: vec![name], version, program, image, digest, ..Ran::default() }),
+        }
+    }
+    all
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use netsplit_spec::Testnet;
 
 use super::{
     apply,
-    event_log::EventLog,
+    event_log::{self, EventLog},
     page, rebuilt,
     request::{self, Request, Selection},
     start, suite,
@@ -309,6 +309,9 @@ impl<'a> Run<'a> {
                 self.without_verdict(Phase::Invalid, why, state.as_ref())
             }
         };
+        if let Some(state) = &state {
+            event_log::add_hangs(&mut outcome, state);
+        }
         // Some events were observed late.
         outcome.timeline.sort_by_key(|event| event.at_ms);
         let has_passed = outcome.verdict.phase == Phase::Passed;

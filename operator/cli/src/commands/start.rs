@@ -171,6 +171,9 @@ fn progress(state: &State) -> String {
     let head = state.nodes.iter().map(|node| node.height.saturating_sub(1)).max().unwrap_or(0);
     let awaited = match time_to_genesis(state) {
         Some(left) => format!("waiting {:.0} s for the genesis", left.as_secs_f64()),
+        None if !state.hangs.is_empty() => {
+            state.hangs.iter().map(|hang| format!("{} hangs", hang.node)).collect::<Vec<_>>().join(", ")
+        }
         None if with_block == 0 && head > state.resumed_height => {
             format!("waiting for finality, with the head at height {head}")
         }

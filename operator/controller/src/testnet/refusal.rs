@@ -100,6 +100,7 @@ fn status(old: &TestnetStatus, refusal: &Refusal, generation: Option<i64>) -> Te
         problem: refusal.problems.first().cloned(),
         ready: 0,
         experiment: None,
+        hangs: Vec::new(),
         links: None,
         conditions,
         ..old.clone()

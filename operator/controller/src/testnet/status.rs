@@ -13,10 +13,11 @@ use netsplit_engine::{
     unix_ms,
 };
 use netsplit_observe::NodeView;
-use netsplit_spec::crd::SoftwareStatus;
+use netsplit_plan::Hang;
 use netsplit_spec::crd::{
     Condition, LinkStatus, LinksStatus, Testnet, TestnetStatus, set_condition, set_progress,
 };
+use netsplit_spec::crd::{HangStatus, SoftwareStatus};
 use tokio::{
     sync::watch,
     time::{Instant, MissedTickBehavior},
@@ -117,6 +118,7 @@ pub async fn publish(
         let figures_alone = same_counts(&status, &last);
         let no_news = TestnetStatus {
             final_height: last.final_height,
+            hangs: if same_hangs(&status, &last) { last.hangs.clone() } else { status.hangs.clone() },
             links: if figures_alone { last.links.clone() } else { status.links.clone() },
             ..status.clone()
         };
@@ -200,6 +202,16 @@ fn software_status(Ran { nodes, sidecar, version, program, image, digest, .. }: 
     SoftwareStatus { nodes, sidecar, version, program, image, digest }
 }
 
+fn hang_status(Hang { node, silent, starved, detail }: Hang) -> HangStatus {
+    HangStatus { node, silent, starved, detail }
+}
+
+/// Returns whether two statuses have the same hangs, ignoring the figures in their texts.
+fn same_hangs(one: &TestnetStatus, other: &TestnetStatus) -> bool {
+    let facts = |hang: &HangStatus| (hang.node.clone(), hang.silent, hang.starved);
+    one.hangs.iter().map(facts).eq(other.hangs.iter().map(facts))
+}
+
 /// Returns whether two statuses have the same counts of links.
 fn same_counts(one: &TestnetStatus, other: &TestnetStatus) -> bool {
     let counts = |status: &TestnetStatus| {
@@ -214,6 +226,7 @@ fn same_apart_from_measurements(one: &TestnetStatus, other: &TestnetStatus) -> b
     let words = |status: &TestnetStatus| TestnetStatus {
         final_height: 0,
         genesis_time: None,
+        hangs: Vec::new(),
         links: None,
         software: Vec::new(),
         accepted: None,
@@ -251,6 +264,7 @@ async fn look(
     last: &TestnetStatus,
 ) -> TestnetStatus {
     let state = session.state().await;
+    let hangs = session.hangs().await.into_iter().map(hang_status).collect();
     let views = session.views();
     let seen = |view: &NodeView| {
         let node = state.nodes.iter().find(|node| node.name == view.name);
@@ -313,6 +327,7 @@ async fn look(
         problem: facts.refused.as_ref().map(Refusal::text).or_else(|| blocked.map(|trouble| trouble.message)),
         links: None,
         software: session.software(u64::MAX).into_iter().map(software_status).collect(),
+        hangs,
         conditions: updated,
         accepted: object_size::for_status(&facts.accepted, facts.annotation_bytes),
     }

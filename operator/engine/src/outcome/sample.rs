@@ -5,7 +5,9 @@ use netsplit_plan::experiment::{
 };
 use netsplit_spec::Links;
 
-use super::{FaultOutcome, LinkCounts, LinkOutcome, LinkSnapshot, NodeOutcome, Point, RunOutcome, Series};
+use super::{
+    FaultOutcome, LinkCounts, LinkOutcome, LinkSnapshot, NodeOutcome, Point, Recovery, RunOutcome, Series,
+};
 
 fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult {
     ExpectationResult {
@@ -64,6 +66,7 @@ pub fn passed() -> RunOutcome {
             dropped: 1_000,
             proven: true,
             evidence: "1000 packets dropped, 600 probes sent and none arrived".to_owned(),
+            recovery: Recovery::default(),
         }],
         nodes: ["a", "b"]
             .map(|name| NodeOutcome {
@@ -92,8 +95,10 @@ pub fn passed() -> RunOutcome {
         graph: None,
         cost: None,
         mining: None,
+        pace: None,
         power_losses: Vec::new(),
         scripts: Vec::new(),
+        hangs: Vec::new(),
         exits: Vec::new(),
     }
 }

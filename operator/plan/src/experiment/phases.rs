@@ -7,6 +7,7 @@ use super::faults::FaultState;
 use super::halt::Halt;
 use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
 use super::log::{Log, seconds};
+use super::nodes::NodeState;
 use super::observed::{Observed, OtherFault};
 use super::others::Others;
 use super::reason::{Problem, Reason};
@@ -54,9 +55,8 @@ impl State {
             if let Some(why) = self.exit_before_the_run(now_ms, observed) {
                 self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
             } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
-                let what = if node.up { "never answered" } else { "did not run" };
-                let why = format!("{} {what} within {}", node.name, seconds(PENDING_MS));
-                self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
+                let problem = self.not_ready_problem(node, now_ms, observed);
+                self.end(End::Invalid(vec![problem]));
             }
         } else if !self.awaits_earlier_blocks(now_ms) {
             self.zero_ms = Some(now_ms);
@@ -65,6 +65,21 @@ impl State {
             self.closing.need(self.nodes.height + 1);
             self.enter(log, Phase::Baseline, "all nodes up; waiting for finalized blocks");
         }
+    }
+
+    /// Returns the problem for a node that is still not watched at the end of Pending.
+    fn not_ready_problem(&self, node: &NodeState, now_ms: u64, observed: &Observed) -> Problem {
+        let what = match observed.nodes.iter().find(|seen| seen.name == node.name && seen.up) {
+            None => "did not run",
+            Some(seen) if seen.outruns_stream => {
+                return self.record(now_ms, false).not_watched(&[node], Span::new(self.started_ms, now_ms));
+            }
+            Some(seen) if seen.final_height > 0 || seen.read_until_ms.is_some() || seen.is_mute => {
+                "has answered, but netsplit could not read its newest blocks"
+            }
+            Some(_) => "never answered",
+        };
+        Problem::new(Reason::NodeNotReady, format!("{} {what} within {}", node.name, seconds(PENDING_MS)))
     }
 
     /// Returns whether Pending has to wait for the nodes' earlier blocks. Polls deliver these in batches,
@@ -161,6 +176,8 @@ impl State {
     }
 
     fn run(&mut self, log: &mut Log, zero_ms: u64, observed: &Observed) {
+        // A fault may begin at the very step at which a killed node is seen running again.
+        self.note_kills();
         for n in 0..self.faults.len() {
             let is_due = self.is_due(n, log, observed);
             let fault = &mut self.faults[n];

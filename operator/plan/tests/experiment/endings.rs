@@ -311,7 +311,11 @@ fn the_silence_of_a_node_without_a_block_stream_proves_nothing() {
     );
     ends(
         "never there",
-        World { following: away(2, 0, u64::MAX), ..w() },
+        World {
+            following: away(2, 0, u64::MAX),
+            edit: Box::new(|_, seen| seen.nodes[2].final_height = 0),
+            ..w()
+        },
         Phase::Invalid,
         [N; 3],
         "validator-2 never answered within 60.0s",

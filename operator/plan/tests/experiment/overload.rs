@@ -270,3 +270,18 @@ fn an_overload_does_not_excuse_transfers_that_fail_in_their_blocks() {
     let verdict = run(world, KILL, "latency: {p50: 1s}").verdict;
     assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoTransferFinalized]));
 }
+
+#[test]
+fn a_node_that_cannot_be_followed_at_the_start_is_not_said_to_have_never_answered() {
+    for (outruns_stream, reason, words) in [
+        (true, Reason::ObserverBehind, "full-0 made blocks faster than netsplit could read them"),
+        (false, Reason::NodeNotReady, "full-0 has answered, but"),
+    ] {
+        let world = overloaded(0, move |_, seen| {
+            seen.nodes[4].following = false;
+            seen.nodes[4].outruns_stream = outruns_stream;
+        });
+        let verdict = run(world, KILL, RECOVER).verdict;
+        assert!(verdict.reason_codes == [reason] && verdict.reasons[0].starts_with(words), "{verdict:?}");
+    }
+}

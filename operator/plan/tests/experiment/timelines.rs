@@ -192,7 +192,8 @@ fn nodes() {
         &allowing_exits(of("", "agreement")),
         World { up: Box::new(|_, now| now < 6_000), ..w() },
     );
-    runs.add("never answers", &quiet, World { following: all_except(4, 0..FOR_GOOD), ..w() });
+    let without_height = World { edit: Box::new(|_, seen| seen.nodes[4].final_height = 0), ..w() };
+    runs.add("never answers", &quiet, World { following: all_except(4, 0..FOR_GOOD), ..without_height });
     runs.add("stands still in the baseline", &quiet, of_one(|_, node| node.new_blocks.clear()));
     let skips = |joined_height| {
         of_one(move |_, node| {

@@ -26,7 +26,7 @@ pub use status::{
     Condition, ConditionStatus, Progress, set_condition, set_progress, set_progress_of_verdict,
 };
 pub use testnet::{Testnet, TestnetSpec};
-pub use testnet_status::{AcceptedSpec, LinkStatus, LinksStatus, SoftwareStatus, TestnetStatus};
+pub use testnet_status::{AcceptedSpec, HangStatus, LinkStatus, LinksStatus, SoftwareStatus, TestnetStatus};
 
 use crate::spec_of;
 

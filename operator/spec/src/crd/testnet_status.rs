@@ -34,6 +34,9 @@ pub struct TestnetStatus {
     /// What is wrong, as one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+    /// Up to ten nodes that hang while their peers go on. The list is empty once the testnet has had a fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hangs: Vec<HangStatus>,
     /// The links that are shaped or cut. This field is absent while there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub links: Option<LinksStatus>,
@@ -53,6 +56,20 @@ pub struct TestnetStatus {
 impl TestnetStatus {
     /// The reason of the condition `Ready` if a node was not up at the genesis time.
     pub const LATE_FOR_GENESIS: &str = "LateForGenesis";
+}
+
+/// A running node that gets no new block while its peers do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct HangStatus {
+    /// The name of the node.
+    pub node: String,
+    /// Whether its API does not answer. Otherwise, the node keeps reporting the same height.
+    pub silent: bool,
+    /// Whether it has waited for a processor for most of the hang. This is absent if it was not measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub starved: Option<bool>,
+    /// What was observed, as one sentence. Its figures are at most 20 seconds old.
+    pub detail: String,
 }
 
 /// The software that some nodes run. A field is empty if its value is not known.

@@ -1,7 +1,7 @@
 //! Turns an Experiment's status into the events of a run.
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::{FaultOutcome, RunOutcome, Series};
+use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome, Series};
 use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, State, TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
@@ -113,6 +113,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         // The status of a healed fault no longer says whether it was proven.
         proven: fault.state == "proven",
         evidence: fault.evidence.clone(),
+        recovery: Recovery::default(),
     };
     RunOutcome {
         experiment: object.metadata.name.clone().unwrap_or_default(),
@@ -141,9 +142,11 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         graph: None,
         cost: None,
         mining: None,
+        pace: None,
         power_losses: Vec::new(),
         software: Vec::new(),
         scripts: Vec::new(),
+        hangs: Vec::new(),
     }
 }
 

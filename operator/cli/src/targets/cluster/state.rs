@@ -10,7 +10,7 @@ use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
 use netsplit_controller::plain::{MADE_BY, UNTIL_HEALED};
 use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
-use netsplit_proto::control::{Fault, LinkCounts, Node, Process, Testnet as State};
+use netsplit_proto::control::{Fault, Hang, LinkCounts, Node, Process, Testnet as State};
 use netsplit_spec::{FaultKind, crd};
 use netsplit_supervisor::quality;
 
@@ -56,6 +56,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
             .conditions
             .iter()
             .any(|it| it.reason == crd::TestnetStatus::LATE_FOR_GENESIS),
+        hangs: status.hangs.iter().cloned().map(hang).collect(),
         ..State::default()
     };
     let Ok(spec) = object.running() else { return Ok(state) };
@@ -71,10 +72,11 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         .collect();
     let experiments = cluster.list(&cluster.experiments()).await?;
     let faults = node_faults(&experiments, &spec);
-    // Nodes are queried only once the testnet is up. A suspended node is skipped, because it would not
-    // respond.
+    // Nodes are queried only once the testnet is up. A suspended or silent node is skipped, because it would
+    // not respond.
     let is_up = matches!(phase, "running" | "degraded");
-    let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name);
+    let is_silent = |name: &str| status.hangs.iter().any(|hang| hang.silent && hang.node == name);
+    let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name) && !is_silent(&node.name);
     let network = cluster.network(&name);
     let query = async |node: &PlannedNode| {
         let pod = Some(pod_name(&name, &node.name)).filter(|pod| answers(node) && pods.contains_key(pod))?;
@@ -145,6 +147,10 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     state.faults =
         experiments.iter().filter(|object| object.spec.testnet() == name).flat_map(faults_of).collect();
     Ok(state)
+}
+
+fn hang(crd::HangStatus { node, silent, starved, detail }: crd::HangStatus) -> Hang {
+    Hang { node, silent, starved, detail }
 }
 
 fn phase_word(phase: Option<&str>) -> &'static str {
