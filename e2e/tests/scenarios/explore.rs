@@ -23,7 +23,7 @@ fn a_search_goes_on_after_ctrl_c_and_leaves_a_file_that_fails_by_its_one_fault()
     lab.write("flawed.yaml", &torn(&lab));
     let explore_until = |text: &str| {
         let options =
-            "explore flawed.yaml --seed 1 --kinds kill,pause --lengths 1s --for 1h --json --report out";
+            "explore flawed.yaml --seed 2 --kinds kill,pause --lengths 1s --for 1h --json --report out";
         let mut search = lab.start(&options.split(' ').collect::<Vec<_>>());
         search.wait_for(text, LIMIT);
         until("the supervisors of earlier runs are reaped", LIMIT, || search.children() == 1);
@@ -41,6 +41,11 @@ fn a_search_goes_on_after_ctrl_c_and_leaves_a_file_that_fails_by_its_one_fault()
     let [fault] = finding["faults"].as_array().unwrap().as_slice() else { panic!("{finding:#}") };
     assert_eq!(fault["kill"].as_array().map(Vec::len), Some(1), "{finding:#}");
     assert!(lab.work().join("out/findings/1/report/node-logs/n-1.log").exists());
+    let report = std::fs::read_to_string(lab.work().join("out/findings/1/report.md")).unwrap();
+    let rate = format!("failed in {} of {} runs", finding["rate"]["failed"], finding["rate"]["runs"]);
+    for part in ["with SIGKILL", "python3 flawed.py --bind", "netsplit run experiment.yaml", &rate] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
 
     std::fs::remove_file(lab.work().join("flawed.py")).unwrap();
     let (code, outcome) = lab.experiment("out/findings/1/experiment.yaml");
@@ -55,4 +60,31 @@ fn a_sweep_gives_each_run_its_value() {
     lab.write("crash.yaml", &(torn(&lab) + experiment));
     let swept = lab.json(&["sweep", "crash.yaml", "--vary", "spec.nodes[n].count=1..2", "--repeat", "1"]);
     assert_eq!(swept["shape"], json!({ "kind": "edge", "below": "1", "above": "2", "passesBelow": true }));
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn a_search_of_one_node_passes_and_measures_its_pace() {
+        let lab = Lab::new();
+        lab.write("one.yaml", &torn(&lab).edited("count: 3", "count: 1"));
+        let search = lab.json(&["explore", "one.yaml", "--kinds", "kill", "--lengths", "1s", "--for", "1s"]);
+        assert_eq!(search["phase"], "Passed", "{search:#}");
+        assert!(search["pace"].as_object().unwrap().values().all(Value::is_u64), "{search:#}");
+    }
+
+    #[test]
+    fn a_node_that_hangs_at_the_start_is_named() {
+        let lab = Lab::new();
+        let silent = "{% if node.index == 2 %} python3 -c 'import signal; signal.pause()' {% endif %} python3 flawed.py";
+        let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: idle}\n\
+                          spec: {testnet: flawed, expect: [{agreement: {}}]}\n";
+        lab.write("idle.yaml", &(torn(&lab).edited("python3 flawed.py", silent) + experiment));
+        let ended = lab.start(&["run", "idle.yaml", "--timeout", "13s", "--json"]).wait(LIMIT);
+        let outcome: Value = serde_json::from_str(&ended.stdout).unwrap();
+        assert_eq!(outcome["verdict"]["reasonCodes"], json!(["TestnetNotStarted", "NodeHung"]), "{ended:#?}");
+        let [hang] = outcome["hangs"].as_array().unwrap().as_slice() else { panic!("{outcome:#}") };
+        assert_eq!(json!([hang["node"], hang["silent"], hang["starved"]]), json!(["n-2", true, false]));
+    }
 }

@@ -1,11 +1,15 @@
 //! The nodes' logs of a run that did not pass. They are copied because they are removed with the testnet.
 
+mod excerpt;
+
 use std::collections::BTreeMap;
 
 use netsplit_engine::{log_text::split_tag, outcome::NodeLog};
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
 use netsplit_plan::experiment::{ExitEvent, ProcessExit};
 use serde_json::Value;
+
+pub(crate) use self::excerpt::excerpt;
 
 /// The subfolder of a report that contains the logs.
 pub const FOLDER: &str = "node-logs";
@@ -97,12 +101,15 @@ pub(crate) fn file_name(node: &str) -> String {
     format!("{node}.log")
 }
 
+fn is_error(line: &str) -> bool {
+    line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark))
+}
+
 /// Returns the error lines, and the last lines if the node has exited, in their original order.
 fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     // `compare` identifies a panic by its lines, which have no tags in the reports of earlier releases.
     let lines: Vec<&str> =
         log.lines().map(|line| split_tag(line).1).filter(|line| !line.trim().is_empty()).collect();
-    let is_error = |line: &str| line.starts_with("E[") || MARKS.iter().any(|mark| line.contains(mark));
     let end = without_backtrace(&lines).len();
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =

@@ -1,4 +1,4 @@
-//! Formats Markdown tables for a pull request.
+//! Formats Markdown for a pull request or a bug report.
 
 /// Escapes text so that it is shown literally, on one line. This is necessary because a reason may quote a
 /// node's output.
@@ -16,6 +16,14 @@ pub fn escaped(text: &str) -> String {
     shown
 }
 
+/// Renders a code block whose fence is longer than any row of backticks in the lines.
+pub fn fenced(language: &str, lines: &[String]) -> String {
+    let text = lines.join("\n");
+    let longest = text.split(|character| character != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}{language}\n{text}\n{fence}")
+}
+
 /// Renders a table from the same arguments as [`netsplit_engine::table::render`].
 pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
     let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
@@ -26,6 +34,12 @@ pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_line_cannot_end_its_code_block() {
+        assert_eq!(super::fenced("sh", &["a".to_owned()]), "```sh\na\n```");
+        assert_eq!(super::fenced("", &["````".to_owned()]), "`````\n````\n`````");
+    }
+
     #[test]
     fn a_cell_cannot_end_its_row_or_become_markup() {
         let table = super::table(&["A", ">B"], &[vec!["x|y\n<b>".to_owned(), "[a](b)".to_owned()]]);

@@ -37,7 +37,7 @@ pub fn render(losses: &[PowerLoss]) -> Markup {
     }
 }
 
-fn rule(renames: Renames) -> &'static str {
+pub(crate) fn rule(renames: Renames) -> &'static str {
     match renames {
         Renames::Journal => {
             "any sync makes all earlier creations, removals and renames durable, as on ext4 and xfs."

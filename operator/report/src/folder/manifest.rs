@@ -58,6 +58,12 @@ impl Manifest {
         contents.iter().try_for_each(|(name, bytes)| files::write(&folder.join(name), bytes))
     }
 
+    /// Writes one file, and keeps the others.
+    pub fn write(self, name: &str, bytes: &[u8]) -> Result<()> {
+        let names = self.names.iter().cloned().chain([name.to_owned()]).collect();
+        files::write(&self.reserve(names)?.join(name), bytes)
+    }
+
     /// Moves the listed files into another folder, where they replace the files that are listed there.
     pub fn move_to(self, target: Self) -> Result<()> {
         let folder = target.reserve(self.names.clone())?;

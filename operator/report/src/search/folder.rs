@@ -8,12 +8,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use netsplit_explore::Search;
+use netsplit_explore::{Finding, Search};
 use netsplit_host::{Usage, disk};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{View, page};
+use super::{Setup, View, bug_report, page};
 use crate::{
     JUNIT, STYLES, about,
     folder::{self, Manifest, RunFolder},
@@ -32,7 +32,8 @@ const RUNNING: &str = "running";
 pub(super) const REPORT: &str = "report";
 /// The subfolder of a finding with the report of its first case.
 pub(super) const ORIGINAL: &str = "original";
-const EXPERIMENT: &str = "experiment.yaml";
+pub(super) const EXPERIMENT: &str = "experiment.yaml";
+const BUG_REPORT: &str = "report.md";
 
 #[derive(Serialize, Deserialize)]
 struct State<S> {
@@ -139,6 +140,20 @@ impl Folder {
         self.take(slot, &own, experiment)
     }
 
+    pub fn has_bug_report(&self, number: u32) -> bool {
+        self.dir.join(bug_report_of(number)).exists()
+    }
+
+    /// Writes a finding's Markdown report, unless the user has removed the report of its run.
+    pub fn write_bug_report(&self, finding: &Finding, setup: &Setup) -> Result<()> {
+        let own = self.dir.join(of_finding(finding.number));
+        if !RunFolder::read(&own.join(REPORT))?.has_report() {
+            return Ok(());
+        }
+        let text = bug_report::render(finding, setup, &own.join(REPORT))?;
+        experiment_files(&own)?.write(BUG_REPORT, text.as_bytes())
+    }
+
     pub fn remove_finding(&self, number: u32) -> Result<()> {
         let own = self.dir.join(of_finding(number));
         experiment_files(&own)?.remove()?;
@@ -179,18 +194,26 @@ impl Folder {
     }
 }
 
-/// Returns the files at the top of a finding's folder. They are copies of the spec in its report, which
-/// identifies them in a folder that has no manifest.
+/// Returns the files at the top of a finding's folder. In a folder that has no manifest, the spec in the run's
+/// report identifies its copies, and the Markdown report is identified by its first line.
 fn experiment_files(finding: &Path) -> Result<Manifest> {
     let repeat = finding.join(REPORT).join(about::FOLDER);
     let copies = [(about::SPEC, EXPERIMENT), (about::TABLE, about::TABLE)];
-    let known: Vec<&str> =
+    let mut known: Vec<&str> =
         copies.into_iter().filter(|(source, _)| repeat.join(source).exists()).map(|(_, copy)| copy).collect();
+    if fs::read_to_string(finding.join(BUG_REPORT)).is_ok_and(|text| text.starts_with(bug_report::FIRST_LINE))
+    {
+        known.push(BUG_REPORT);
+    }
     Manifest::read(finding, &known)
 }
 
 pub(super) fn of_finding(number: u32) -> String {
     format!("{FINDINGS}/{number}")
+}
+
+pub(super) fn bug_report_of(number: u32) -> String {
+    format!("{}/{BUG_REPORT}", of_finding(number))
 }
 
 pub(super) fn experiment_of(number: u32) -> String {

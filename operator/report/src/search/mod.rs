@@ -1,6 +1,8 @@
 //! The report of `netsplit explore` and `netsplit shrink`, which lists the findings and what was tried.
 
+mod bug_report;
 mod folder;
+mod learned;
 mod page;
 
 use std::time::Duration;
@@ -11,6 +13,7 @@ use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
 use netsplit_spec::format_duration;
 use serde_json::{Value, json};
 
+pub use self::bug_report::Setup;
 pub use self::folder::{Earlier, Folder};
 pub(crate) use self::folder::{JSON, STATE};
 use crate::junit::{self, Plain};
@@ -47,6 +50,9 @@ impl View<'_> {
             "unlisted": search.unlisted,
             "kinds": self.kinds,
             "pairs": search.pairs,
+            "pace": learned::pace_json(&search.history.pace),
+            "storms": search.history.storms,
+            "unproven": search.history.unproven,
         })
     }
 
@@ -56,11 +62,13 @@ impl View<'_> {
         for finding in &self.search.findings {
             lines.push(format!("finding {}: {}, {}", finding.number, finding.failure.title(), finding.rate));
             let facts = [finding.failure.detail.clone(), history(finding)];
-            let file = folder.path().join(folder::experiment_of(finding.number));
-            let all = finding.case.lines().into_iter().chain(facts).chain([file.display().to_string()]);
+            let files = [folder::bug_report_of(finding.number), folder::experiment_of(finding.number)];
+            let files = files.map(|file| folder.path().join(file).display().to_string());
+            let all = finding.case.lines().into_iter().chain(facts).chain(files);
             lines.extend(all.map(|line| format!("  {line}")));
             lines.push(String::new());
         }
+        lines.extend(learned::lines(self.search));
         lines.push(format!("{}: {}", self.phase().as_str().to_uppercase(), self.result()));
         lines.join("\n")
     }
@@ -139,6 +147,7 @@ fn finding_json(finding: &Finding) -> Value {
         "stage": finding.stage,
         "seen": finding.seen,
         "experiment": folder::experiment_of(finding.number),
+        "report": folder::bug_report_of(finding.number),
         "faults": finding.case.experiment.faults,
         "load": finding.case.load,
         "rate": finding.rate,

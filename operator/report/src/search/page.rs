@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use netsplit_explore::{Finding, Kind};
 
-use super::{View, folder, history};
+use super::{View, folder, history, learned};
 use crate::{HTML, html::page};
 
 pub(super) fn render(view: &View<'_>) -> String {
@@ -18,6 +18,7 @@ pub(super) fn render(view: &View<'_>) -> String {
     };
     let sections = html! {
         @for one in &search.findings { (finding(one)) }
+        (learned::section(search))
         @if !view.kinds.is_empty() { (pairs(view)) }
         @if !search.counts.invalid.is_empty() {
             section {
@@ -46,9 +47,11 @@ fn finding(finding: &Finding) -> Markup {
                 span class=(if finding.counts() { "off" } else { "unsure" }) { (finding.failure.title()) }
             }
             p.reason { (finding.failure.detail) }
-            pre.wide { (finding.case.lines().join("\n")) }
+            @let lines = finding.case.lines();
+            @if !lines.is_empty() { pre.wide { (lines.join("\n")) } }
             p.note { "It " (finding.rate) "; " (history(finding)) "." }
             p {
+                a href=(folder::bug_report_of(finding.number)) { "bug report" } ", "
                 a href=(folder::experiment_of(finding.number)) { "experiment" } ", "
                 a href={ (own) "/" (folder::REPORT) "/" (HTML) } { "report and logs" }
                 @if finding.original.is_some() {
@@ -61,8 +64,7 @@ fn finding(finding: &Finding) -> Markup {
 
 /// Renders the pairs of fault kinds as a triangular table, since the order within a pair does not matter.
 fn pairs(view: &View<'_>) -> Markup {
-    let runs =
-        |kinds: [Kind; 2]| view.search.pairs.iter().find(|pair| pair.kinds == kinds).map(|pair| pair.runs);
+    let runs = |[one, other]: [Kind; 2]| Some(view.search.pairs.runs(one, other)).filter(|runs| *runs > 0);
     html! {
         section {
             h2 { "Pairs of faults that were tried" }

@@ -1,9 +1,10 @@
 //! `netsplit explore` and `netsplit shrink`: build a [`Search`] from the command line, and run it.
 
 mod driver;
+mod setup;
 
 use anyhow::{Context as _, Result};
-use netsplit_explore::{Case, Generator, Limits, Search, Settings};
+use netsplit_explore::{Case, Generator, Kind, Limits, Search, Settings, Unproven, UpgradePath};
 use netsplit_plan::experiment::ExitCode;
 use netsplit_report::search::{Earlier, Folder};
 use netsplit_spec::{Document, Experiment, Testnet, format_duration};
@@ -30,20 +31,27 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
     for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
         checks::ensure(experiment, &testnet.started_for(experiment), target.kind())?;
     }
-    target.check(&generator.testnet_for_all_kinds()).await?;
+    let unavailable = unavailable_kinds(target, &generator, &testnet).await?;
     let folder = Folder::open(&args.report, json!({ "testnet": testnet, "settings": settings }))?;
     let mut search = resumed(&folder)?.unwrap_or_default();
     if search.is_over() {
         search.go_on();
     }
-    let kinds: Vec<&str> = generator.kinds().iter().map(|kind| kind.as_str()).collect();
+    search.history.unproven.retain(|_, unproven| unproven.runs > 0);
+    for (kind, why) in unavailable {
+        eprintln!("`{kind}` is not tested: {why}");
+        search.history.unproven.insert(kind, Unproven { runs: 0, why, dropped: true });
+    }
+    let usable = generator.kinds().iter().filter(|kind| !search.history.has_dropped(**kind));
+    let kinds: Vec<&str> = usable.map(|kind| kind.as_str()).collect();
     eprintln!(
-        "exploring {} for {} with seed {}: {}\neach run expects agreement, no exit, recovery within {}{}",
+        "exploring {} for {} with seed {}: {}\neach run expects {}, no exit, recovery within {}{}",
         testnet.name,
         format_duration(args.lasts.0),
         settings.seed,
         kinds.join(", "),
-        format_duration(generator.recover()),
+        if generator.compares_nodes() { "agreement" } else { "no lost block" },
+        format_duration(generator.recover(&search.history.pace)),
         match settings.checks.len() {
             0 => String::new(),
             count => format!(", and the checks in {} ({count})", documents::name(&args.path)),
@@ -61,6 +69,29 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         folder,
     };
     driver.run(search).await
+}
+
+/// Checks that the testnet can run here. Returns the default kinds that cannot, each with the reason.
+async fn unavailable_kinds(
+    target: &dyn Target,
+    generator: &Generator,
+    testnet: &Testnet,
+) -> Result<Vec<(Kind, String)>> {
+    let is_optional = generator.can_do_without_unprovable_kinds();
+    let mut unavailable = Vec::new();
+    match target.check(&generator.testnet_for_all_kinds()).await {
+        Err(error) if is_optional => {
+            target.check(testnet).await?;
+            let kinds = generator.kinds().iter().filter(|kind| generator.intercepts(**kind));
+            unavailable.extend(kinds.map(|kind| (*kind, format!("{error:#}"))));
+        }
+        checked => checked?,
+    }
+    match generator.upgrade_examples().try_for_each(|one| checks::ensure(&one, testnet, target.kind())) {
+        Err(Usage(why)) if is_optional => unavailable.push((Kind::Upgrade, why)),
+        checked => checked?,
+    }
+    Ok(unavailable)
 }
 
 pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> {
@@ -103,9 +134,10 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
 /// as the other runs, because no load has been measured for them.
 pub fn dry_run(args: &ExploreArgs) -> Result<()> {
     let Subject { testnet, generator, .. } = Subject::read(args)?;
-    let cases: Vec<Case> =
-        (1..=args.dry_run.unwrap_or(1)).map(|number| generator.draw(number, None).case).collect();
-    let testnet = cases.first().map(|case| case.testnet(&testnet));
+    let count = args.dry_run.unwrap_or(1) as usize;
+    let cases: Vec<Case> = generator.preview(None).take(count).map(|drawn| drawn.case).collect();
+    let testnet =
+        cases.first().map(|case| Testnet { interpose: testnet.interpose, ..case.testnet(&testnet) });
     let experiments: Vec<Experiment> = cases.into_iter().map(|case| case.experiment).collect();
     print!("{}", netsplit_report::yaml_of(testnet.as_ref(), &experiments)?);
     Ok(())
@@ -166,6 +198,7 @@ impl Subject {
             storm_load: args.load.map(|rate| rate.0 as u32),
             checks,
             folder: experiments.iter().find_map(|experiment| experiment.folder.clone()),
+            upgrades: UpgradePath::all(&testnet, &experiments),
         };
         let generator =
             Generator::new(&testnet, settings.clone()).map_err(|refusal| Usage(refusal.to_string()));

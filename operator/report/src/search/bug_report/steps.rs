@@ -1,0 +1,160 @@
+//! Describes the faults that a run has applied, in terms of signals, packets and system calls.
+
+use netsplit_engine::outcome::{FaultOutcome, PowerLoss, RunOutcome};
+use netsplit_spec::{DiskErrors, Experiment, Fault, FaultKind, format_duration};
+
+use crate::{about::time_of_day, markdown::escaped, power_losses::rule, search::counted};
+
+/// The maximum number of steps. The last ones are listed, because they are closest to the failure.
+const MAX_STEPS: usize = 10;
+const MAX_LOSSES: usize = 3;
+const MAX_FILES: usize = 5;
+
+/// One fault as it was applied.
+struct Step {
+    /// The name by which a failure's text may refer to the fault.
+    name: String,
+    action: String,
+    at_ms: u64,
+    lasted_ms: Option<u64>,
+    /// The time since the previous fault ended.
+    pause_ms: Option<u64>,
+}
+
+pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
+    let step = |applied: &FaultOutcome| {
+        let at_ms = applied.applied_at_ms?;
+        let action = written(experiment, applied)
+            .map_or_else(|| applied.description.clone(), |fault| action(fault, applied));
+        let lasted_ms = applied.healed_at_ms.map(|end_ms| end_ms.saturating_sub(at_ms));
+        let pause_ms = outcome.faults.iter().filter_map(|other| at_ms.checked_sub(other.healed_at_ms?)).min();
+        let name = applied.id.split_once('/').map_or(applied.id.as_str(), |(_, name)| name).to_owned();
+        Some(Step { name, action, at_ms, lasted_ms, pause_ms })
+    };
+    let mut steps: Vec<Step> = outcome.faults.iter().filter_map(step).collect();
+    if steps.is_empty() {
+        return "The nodes were started as a new network. No fault was injected.".to_owned();
+    }
+    steps.sort_by_key(|step| step.at_ms);
+    let repeats = steps.chunk_by(|one, next| one.action == next.action);
+    let mut items: Vec<String> = repeats.filter_map(|steps| item(steps, outcome.started_ms)).collect();
+    if items.len() > MAX_STEPS {
+        let omitted = items.len() - MAX_STEPS;
+        items.splice(..omitted, [format!("The timeline has {} here.", counted(omitted, "more step"))]);
+    }
+    items.insert(0, "Started a new network, and waited until every node had final blocks.".to_owned());
+    let lines = items.iter().enumerate().map(|(place, item)| format!("{}. {}", place + 1, escaped(item)));
+    lines.chain(power_losses(&outcome.power_losses)).collect::<Vec<_>>().join("\n")
+}
+
+/// Finds the experiment's fault from an id such as `EXPERIMENT/FAULT/OCCURRENCE`.
+fn written<'a>(experiment: &'a Experiment, applied: &FaultOutcome) -> Option<&'a Fault> {
+    let name = applied.id.split('/').nth(1)?;
+    let named = experiment.faults.iter().find(|fault| fault.name.as_deref() == Some(name));
+    named.or_else(|| experiment.faults.get(name.strip_prefix("fault-")?.parse::<usize>().ok()?))
+}
+
+/// Describes consecutive occurrences of the same fault.
+fn item(steps: &[Step], started_ms: u64) -> Option<String> {
+    let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1_000.0);
+    let last = steps.last()?;
+    let pause = last.pause_ms.map(|ms| format!(", {} after the previous fault ended", seconds(ms)));
+    let time = format!(
+        "{} ({} UTC{})",
+        seconds(last.at_ms),
+        time_of_day(started_ms + last.at_ms),
+        pause.unwrap_or_default()
+    );
+    let lasted =
+        last.lasted_ms.map_or_else(|| "until the end".to_owned(), |ms| format!("for {}", seconds(ms)));
+    let name = &last.name;
+    Some(match steps {
+        [first, _, ..] => format!(
+            "From {} on, {} times: {}. The last time ({name}) was at {time}, {lasted}.",
+            seconds(first.at_ms),
+            steps.len(),
+            last.action
+        ),
+        _ => format!("At {time}, {lasted}: {} ({name}).", last.action),
+    })
+}
+
+fn action(Fault { kind, kill_after, .. }: &Fault, applied: &FaultOutcome) -> String {
+    const RESTART: &str = "then restarted with the same data";
+    let nodes = applied.nodes.join(", ");
+    let links = &applied.description;
+    let target = match kind {
+        FaultKind::KillOne { process, .. }
+        | FaultKind::PauseOne { process, .. }
+        | FaultKind::RestartOne { process, .. }
+        | FaultKind::Upgrade { process: Some(process), .. } => {
+            format!("the process \"{process}\" of {nodes}")
+        }
+        _ => nodes,
+    };
+    match kind {
+        FaultKind::Partition { .. } | FaultKind::Cut { .. } => {
+            format!("silently dropped all packets between these peers: {links}")
+        }
+        FaultKind::Link { .. } => format!("degraded the network between these peers: {links}"),
+        FaultKind::Kill { .. } | FaultKind::KillOne { .. } => {
+            format!("killed {target} with SIGKILL, {RESTART}")
+        }
+        FaultKind::Pause { .. } | FaultKind::PauseOne { .. } => {
+            format!("froze {target} with SIGSTOP, then sent SIGCONT")
+        }
+        FaultKind::Restart { .. } | FaultKind::RestartOne { .. } | FaultKind::Leave { .. } => {
+            let kill = kill_after
+                .map(|delay| format!(" (and SIGKILL if still running {} later)", format_duration(delay)));
+            format!("shut down {target} with SIGTERM{}, {RESTART}", kill.unwrap_or_default())
+        }
+        FaultKind::Join { .. } => format!("stopped {target}, then restarted without any data"),
+        FaultKind::Upgrade { .. } => {
+            format!("shut down {target} with SIGTERM, {RESTART} and the other version above")
+        }
+        FaultKind::PowerOff { torn, .. } => format!(
+            "simulated a power loss on {target}: sent SIGKILL, undid {} file changes that were not synced, then restarted",
+            if *torn { "a random part of the" } else { "the" }
+        ),
+        FaultKind::Clock { offset, .. } => {
+            format!("shifted the wall clock of {target} by {offset}, then set it right")
+        }
+        FaultKind::SlowDisk { delay, .. } => {
+            format!("delayed each disk sync of {target} by {}", format_duration(*delay))
+        }
+        FaultKind::FullDisk { .. } => {
+            format!("made the disk of {target} appear full (ENOSPC), then restarted any node that had exited")
+        }
+        FaultKind::FailingDisk { errors, .. } => {
+            let calls = if *errors == DiskErrors::All { "writes and syncs" } else { errors.as_str() };
+            format!(
+                "made the disk {calls} of {target} fail with EIO, then restarted any node that had exited"
+            )
+        }
+    }
+}
+
+/// Lists what the latest power losses have dropped. Returns `None` if there was no power loss.
+fn power_losses(losses: &[PowerLoss]) -> Option<String> {
+    let rule = rule(losses.first()?.renames);
+    let item = |(place, loss): (usize, &PowerLoss)| {
+        let mut files: Vec<String> = loss.lost.iter().take(MAX_FILES).map(ToString::to_string).collect();
+        if loss.lost.len() > MAX_FILES || (loss.lost.len() as u64) < loss.files {
+            files.push(format!("{} bytes in {} in total", loss.bytes, counted(loss.files as usize, "file")));
+        }
+        let text = format!(
+            "In power loss {} of {}, {} lost {}.",
+            place + 1,
+            losses.len(),
+            loss.node,
+            files.join("; ")
+        );
+        format!("- {}", escaped(&text))
+    };
+    let latest = losses.iter().enumerate().rev().filter(|(_, loss)| loss.files > 0).take(MAX_LOSSES);
+    let items: Vec<String> = latest.map(item).collect();
+    let list = if items.is_empty() { "No change was lost.".to_owned() } else { items.join("\n") };
+    Some(format!(
+        "\nData survives such a power loss if it was synced or is at least 30 s old. For directories, {rule}\n\n{list}"
+    ))
+}
