@@ -45,13 +45,20 @@ if defect == "torn" and running.exists():
     blocks[-1] += "!"
 state_prefix = "!" if defect == "stale" and slow.exists() else ""
 running.touch()
+data_folder = os.open("data", os.O_RDONLY)
+# The previous process may have ended between its last rename and the sync.
+os.fsync(data_folder)
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def add(new: list[str]) -> None:
-    """No block is shown before it is stored."""
-    store.with_suffix(".new").write_text(json.dumps(blocks + new))
+    """No block is shown before it would survive a power loss."""
+    with store.with_suffix(".new").open("w") as file:
+        json.dump(blocks + new, file)
+        file.flush()
+        os.fsync(file.fileno())
     store.with_suffix(".new").replace(store)
+    os.fsync(data_folder)
     blocks.extend(new)
 
 
@@ -119,6 +126,8 @@ def watch_for_pauses() -> None:
 last_tick = time.monotonic()
 was_paused = threading.Event()
 signal.signal(signal.SIGTERM, end_in_order)
+# Otherwise, open connections would keep the process alive after a failed write has ended the main thread.
+ThreadingTCPServer.daemon_threads = True
 ThreadingTCPServer.allow_reuse_address = True
 for port in (26600, 26601):
     threading.Thread(target=ThreadingTCPServer((options.bind, port), Api).serve_forever, daemon=True).start()
