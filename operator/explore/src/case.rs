@@ -1,8 +1,11 @@
 //! An experiment with the load that it runs under.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use netsplit_spec::{Experiment, Fault, FaultKind, Load, Testnet, format_duration};
+use netsplit_spec::{Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration};
 use serde::{Deserialize, Serialize};
 
 use crate::Family;
@@ -29,8 +32,18 @@ impl Case {
 
     /// Returns how long a run takes if the chain recovers immediately.
     pub fn planned(&self) -> Duration {
-        let healed = self.experiment.faults.iter().map(last_heal).max();
-        healed.unwrap_or(self.experiment.baseline()) + self.experiment.settle()
+        let mut heals: BTreeMap<String, Duration> = BTreeMap::new();
+        for (n, fault) in self.experiment.faults.iter().enumerate() {
+            let earlier = fault.after.as_ref().and_then(|name| heals.get(name)).copied().unwrap_or_default();
+            let delay = (earlier + fault.wait.unwrap_or_default()).saturating_sub(fault.at);
+            heals.insert(name_of(n, fault), last_heal(fault) + delay);
+        }
+        heals.into_values().max().unwrap_or(self.experiment.baseline()) + self.experiment.settle()
+    }
+
+    /// Returns the number of faults that wait for nodes to come back.
+    pub(crate) fn waits(&self) -> u32 {
+        self.experiment.faults.iter().filter(|fault| fault.awaits.is_some()).count() as u32
     }
 
     pub fn families(&self) -> BTreeSet<Family> {
@@ -40,7 +53,9 @@ impl Case {
     /// Describes the case, with one line for each fault and one for the load.
     pub fn lines(&self) -> Vec<String> {
         let load = self.load.map(|rate| format!("a load of {rate}/s"));
-        self.experiment.faults.iter().map(describe).chain(load).collect()
+        let faults = &self.experiment.faults;
+        let line = |n: usize| describe(&faults[n], follows_previous(faults, n));
+        (0..faults.len()).map(line).chain(load).collect()
     }
 
     pub(crate) fn is_valid(&self, own: &Testnet) -> bool {
@@ -56,6 +71,16 @@ impl Case {
         });
         self
     }
+}
+
+/// Returns the name of the fault with this index.
+pub(crate) fn name_of(n: usize, fault: &Fault) -> String {
+    fault.name.clone().unwrap_or_else(|| format!("fault-{n}"))
+}
+
+/// Returns whether fault `n` waits for the one that is listed before it.
+pub(crate) fn follows_previous(faults: &[Fault], n: usize) -> bool {
+    n > 0 && faults[n].after == Some(name_of(n - 1, &faults[n - 1]))
 }
 
 /// Returns when the last occurrence of a fault ends.
@@ -88,7 +113,7 @@ pub(crate) fn lists_of<N>(kind: &mut FaultKind<N>) -> Vec<&mut Vec<N>> {
 }
 
 /// Describes a fault in one line, such as `kill member-0 at 1s for 2s, 10 times`.
-fn describe(fault: &Fault) -> String {
+fn describe(fault: &Fault, follows_previous: bool) -> String {
     /// The maximum number of nodes that are named per list. The rest are only counted.
     const NAMED: usize = 4;
     let names = |nodes: &mut Vec<String>| match nodes.split_at_checked(NAMED) {
@@ -121,10 +146,21 @@ fn describe(fault: &Fault) -> String {
     let start = match fault {
         Fault { height: Some(height), .. } => format!("at height {height}"),
         Fault { log: Some(log), .. } => format!("at the line `{}`", log.seen),
-        Fault { after: Some(other), .. } => format!("after {other}"),
+        Fault { after: Some(other), .. } => {
+            let wait = fault.wait.map(|wait| format!("{} ", format_duration(wait))).unwrap_or_default();
+            let other = if follows_previous { "the previous fault" } else { other };
+            match fault.awaits {
+                Some(Milestone::Progress) => format!("{wait}after the first new block since {other}"),
+                Some(Milestone::Answer) => format!("{wait}after the first answer since {other}"),
+                None => format!("{wait}after {other}"),
+            }
+        }
         Fault { halt: Some(halt), .. } => format!("at the halt before height {}", halt.height),
         _ => format!("at {}", format_duration(fault.at)),
     };
     let times = fault.repeat.map(|repeat| format!(", {repeat} times")).unwrap_or_default();
-    format!("{what} {start} for {}{times}", format_duration(fault.lasts))
+    let kill =
+        fault.kill_after.map(|time| format!(", with a kill {} into the shutdown", format_duration(time)));
+    let kill = kill.unwrap_or_default();
+    format!("{what} {start} for {}{kill}{times}", format_duration(fault.lasts))
 }

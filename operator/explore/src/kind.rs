@@ -26,10 +26,14 @@ pub enum Kind {
     DiskErrors,
     PowerOff,
     TornWrites,
+    KillProcess,
+    PauseProcess,
+    RestartProcess,
+    Upgrade,
 }
 
 impl Kind {
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 21] = [
         Self::Halves,
         Self::Minority,
         Self::Bridge,
@@ -47,6 +51,10 @@ impl Kind {
         Self::DiskErrors,
         Self::PowerOff,
         Self::TornWrites,
+        Self::KillProcess,
+        Self::PauseProcess,
+        Self::RestartProcess,
+        Self::Upgrade,
     ];
 
     /// Returns the kind's name on the command line.
@@ -69,12 +77,22 @@ impl Kind {
             Self::DiskErrors => "disk-errors",
             Self::PowerOff => "power-off",
             Self::TornWrites => "torn-writes",
+            Self::KillProcess => "kill-process",
+            Self::PauseProcess => "pause-process",
+            Self::RestartProcess => "restart-process",
+            Self::Upgrade => "upgrade",
         }
     }
 
-    /// Returns whether a node may crash, so that its Chain has to support `kill`.
-    pub(crate) fn may_crash(self) -> bool {
-        matches!(self, Self::Kill | Self::FullDisk | Self::DiskErrors | Self::PowerOff | Self::TornWrites)
+    /// Returns whether the fault affects only one process of a node that has sidecars.
+    pub(crate) fn is_of_one_process(self) -> bool {
+        matches!(self, Self::KillProcess | Self::PauseProcess | Self::RestartProcess)
+    }
+
+    /// Returns whether a fault has to begin while the chain works. A disk fault is proven only by a node that
+    /// writes, and an upgrade needs running nodes.
+    pub(crate) fn needs_working_chain(self) -> bool {
+        matches!(self, Self::SlowDisk | Self::FullDisk | Self::DiskErrors | Self::Upgrade)
     }
 
     /// Returns the [key](FaultKind::key) of the faults that are drawn for this kind.
@@ -85,7 +103,10 @@ impl Kind {
             Self::Loss | Self::Latency => "link",
             Self::SlowDisk | Self::FullDisk | Self::DiskErrors => "disk",
             Self::PowerOff | Self::TornWrites => "powerOff",
-            Self::Kill | Self::Pause | Self::Restart | Self::Join | Self::Clock => self.as_str(),
+            Self::Kill | Self::KillProcess => "kill",
+            Self::Pause | Self::PauseProcess => "pause",
+            Self::Restart | Self::RestartProcess => "restart",
+            Self::Join | Self::Clock | Self::Upgrade => self.as_str(),
         }
     }
 }

@@ -11,14 +11,19 @@
 //! * `trial.rs` and `search.rs` decide whether two failures are the same.
 //! * `retry_queue.rs` decides which Invalid runs get a second try.
 //! * `storm_load.rs` chooses the load of storms.
-//! * `pace.rs` decides how many testnets run at a time.
+//! * `history.rs`, `pace.rs` and `coverage.rs` record what the generator needs to know about earlier runs.
+//! * `concurrency.rs` decides how many testnets run at a time.
 //!
 //! If you change how a search behaves, update `docs/guides/explore.md`.
 
 mod case;
+mod concurrency;
+mod coverage;
 mod crash;
 mod finding;
 mod generate;
+mod hangs;
+mod history;
 mod kind;
 mod pace;
 mod retry_queue;
@@ -26,12 +31,17 @@ mod search;
 mod smaller;
 mod storm_load;
 pub mod sweep;
+#[cfg(test)]
+mod testing;
 mod trial;
 
 pub use case::Case;
+pub use coverage::Pairs;
 pub use crash::{MAX_PANIC_LINES, may_be_one_crash, panic_text, without_backtrace};
 pub use finding::{Finding, Original, Rate, Stage};
-pub use generate::{Drawn, Generator, Refusal, Settings, Style};
+pub use generate::{Drawn, Generator, Refusal, Settings, Style, UpgradePath};
+pub use history::{History, Measured, MeasuredFault, Storm, Unproven};
 pub use kind::{Family, Kind};
-pub use search::{Counts, Event, Job, Limits, Pair, Purpose, Search};
+pub use pace::Pace;
+pub use search::{Counts, Event, Job, Limits, Purpose, Search};
 pub use trial::{Failure, Symptom, Trial};

@@ -11,8 +11,9 @@ use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Case, Failure, Finding, Generator, Kind, Rate, Stage, Style, Trial, finding::RUNS, pace::Pace,
-    retry_queue::RetryQueue, storm_load::StormLoad,
+    Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
+    concurrency::Concurrency, finding::RUNS, hangs::Hangs, history::Untested, retry_queue::RetryQueue,
+    storm_load::StormLoad,
 };
 
 /// The maximum number of findings. Further failures are counted, but get no folder.
@@ -22,6 +23,8 @@ const MOST_FINDINGS: usize = 50;
 const INVALID_RUNS_TO_GIVE_UP: u32 = 10;
 /// The number of consecutive experiments that are tried in search of one that fits into the remaining time.
 const MOST_SKIPPED: u32 = 3;
+/// A probe of the load may take one in this many parts of the remaining time, because it injects no fault.
+const PROBE_SHARE: u32 = 15;
 
 /// The resources that a search may use.
 #[derive(Clone, Copy, Debug)]
@@ -79,6 +82,9 @@ pub struct Counts {
     pub failed: u32,
     /// The number of Invalid runs, by reason code.
     pub invalid: BTreeMap<String, u32>,
+    /// The number of Invalid runs whose experiment did not suit the chain. They do not count against a pass.
+    #[serde(default)]
+    pub unsuitable: u32,
 }
 
 impl Counts {
@@ -90,6 +96,14 @@ impl Counts {
         self.passed + self.failed + self.invalid()
     }
 
+    fn judged(&self) -> u32 {
+        self.passed + self.failed
+    }
+
+    fn unexcused(&self) -> u32 {
+        self.invalid().saturating_sub(self.unsuitable)
+    }
+
     fn count(&mut self, trial: &Trial) {
         match trial {
             Trial::Passed => self.passed += 1,
@@ -99,21 +113,16 @@ impl Counts {
     }
 }
 
-/// The number of judged runs that had faults of both kinds. If the two kinds are equal, it counts the runs
-/// that had that kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Pair {
-    pub kinds: [Kind; 2],
-    pub runs: u32,
-}
-
 /// The state of `netsplit explore` or `netsplit shrink`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Search {
     /// All findings, including dismissed ones.
     pub findings: Vec<Finding>,
     pub counts: Counts,
-    pub pairs: Vec<Pair>,
+    /// The kinds and pairs of faults in the judged runs.
+    pub pairs: Pairs,
+    #[serde(default)]
+    pub history: History,
     /// The number of failures that were not listed because the maximum number of findings had been reached.
     pub unlisted: u32,
     /// The number of runs for repeats, shrinking and probes.
@@ -127,6 +136,8 @@ pub struct Search {
     numbered: u32,
     storm_load: StormLoad,
     doubts: RetryQueue,
+    #[serde(default)]
+    hangs: Hangs,
     #[serde(skip)]
     live: Live,
 }
@@ -145,7 +156,7 @@ struct Round {
 #[derive(Debug, Default)]
 struct Live {
     running: Vec<Purpose>,
-    pace: Pace,
+    concurrency: Concurrency,
 }
 
 impl Search {
@@ -172,6 +183,8 @@ impl Search {
     /// Begins another round with new experiments. Findings and undecided experiments stay.
     pub fn go_on(&mut self) {
         self.round = Round::default();
+        // The node's program may have changed.
+        self.history.unproven.values_mut().for_each(|unproven| unproven.dropped = false);
     }
 
     /// Adds elapsed time to the search and to its current round.
@@ -192,7 +205,7 @@ impl Search {
     /// Counts, by reason code, the experiments whose Invalid run may hide a failure and that no retry has
     /// cleared.
     pub fn undecided(&self) -> BTreeMap<String, u32> {
-        self.doubts.undecided()
+        self.doubts.undecided().into_iter().chain(self.hangs.undecided()).collect()
     }
 
     /// Returns the exit code of the search. A search without findings still does not pass if it was stopped
@@ -209,13 +222,13 @@ impl Search {
 
     /// Returns the run to start now. If this returns `None` while nothing is running, the round is over.
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
-        self.live.pace.most = limits.jobs;
+        self.live.concurrency.most = limits.jobs;
         let left = limits.time.saturating_sub(self.round.lasted);
-        let most = if self.doubts.needs_exclusive_run(left) { 1 } else { self.live.pace.testnets() };
+        let most = if self.doubts.needs_exclusive_run(left) { 1 } else { self.live.concurrency.testnets() };
         if self.live.running.len() >= most {
             return None;
         }
-        let retry = self.doubts.begin(left);
+        let retry = self.doubts.begin(left).or_else(|| self.history.follow_ups.pop());
         let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
             Some(generator) => self.generated(generator, left),
             None => self.reproduction(left),
@@ -223,6 +236,29 @@ impl Search {
         self.live.running.extend(job.iter().map(|job| job.purpose.clone()));
         self.round.is_over = self.live.running.is_empty();
         job
+    }
+
+    /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
+    /// [`Self::record`].
+    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[netsplit_plan::Hang]) -> Trial {
+        self.hangs.weigh(trial, hangs)
+    }
+
+    /// Learns from a run, just before [`Self::record`]. If the run has tested nothing, this makes `trial`
+    /// Invalid and returns the cause.
+    pub fn learn(
+        &mut self,
+        generator: &Generator,
+        job: &Job,
+        trial: &mut Trial,
+        run: &Measured<'_>,
+    ) -> Option<String> {
+        let Untested { reason, why, is_unsuitable } =
+            self.history.learn(generator, job, trial, run, &self.pairs)?;
+        self.counts.unsuitable += u32::from(is_unsuitable);
+        self.round.counts.unsuitable += u32::from(is_unsuitable);
+        *trial = Trial::Invalid(reason);
+        Some(why)
     }
 
     /// Records the end of a run. Do not call this for a run that was interrupted.
@@ -274,7 +310,9 @@ impl Search {
         }
         if job.purpose != Purpose::Probe {
             self.doubts.record(&job, trial, &mut self.storm_load);
-            events.extend(self.live.pace.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs));
+            events.extend(
+                self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),
+            );
         }
         if is_unconfirmed && !failures.is_empty() {
             self.doubts.confirm_alone(job);
@@ -282,14 +320,15 @@ impl Search {
         } else if let Some(failure) = failures.first() {
             events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
         }
+        self.hangs.update_rate(&mut self.findings);
         events
     }
 
     fn is_inconclusive(&self) -> bool {
         let counts = &self.round.counts;
         let least_runs = if self.given.is_some() { RUNS } else { 1 };
-        counts.passed + counts.failed < least_runs
-            || [counts, &self.counts].iter().any(|counts| 2 * counts.invalid() > counts.runs())
+        counts.judged() < least_runs
+            || [counts, &self.counts].iter().any(|counts| counts.unexcused() > counts.judged())
     }
 
     /// Returns the next run for a finding. Repeats take priority over shrinking, and after that the finding
@@ -318,39 +357,36 @@ impl Search {
 
     fn generated(&mut self, generator: &Generator, left: Duration) -> Option<Job> {
         let counts = &self.round.counts;
-        if counts.invalid() >= INVALID_RUNS_TO_GIVE_UP && counts.invalid() == counts.runs() {
+        if counts.unexcused() >= INVALID_RUNS_TO_GIVE_UP && counts.judged() == 0 {
             return None;
         }
         if generator.needs_probes() && !self.live.running.contains(&Purpose::Probe) {
-            let probe = self.storm_load.due(self.drawn).map(|load| generator.probe(load));
-            if let Some(case) = probe.filter(|case| case.planned() <= left) {
+            let probe = self.storm_load.due(self.drawn).map(|load| generator.probe(load, &self.history.pace));
+            if let Some(case) = probe.filter(|case| case.planned() <= left / PROBE_SHARE) {
                 return Some(Job { case, purpose: Purpose::Probe });
             }
         }
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) = numbers
-            .map(|number| (number, generator.draw(number, self.borne_load())))
+            .map(|number| (number, generator.draw(number, self.borne_load(), &self.history)))
             .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
         self.drawn = number;
+        self.history.tried.add(&drawn);
         Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
     }
 
-    /// Returns whether there is enough time left for this case. Each round gets at least one run.
+    /// Returns whether there is enough time left for this case. Each round gets at least one suitable run.
     fn has_time(&self, case: &Case, left: Duration) -> bool {
-        case.planned() <= left || (self.round.counts.runs() == 0 && self.live.running.is_empty())
+        let counts = &self.round.counts;
+        let waits = self.history.pace.comeback().unwrap_or_default() * case.waits();
+        case.planned() + waits <= left || (counts.runs() == counts.unsuitable && self.live.running.is_empty())
     }
 
     fn count(&mut self, trial: &Trial, kinds: &BTreeSet<Kind>) {
         self.counts.count(trial);
         self.round.counts.count(trial);
-        if !trial.is_judged() {
-            return;
-        }
-        for kinds in kinds.iter().flat_map(|first| kinds.range(first..).map(|second| [*first, *second])) {
-            match self.pairs.binary_search_by_key(&kinds, |pair| pair.kinds) {
-                Ok(place) => self.pairs[place].runs += 1,
-                Err(place) => self.pairs.insert(place, Pair { kinds, runs: 1 }),
-            }
+        if trial.is_judged() {
+            self.pairs.count(kinds, 1);
         }
     }
 
@@ -358,7 +394,7 @@ impl Search {
         let families = new.case.families();
         // Before a finding is shrunk, it is not known which of its faults it needs.
         let explains = |old: &&mut Finding| {
-            old.failure.symptom == new.failure.symptom
+            are_alike(&old.failure, &new.failure)
                 && (old.stage != Stage::Done
                     || old.original.is_none() && old.rate.failed == 1
                     || old.case.families().is_subset(&families))
@@ -393,7 +429,7 @@ impl Search {
             old.number != number
                 && old.stage == Stage::Done
                 && finding.counts()
-                && old.failure.symptom == finding.failure.symptom
+                && are_alike(&old.failure, &finding.failure)
                 && old.case.families() == finding.case.families()
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {
@@ -405,4 +441,13 @@ impl Search {
         }
         events
     }
+}
+
+/// Returns whether the failures of two experiments look the same. Their limits for recovery may differ, because
+/// those follow the chain's pace.
+fn are_alike(one: &Failure, other: &Failure) -> bool {
+    if [one, other].iter().all(|failure| failure.symptom.reason == Reason::NotRecovered) {
+        return one.is_slow_recovery == other.is_slow_recovery;
+    }
+    one.symptom == other.symptom
 }

@@ -1,15 +1,15 @@
 //! Generates the smaller cases that shrinking tries, pass by pass. Each case is smaller in one respect and
 //! larger in none, so shrinking terminates.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use netsplit_spec::{Fault, FaultKind, Rest, Testnet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Kind,
-    case::{Case, last_heal, lists_of},
-    generate::time_to_measure,
+    case::{Case, follows_previous, last_heal, lists_of},
+    generate::{TIME_TO_NOTICE, time_to_measure},
 };
 
 /// The gap between two faults is not shortened below this.
@@ -52,12 +52,13 @@ impl Pass {
         let faults = &case.experiment.faults;
         let lists = match self {
             Self::HalfOfFaults if faults.len() > 4 => {
-                let (first, second) = faults.split_at(faults.len() / 2);
-                vec![first.to_vec(), second.to_vec()]
+                let half = faults.len() / 2;
+                vec![without(faults, half..faults.len()), without(faults, 0..half)]
             }
             Self::HalfOfFaults | Self::Load => Vec::new(),
-            Self::OneFault => (0..faults.len()).map(|n| [&faults[..n], &faults[n + 1..]].concat()).collect(),
+            Self::OneFault => (0..faults.len()).map(|n| without(faults, n..n + 1)).collect(),
             Self::Repeats => each_changed(faults, fewer_repeats),
+            Self::Nodes if is_storm(faults) => all_with_fewer_nodes(faults),
             Self::Nodes => each_changed(faults, fewer_nodes),
             Self::Lengths => (0..faults.len()).filter_map(|n| shorter(faults, n, testnet)).collect(),
             Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
@@ -105,6 +106,42 @@ fn pinned(case: &Case, testnet: &Testnet) -> Case {
     case
 }
 
+/// Removes some faults, all of which have names. A fault that waited for a removed one takes over its start.
+fn without(faults: &[Fault], removed: Range<usize>) -> Vec<Fault> {
+    let mut kept = faults.to_vec();
+    for n in removed.rev() {
+        let gone = kept.remove(n);
+        for next in kept.iter_mut().filter(|next| next.after.is_some() && next.after == gone.name) {
+            next.after.clone_from(&gone.after);
+            if gone.after.is_none() {
+                next.at = next.at.max(gone.at);
+                next.height = gone.height;
+                next.log.clone_from(&gone.log);
+                next.wait = None;
+                next.awaits = next.awaits.filter(|_| next.repeat.is_some());
+            }
+        }
+    }
+    kept
+}
+
+fn nodes_of(fault: &Fault) -> Vec<Vec<String>> {
+    lists_of(&mut fault.kind.clone()).into_iter().map(std::mem::take).collect()
+}
+
+/// Returns whether several faults follow each other on the same nodes.
+fn is_storm(faults: &[Fault]) -> bool {
+    faults.len() > 1
+        && (1..faults.len())
+            .all(|n| follows_previous(faults, n) && nodes_of(&faults[n]) == nodes_of(&faults[0]))
+}
+
+/// Removes the same nodes from all faults of a storm, so that each still awaits the nodes that it hits.
+fn all_with_fewer_nodes(faults: &[Fault]) -> Vec<Vec<Fault>> {
+    let variants: Vec<Vec<Fault>> = faults.iter().map(fewer_nodes).collect();
+    (0..variants[0].len()).filter_map(|n| variants.iter().map(|own| own.get(n).cloned()).collect()).collect()
+}
+
 /// Returns one list of faults for each variant of each fault, in which that variant replaces the fault.
 fn each_changed(faults: &[Fault], variants: fn(&Fault) -> Vec<Fault>) -> Vec<Vec<Fault>> {
     let with = |n: usize, variant: Fault| [&faults[..n], &[variant], &faults[n + 1..]].concat();
@@ -114,7 +151,8 @@ fn each_changed(faults: &[Fault], variants: fn(&Fault) -> Vec<Fault>) -> Vec<Vec
 
 fn fewer_repeats(fault: &Fault) -> Vec<Fault> {
     let Some(repeat) = fault.repeat else { return Vec::new() };
-    let once = Fault { every: None, repeat: None, ..fault.clone() };
+    let awaits = fault.awaits.filter(|_| fault.after.is_some());
+    let once = Fault { every: None, repeat: None, awaits, ..fault.clone() };
     let half = (repeat > 2).then(|| Fault { repeat: Some(repeat.div_ceil(2)), ..fault.clone() });
     [once].into_iter().chain(half).collect()
 }
@@ -122,7 +160,7 @@ fn fewer_repeats(fault: &Fault) -> Vec<Fault> {
 /// Returns the variants of a fault that keep either half of a list of nodes, or all but one node. Nodes that
 /// are removed from a side of a partition join its largest side.
 fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
-    let lengths: Vec<usize> = lists_of(&mut fault.kind.clone()).iter().map(|list| list.len()).collect();
+    let lengths: Vec<usize> = nodes_of(fault).iter().map(Vec::len).collect();
     let is_partition = matches!(fault.kind, FaultKind::Partition { .. });
     let largest = (0..lengths.len()).max_by_key(|side| lengths[*side]).filter(|_| is_partition);
     let mut variants = Vec::new();
@@ -154,6 +192,7 @@ fn shorter(faults: &[Fault], n: usize, testnet: &Testnet) -> Option<Vec<Fault>> 
         // A shorter link fault could not be proven, so the finding would be Invalid once the node's bug is
         // fixed.
         FaultKind::Link { .. } => time_to_measure(Kind::Loss, netsplit_spec::node_names(testnet).len()),
+        FaultKind::KillOne { .. } | FaultKind::RestartOne { .. } => TIME_TO_NOTICE,
         _ => Fault::SHORTEST,
     };
     let lasts = Duration::from_secs(own.lasts.as_secs().div_ceil(2)).max(least);

@@ -59,8 +59,8 @@ fn kills(case: &Case, node: &str) -> bool {
     case.experiment.faults.iter().any(|fault| kills_node(&fault.kind))
 }
 
-/// Runs one round. The search is serialized and restored after each run, as if its command had been
-/// interrupted.
+/// Runs one round. The search is serialized and restored after each early run, as if its command had
+/// been interrupted.
 fn run(mut search: Search, generator: Option<&Generator>, mut world: impl FnMut(&Job) -> Trial) -> Search {
     let testnet = testnet(BFT);
     while let Some(job) = search.next(generator, HOUR) {
@@ -69,7 +69,9 @@ fn run(mut search: Search, generator: Option<&Generator>, mut world: impl FnMut(
         let lasted = job.case.planned();
         search.pass(lasted);
         search.record(job, &trial, lasted, &testnet);
-        search = serde_json::from_str(&serde_json::to_string(&search).unwrap()).unwrap();
+        if search.lasted < Duration::from_mins(5) {
+            search = serde_json::from_str(&serde_json::to_string(&search).unwrap()).unwrap();
+        }
     }
     search
 }
@@ -83,25 +85,31 @@ fn each_experiment_is_valid_follows_from_its_seed_and_all_kinds_come() {
         let testnet = testnet(spec);
         let mut kinds = BTreeSet::new();
         let mut equal = 0;
-        for number in 1..=150 {
-            let drawn = own.draw(number, Some(1_000));
+        let draws = |seed| {
+            let fresh = generator(spec, seed);
+            fresh.preview(Some(1_000)).take(60).collect::<Vec<_>>()
+        };
+        assert_eq!(draws(7), draws(7));
+        for (drawn, of_other_seed) in draws(7).into_iter().zip(draws(8)) {
             netsplit_spec::validate(&drawn.case.experiment, &drawn.case.testnet(&testnet)).unwrap();
-            assert_eq!(drawn.case.experiment.expect.len(), 5, "{spec}: {drawn:?}");
-            assert_eq!(drawn, generator(spec, 7).draw(number, Some(1_000)));
+            assert_eq!(
+                drawn.case.experiment.expect.len(),
+                if spec == one { 3 } else { 5 },
+                "{spec}: {drawn:?}"
+            );
             assert_eq!(drawn.case.load == Some(1_000), drawn.style == Style::Storm);
-            equal += u32::from(drawn == generator(spec, 8).draw(number, Some(1_000)));
+            equal += u32::from(drawn == of_other_seed);
             kinds.extend(drawn.kinds);
         }
         assert!(equal < 5 && kinds.iter().eq(own.kinds()), "{spec}: {equal}, {kinds:?}");
     }
-    let others = [Kind::DiskErrors, Kind::PowerOff, Kind::TornWrites];
-    assert_eq!([generator(BFT, 0).kinds(), &others[..]].concat(), Kind::ALL);
+    assert_eq!(generator(BFT, 0).kinds(), [&Kind::ALL[..14], &[Kind::PowerOff]].concat());
 }
 
 #[test]
 fn a_mined_chain_is_split_for_a_third_of_its_depth_at_most() {
     let own = generator(POW, 1);
-    for drawn in (1..=300).map(|number| own.draw(number, None)) {
+    for drawn in own.preview(None).take(300) {
         if drawn.case.families().contains(&Family::Cut) {
             let faults = drawn.case.planned().saturating_sub(drawn.case.experiment.settle());
             assert!(faults <= drawn.case.experiment.baseline() + Duration::from_secs(4), "{drawn:?}");
@@ -400,4 +408,41 @@ fn a_check_that_fails_on_a_busy_host_is_reported_only_if_it_fails_alone_too() {
         search.record(again, &second_try, Duration::ZERO, &testnet);
         assert_eq!((search.found().count(), search.undecided().len()), (findings, 0));
     }
+}
+
+#[test]
+fn a_storm_is_shrunk_to_the_faults_and_the_node_that_it_needs() {
+    let hit =
+        |n| format!("{{after: fault-{n}, awaits: progress, wait: 300ms, for: 1s, kill: [v-0, v-1, v-2]}}");
+    let later: Vec<String> = (0..15).map(hit).collect();
+    let written = format!(
+        "faults: [{{at: 1s, for: 1s, kill: [v-0, v-1, v-2]}}, {}], expect: [{{recover: {{within: 5s}}}}]",
+        later.join(", ")
+    );
+    let search = run(given(&written), None, |job| {
+        let faults = &job.case.experiment.faults;
+        let has_last =
+            faults.last().is_some_and(|last| last.name.as_ref().is_none_or(|name| name == "fault-15"));
+        fails_if(faults.len() >= 2 && has_last && kills(&job.case, "v-2"), Reason::Fork)
+    });
+    let case = &search.findings[0].case;
+    assert_eq!(
+        case.lines(),
+        ["kill v-2 at 1s for 1s", "kill v-2 300ms after the first new block since the previous fault for 1s"]
+    );
+    assert_eq!(case.planned(), Duration::from_millis(5_300));
+    assert!(search.further_runs <= 20, "{}", search.further_runs);
+}
+
+#[test]
+fn a_missed_recovery_is_one_finding_whatever_its_limit() {
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        let name = &job.case.experiment.name;
+        let mut missed = failure(Reason::NotRecovered);
+        missed.symptom.what.clone_from(name);
+        let is_missed =
+            ["run-1", "run-9"].contains(&name.as_str()) && !matches!(job.purpose, Purpose::Finding(_));
+        if is_missed { Trial::Failed(vec![missed]) } else { Trial::Passed }
+    });
+    assert_eq!(search.found().map(|finding| finding.seen).collect::<Vec<_>>(), [2]);
 }

@@ -82,18 +82,9 @@ impl<N> FaultKind<N> {
 }
 
 impl Capabilities {
-    /// Checks that no Chain refuses the faults with this [key](FaultKind::key). The error is a message for the
-    /// user.
-    pub fn allows_fault(&self, key: &str) -> Result<(), String> {
-        self.allows_key_of(key, None)
-    }
-
-    /// Checks that no Chain refuses this fault. If `nodes` are given, only their Chains count.
-    pub(crate) fn allows_fault_of<N>(
-        &self,
-        kind: &FaultKind<N>,
-        nodes: Option<&[usize]>,
-    ) -> Result<(), String> {
+    /// Checks that no Chain refuses this fault. If `nodes` are given, only their Chains count. The error is a
+    /// message for the user.
+    pub fn allows_fault_of<N>(&self, kind: &FaultKind<N>, nodes: Option<&[usize]>) -> Result<(), String> {
         self.allows_key_of(kind.key(), nodes)?;
         if matches!(
             kind,

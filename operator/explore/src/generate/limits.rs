@@ -1,14 +1,14 @@
-//! Determines which faults can be generated for a testnet, and how long they may last.
+//! Determines which faults can be generated for a testnet, and which nodes they can target.
 
 use std::time::Duration;
 
-use netsplit_spec::{Fault, Feature, Role, Testnet, format_duration};
+use netsplit_spec::{Fault, Feature, MAIN_PROCESS, NodeGroup, Role, Testnet};
+use rand::SeedableRng as _;
+use rand_chacha::ChaCha8Rng;
 
-use super::{RECOVERY_WAIT_FACTOR, Settings, faults::whole_steps};
+use super::{Settings, UpgradePath, actions::Actions, timing::Timing};
 use crate::Kind;
 
-/// The longest `within` of an expectation.
-const LONGEST_WATCH: Duration = Duration::from_hours(1);
 /// The parameters for measuring a link on the slower of the two backends. See `docs/reference/links.md`.
 const PROBES_FOR_LATENCY: u64 = 30;
 const PROBES_FOR_LOSS: u64 = 70;
@@ -41,7 +41,7 @@ pub enum Refusal {
     NoLoad,
 }
 
-/// The settings with their defaults filled in, and the nodes that faults can target.
+/// The kinds of faults that suit a testnet, and the nodes that they can target.
 #[derive(Debug)]
 pub(super) struct Limits {
     /// The kinds of faults to draw from. This list is never empty.
@@ -53,15 +53,14 @@ pub(super) struct Limits {
     pub with_disk: Vec<String>,
     /// The nodes that can lose their data without harm to the chain.
     pub followers: Vec<String>,
+    /// Each process of the honest nodes that have sidecars, after the name of its node.
+    pub processes: Vec<(String, String)>,
+    pub upgrades: Vec<UpgradePath>,
+    /// The number of nodes that may crash in one run.
+    pub most_crashed: usize,
     pub knows_leader: bool,
-    pub baseline: Duration,
-    pub shortest: Duration,
-    pub longest: Duration,
+    pub is_declared: bool,
     pub longest_latency: Duration,
-    /// The time within which all faults of a run must begin and end, if the chain's blocks become final at a
-    /// depth.
-    pub window: Option<Duration>,
-    pub recover: Duration,
 }
 
 impl Limits {
@@ -75,89 +74,90 @@ impl Limits {
         }
         let block_time = testnet.consensus.block_time();
         let depth = testnet.final_depth();
-        // The sides of a split share the blocks that are mined in this time, and need about as long again to
-        // reconnect.
-        let window = (depth > 0).then(|| whole_steps(block_time * depth / 3));
-        let most = window.map_or(LONGEST_WATCH, |window| window.max(Fault::SHORTEST));
-        let shortest = settings.shortest.unwrap_or((block_time * 2).clamp(Fault::SHORTEST, most));
-        let longest = settings.longest.unwrap_or((shortest * 3).min(LONGEST_WATCH));
-        if shortest < Fault::SHORTEST || longest < shortest || longest > LONGEST_WATCH {
-            return Err(Refusal::Lengths);
-        }
-        if shortest > most {
-            return Err(Refusal::BeyondDepth {
-                shortest: format_duration(shortest),
-                window: format_duration(most),
-            });
-        }
-        // A sender that was cut off waits about as long as the cut lasted before it retries.
-        let usual = (block_time * 20).max(longest * 2).max(Duration::from_secs(10)) + testnet.first_final();
-        let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / RECOVERY_WAIT_FACTOR));
-        if recover <= block_time || recover * RECOVERY_WAIT_FACTOR > LONGEST_WATCH {
-            return Err(Refusal::Recover(format_duration(block_time)));
-        }
-        let honest = |roles: &[Role]| {
-            let groups = testnet.nodes.iter();
-            let groups =
-                groups.filter(|group| group.conduct.byzantine.is_none() && roles.contains(&group.role));
-            groups.flat_map(|group| (0..group.count).map(|n| format!("{}-{n}", group.name))).collect()
+        let timing = Timing::checked(testnet, settings)?;
+        let honest = |roles: &[Role]| -> Vec<String> {
+            testnet.nodes.iter().filter(|group| roles.contains(&group.role)).flat_map(honest_nodes).collect()
         };
         let has_attackers = testnet.nodes.iter().any(|group| group.conduct.byzantine.is_some());
+        // Such nodes get their blocks back only from a peer that has kept them.
+        let needs_survivor = testnet.declarations().iter().any(|chain| chain.loses_recent_blocks);
         let mut limits = Self {
             kinds: Vec::new(),
             nodes: netsplit_spec::node_names(testnet),
             honest: honest(&Role::ALL),
             with_disk: honest(&[Role::Validator]),
             followers: honest(&[Role::Full]),
+            processes: testnet.nodes.iter().flat_map(|group| processes_of(group, testnet)).collect(),
+            upgrades: settings.upgrades.clone(),
+            most_crashed: honest(&Role::ALL).len().saturating_sub(needs_survivor.into()).max(1),
             knows_leader: chain.has(Feature::Validators) && depth == 0 && !has_attackers,
-            baseline: (block_time * 2).clamp(Duration::from_secs(1), LONGEST_WATCH),
-            shortest,
-            longest: longest.min(most),
+            is_declared: !chain.has(Feature::Admin),
             longest_latency: if depth == 0 { Duration::from_millis(400) } else { block_time / 4 },
-            window,
-            recover,
         };
-        // Intercepting calls slows the nodes down, and not every kernel allows it.
-        let is_default =
-            |kind: &Kind| settings.kinds.is_empty() && !chain.interpose_for(kind.fault_key()).is_on();
+        // Many correct programs refuse to start after a torn write, until an operator has repaired their log.
+        let is_default = |kind: &Kind| settings.kinds.is_empty() && *kind != Kind::TornWrites;
         for kind in Kind::ALL.into_iter().filter(|kind| is_default(kind) || settings.kinds.contains(kind)) {
-            let mut keys = [kind.fault_key()].into_iter().chain(kind.may_crash().then_some("kill"));
-            match keys.try_for_each(|key| chain.allows_fault(key)) {
-                Ok(()) => {}
-                Err(_) if settings.kinds.is_empty() => continue,
-                Err(why) => return Err(Refusal::Unsupported { kind, why }),
-            }
-            match limits.obstacle(kind, chain.has(Feature::Admin)) {
-                None => limits.kinds.push(kind),
-                Some(_) if settings.kinds.is_empty() && kind != Kind::Kill => {}
+            match limits.obstacle(kind, timing.window) {
+                None => {}
+                Some(_) if settings.kinds.is_empty() && kind != Kind::Kill => continue,
                 Some(why) => return Err(Refusal::Kind { kind, why }),
+            }
+            let actions = Actions { limits: &limits, timing: &timing };
+            let example = actions.draw(kind, None, &mut ChaCha8Rng::seed_from_u64(settings.seed));
+            match chain.allows_fault_of(&example, None) {
+                Ok(()) => limits.kinds.push(kind),
+                Err(_) if settings.kinds.is_empty() => {}
+                Err(why) => return Err(Refusal::Unsupported { kind, why }),
             }
         }
         if limits.kinds.is_empty() { Err(Refusal::NoKinds(chain.name)) } else { Ok(limits) }
     }
 
-    fn obstacle(&self, kind: Kind, has_admin: bool) -> Option<&'static str> {
+    fn obstacle(&self, kind: Kind, window: Option<Duration>) -> Option<&'static str> {
         let is_of_links = kind < Kind::Kill;
         let rules = [
             (self.honest.is_empty(), "needs an honest node"),
             (is_of_links && self.nodes.len() < 2, "needs two nodes"),
             (matches!(kind, Kind::Bridge | Kind::Minority) && self.nodes.len() < 3, "needs three nodes"),
             (
-                is_of_links && self.window.is_some_and(|window| window < Fault::SHORTEST),
+                is_of_links && window.is_some_and(|window| window < Fault::SHORTEST),
                 "could exceed the finality depth within a second",
             ),
             (
                 kind == Kind::Loss
-                    && self.window.is_some_and(|window| window < time_to_measure(kind, self.nodes.len())),
+                    && window.is_some_and(|window| window < time_to_measure(kind, self.nodes.len())),
                 "could exceed the finality depth before it is proven",
             ),
-            (kind == Kind::Flap && self.window.is_some(), "could exceed the finality depth"),
+            (kind == Kind::Flap && window.is_some(), "could exceed the finality depth"),
             (kind == Kind::Join && self.followers.is_empty(), "needs a node with `role: full`"),
-            (kind == Kind::DiskErrors && has_admin, "works only on a declared chain"),
+            (kind == Kind::DiskErrors && !self.is_declared, "works only on a declared chain"),
             (kind.fault_key() == "disk" && self.with_disk.is_empty(), "needs a validator"),
+            (kind.is_of_one_process() && self.processes.is_empty(), "needs a node with `sidecars`"),
+            (
+                kind == Kind::Upgrade && self.upgrades.is_empty(),
+                "needs the groups `old` and `new` with different programs, or an experiment in the same file \
+                 that has an `upgrade` without `halt`",
+            ),
         ];
         rules.into_iter().find(|(applies, _)| *applies).map(|(_, why)| why)
     }
+}
+
+/// Returns the names of a group's nodes, unless they are attackers.
+pub(super) fn honest_nodes(group: &NodeGroup) -> Vec<String> {
+    let count = if group.conduct.byzantine.is_none() { group.count } else { 0 };
+    (0..count).map(|n| format!("{}-{n}", group.name)).collect()
+}
+
+fn processes_of(group: &NodeGroup, testnet: &Testnet) -> Vec<(String, String)> {
+    let chain = testnet.declaration_of(group);
+    let sidecars = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
+    let mut names: Vec<String> = sidecars.map(|sidecar| sidecar.name.clone()).collect();
+    if !names.is_empty() {
+        names.push(MAIN_PROCESS.to_owned());
+    }
+    let of_node = |node: String| names.iter().map(move |name| (node.clone(), name.clone()));
+    honest_nodes(group).into_iter().flat_map(of_node).collect()
 }
 
 /// Returns the minimum duration of a fault that is proven by measuring its links, and zero for any other
@@ -171,55 +171,4 @@ pub(crate) fn time_to_measure(kind: Kind, nodes: usize) -> Duration {
     let links = (nodes * nodes) as u64;
     let each_ms = PROBE_GAP_MS.max(links * 1_000 / PROBES_A_SECOND);
     Duration::from_secs(1 + (probes * each_ms).div_ceil(1_000))
-}
-
-#[cfg(test)]
-mod tests {
-    use netsplit_spec::Document;
-
-    use super::*;
-    use crate::generate::Generator;
-
-    fn generator(faults: &str, count: u32, kinds: Vec<Kind>) -> Result<Generator, Refusal> {
-        let text = format!(
-            "---\n{{apiVersion: netsplit.dev/v1alpha1, kind: Chain, metadata: {{name: c}}, spec: {{command: node, \
-             height: get('/'), block: {{id: get('/')}}, unsupported: {{faults: {{{faults}}}}}}}}}\n---\n\
-             {{apiVersion: netsplit.dev/v1alpha1, kind: Testnet, metadata: {{name: t}}, spec: \
-             {{chain: {{name: c}}, blockTime: 1s, nodes: [{{name: n, count: {count}}}]}}}}"
-        );
-        let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "c.yaml").unwrap().pop() else {
-            unreachable!("the testnet comes last")
-        };
-        Generator::new(&testnet, Settings { kinds, ..Settings::default() })
-    }
-
-    #[test]
-    fn kinds_that_intercept_calls_are_drawn_only_on_request() {
-        assert!(!generator("", 4, Vec::new()).unwrap().testnet_for_all_kinds().interpose.is_on());
-        let kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind >= Kind::Clock).collect();
-        let requested = generator("", 4, kinds.clone()).unwrap();
-        let mut seen = std::collections::BTreeSet::new();
-        for drawn in (1..100).map(|number| requested.draw(number, None)) {
-            assert!(drawn.case.is_valid(&requested.testnet), "{drawn:?}");
-            let interpose = drawn.case.testnet(&requested.testnet).interpose;
-            assert_eq!(interpose.clock, drawn.kinds.contains(&Kind::Clock));
-            seen.extend(drawn.kinds);
-        }
-        assert!(seen.into_iter().eq(kinds));
-        assert!(matches!(generator("kill: why", 4, vec![Kind::PowerOff]), Err(Refusal::Unsupported { .. })));
-    }
-
-    #[test]
-    fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
-        for key in ["partition", "cut", "link", "kill", "pause", "restart"] {
-            let generator = generator(&format!("{key}: why"), 4, Vec::new()).unwrap();
-            let mut faults = (1..40).flat_map(|number| generator.draw(number, None).case.experiment.faults);
-            assert!(faults.all(|fault| fault.kind.key() != key), "{key}");
-        }
-        assert!(matches!(generator("kill: why", 4, vec![Kind::Kill]), Err(Refusal::Unsupported { .. })));
-        assert!(matches!(
-            generator("kill: a, pause: b, restart: c", 1, Vec::new()),
-            Err(Refusal::NoKinds(_))
-        ));
-    }
 }

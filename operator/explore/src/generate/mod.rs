@@ -1,33 +1,30 @@
-//! Draws ordinary experiments from a seed. The same seed, number and load give the same experiment.
+//! Draws ordinary experiments from a seed. The same seed, number, load and history give the same experiment.
 
+mod actions;
+mod choice;
 mod faults;
 mod limits;
+mod storm;
+#[cfg(test)]
+mod tests;
+mod timing;
+mod upgrades;
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use netsplit_spec::{Expectation, Experiment, Fault, Feature, Interpose, Origin, Testnet};
-use rand::{
-    RngExt as _, SeedableRng as _,
-    seq::{IndexedRandom as _, SliceRandom as _},
-};
+use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-pub use self::limits::Refusal;
-pub(crate) use self::limits::time_to_measure;
-use self::{faults::Schedule, limits::Limits};
-use crate::{Case, Kind};
+use self::{actions::Actions, faults::Schedule, limits::Limits, timing::Timing};
+pub use self::{limits::Refusal, upgrades::UpgradePath};
+pub(crate) use self::{limits::time_to_measure, timing::TIME_TO_NOTICE};
+use crate::{Case, History, Kind, Pace};
 
-/// One in this many runs is a storm.
-const STORM_EVERY: u32 = 5;
-/// The maximum number of faults in a run that is not a storm. More faults would mostly suspend each other's
-/// nodes.
-const MOST_FAULTS: usize = 4;
 /// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
 /// check.
 const LIGHT_LOAD: u32 = 20;
-/// A run waits for this multiple of the recovery time, to distinguish a slow recovery from no recovery.
-const RECOVERY_WAIT_FACTOR: u32 = 3;
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
@@ -36,7 +33,7 @@ const PROBE: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     pub seed: u64,
-    /// The kinds of faults to use. An empty list means all that the testnet allows without `interpose`.
+    /// The kinds of faults to use. An empty list means all that the testnet allows, except torn writes.
     pub kinds: Vec<Kind>,
     pub shortest: Option<Duration>,
     pub longest: Option<Duration>,
@@ -48,6 +45,9 @@ pub struct Settings {
     pub checks: Vec<Expectation>,
     /// The folder to which the script paths of those checks are relative.
     pub folder: Option<PathBuf>,
+    /// The upgrades to draw from. They do not identify a stored search, because earlier releases drew none.
+    #[serde(skip)]
+    pub upgrades: Vec<UpgradePath>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +66,8 @@ pub struct Drawn {
     pub style: Style,
     /// The kinds of the experiment's faults.
     pub kinds: BTreeSet<Kind>,
+    /// The kinds that were chosen too, but did not fit into the experiment.
+    pub(crate) left_out: BTreeSet<Kind>,
 }
 
 /// Makes the experiments for one testnet.
@@ -105,9 +107,48 @@ impl Generator {
         Testnet { interpose: needs.fold(self.testnet.interpose, Interpose::with), ..self.testnet.clone() }
     }
 
-    /// Returns the time within which the chain must recover.
-    pub fn recover(&self) -> Duration {
-        self.limits.recover
+    /// Returns an experiment for each upgrade that can be drawn, so that the caller can look for its program.
+    pub fn upgrade_examples(&self) -> impl Iterator<Item = Experiment> {
+        self.limits.upgrades.iter().filter(|_| self.kinds().contains(&Kind::Upgrade)).map(|path| {
+            let fault = Fault::timed(Duration::ZERO, Fault::SHORTEST, path.of(path.nodes.clone()));
+            self.experiment("upgrade".to_owned(), vec![fault], Vec::new())
+        })
+    }
+
+    /// Returns whether this kind needs the nodes' system calls to be intercepted.
+    pub fn intercepts(&self, kind: Kind) -> bool {
+        self.testnet.capabilities().interpose_for(kind.fault_key()).is_on()
+    }
+
+    /// Returns whether the machine or the node's program can rule out the proof of this kind.
+    pub(crate) fn may_be_unprovable(&self, kind: Kind) -> bool {
+        kind == Kind::Upgrade || self.intercepts(kind)
+    }
+
+    /// Returns whether the search may drop a kind that cannot be proven. It never drops one that the user has
+    /// named.
+    pub fn can_do_without_unprovable_kinds(&self) -> bool {
+        self.settings.kinds.is_empty() && !self.kinds().iter().all(|kind| self.may_be_unprovable(*kind))
+    }
+
+    /// Returns whether the testnet has two honest nodes, whose blocks and states can be compared.
+    pub fn compares_nodes(&self) -> bool {
+        self.limits.honest.len() > 1
+    }
+
+    /// Returns the time within which a chain with this pace must recover.
+    pub fn recover(&self, pace: &Pace) -> Duration {
+        self.timing(pace).recover
+    }
+
+    /// Returns the experiments of a search that measures nothing. `borne` is the load of its storms.
+    pub fn preview(&self, borne: Option<u32>) -> impl Iterator<Item = Drawn> {
+        let mut history = History::default();
+        (1..=u32::MAX).map(move |number| {
+            let drawn = self.draw(number, borne, &history);
+            history.tried.add(&drawn);
+            drawn
+        })
     }
 
     /// Returns whether a search has to measure the load for storms.
@@ -117,80 +158,69 @@ impl Generator {
 
     /// Generates the experiment with this number. `borne` is the highest load that the chain is known to
     /// sustain.
-    pub fn draw(&self, number: u32, borne: Option<u32>) -> Drawn {
+    pub(crate) fn draw(&self, number: u32, borne: Option<u32>, history: &History) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
-        let mut schedule = Schedule::new(&self.limits);
+        let timing = self.timing(&history.pace);
+        let actions = Actions { limits: &self.limits, timing: &timing };
+        let usable: Vec<Kind> =
+            self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
         let light = (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD);
-        let storm = self.storm_kind(&mut random).filter(|_| number.is_multiple_of(STORM_EVERY));
-        let mut load = light;
-        if let Some(kind) = storm {
-            schedule.storm(kind, &mut random);
+        if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
-            load = self.settings.storm_load.or(borne.filter(|rate| Some(*rate) > own)).or(light);
-        } else {
-            self.mix(&mut schedule, &mut random);
+            let load = self.settings.storm_load.or(borne.filter(|rate| Some(*rate) > own)).or(light);
+            let case = self.case(number, storm::draw(actions, kind, &mut random), load, &timing);
+            return Drawn { case, style: Style::Storm, kinds: [kind].into(), left_out: BTreeSet::new() };
         }
-        let mut expectations = vec![
-            Expectation::Recover { within: self.limits.recover * RECOVERY_WAIT_FACTOR, after: None },
-            Expectation::Recover { within: self.limits.recover, after: None },
-            Expectation::Agreement {},
-            Expectation::Validity {},
-        ];
-        if self.lists_transactions() {
-            expectations.push(Expectation::Durability {});
+        let mut chosen = choice::mix(&usable, &history.tried, &mut random);
+        chosen.sort_by_key(|kind| !kind.needs_working_chain());
+        let mut schedule = Schedule::new(actions);
+        for kind in &chosen {
+            schedule.add(*kind, &mut random);
         }
-        let experiment = self.experiment(format!("run-{number}"), schedule.faults(), expectations);
-        let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
-        case.experiment.expect.extend(self.settings.checks.iter().cloned());
-        case.experiment.folder.clone_from(&self.settings.folder);
+        let kinds = schedule.kinds();
+        let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         Drawn {
-            case,
-            style: if storm.is_some() { Style::Storm } else { Style::Mix },
-            kinds: schedule.kinds(),
+            case: self.case(number, schedule.faults(), light, &timing),
+            style: Style::Mix,
+            kinds,
+            left_out,
         }
     }
 
     /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A
     /// chain that is offered more than it can process has full queues, which is what a storm needs.
-    pub(crate) fn probe(&self, rate: u32) -> Case {
+    pub(crate) fn probe(&self, rate: u32, pace: &Pace) -> Case {
+        let timing = self.timing(pace);
         let expect = vec![Expectation::Throughput { at_least: rate / 4 }];
         let mut experiment = self.experiment(format!("load-{rate}"), Vec::new(), expect);
-        experiment.baseline = Some(self.limits.baseline);
-        experiment.settle = Some(PROBE + self.testnet.first_final());
+        experiment.baseline = Some(timing.baseline);
+        experiment.settle = Some(PROBE.max(timing.block_time * 3) + timing.finality * 2);
         Case { experiment, load: Some(rate) }
     }
 
-    /// Adds a few faults, using only a subset of the kinds. If every run used all kinds, a kind that masks a
-    /// defect would mask it in every run.
-    fn mix(&self, schedule: &mut Schedule<'_>, random: &mut ChaCha8Rng) {
-        // Six kinds drop packets. With equal weights, most pairs would consist of two of those.
-        let chances = |kind: Kind| match kind {
-            Kind::Kill | Kind::Pause | Kind::PowerOff | Kind::TornWrites => 3,
-            Kind::Restart | Kind::Latency => 2,
-            _ => 1,
-        };
-        let weighted = self.limits.kinds.iter().flat_map(|kind| std::iter::repeat_n(*kind, chances(*kind)));
-        let mut weighted: Vec<Kind> = weighted.collect();
-        weighted.shuffle(random);
-        // Prefer few faults. A short run finds a defect that needs two faults sooner, and is quicker to
-        // shrink.
-        let count = random.random_range(2..=MOST_FAULTS).min(random.random_range(2..=MOST_FAULTS));
-        for kind in weighted.iter().cycle().take(count) {
-            schedule.add(*kind, random);
+    fn case(&self, number: u32, faults: Vec<Fault>, load: Option<u32>, timing: &Timing) -> Case {
+        let mut expectations = vec![
+            Expectation::Recover { within: timing.give_up, after: None },
+            Expectation::Recover { within: timing.recover, after: None },
+        ];
+        if self.compares_nodes() {
+            expectations.extend([Expectation::Agreement {}, Expectation::Validity {}]);
         }
+        if self.lists_transactions() {
+            expectations.push(Expectation::Durability {});
+        }
+        let experiment = self.experiment(format!("run-{number}"), faults, expectations);
+        let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
+        let compares =
+            |check: &Expectation| matches!(check, Expectation::Query(query) if query.equal.is_some());
+        let checks = self.settings.checks.iter().filter(|check| self.compares_nodes() || !compares(check));
+        case.experiment.expect.extend(checks.cloned());
+        case
     }
 
-    /// Chooses the kind of fault for a storm. It is usually a kill, because a crash has to hit the right
-    /// moment, whereas a cut has a lasting effect.
-    fn storm_kind(&self, random: &mut ChaCha8Rng) -> Option<Kind> {
-        let crashes = [Kind::Kill, Kind::PowerOff, Kind::TornWrites].repeat(3);
-        let quick = crashes.into_iter().chain([Kind::Restart, Kind::Pause, Kind::Minority]);
-        // Cuts in a row add up to one long split.
-        let is_safe = |kind: &Kind| *kind != Kind::Minority || self.limits.window.is_none();
-        let allowed: Vec<Kind> =
-            quick.filter(|kind| self.limits.kinds.contains(kind)).filter(is_safe).collect();
-        allowed.choose(random).copied()
+    fn timing(&self, pace: &Pace) -> Timing {
+        Timing::of(&self.testnet, &self.settings, pace)
     }
 
     fn takes_load(&self) -> bool {
@@ -212,7 +242,7 @@ impl Generator {
             abort: None,
             allow_exits: false,
             ttl_seconds_after_finished: None,
-            folder: None,
+            folder: self.settings.folder.clone().or_else(|| self.testnet.folder.clone()),
             origin: Origin::default(),
         }
     }

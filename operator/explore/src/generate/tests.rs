@@ -1,0 +1,155 @@
+use netsplit_plan::experiment::{MeasuredPace, Recovery};
+use netsplit_spec::{FaultKind, Milestone};
+
+use super::*;
+use crate::{
+    Pairs,
+    testing::{FOUR, documents, generator},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const TWO_VERSIONS: &str = "{name: old, count: 2, program: node-1}, {name: new, count: 2}";
+
+fn faults(generator: &Generator) -> Vec<Fault> {
+    generator.preview(None).take(60).flat_map(|drawn| drawn.case.experiment.faults).collect()
+}
+
+fn restart(answer_ms: u64, progress_ms: u64) -> Recovery {
+    Recovery { answer_ms: Some(answer_ms), progress_ms: Some(progress_ms), blocks: None }
+}
+
+#[test]
+fn all_suitable_kinds_are_drawn_and_only_their_runs_intercept_calls() {
+    let own = generator("sidecars: [{name: app, command: app}]", TWO_VERSIONS, &[]).unwrap();
+    let mut missing = BTreeSet::from(Kind::ALL);
+    for drawn in own.preview(None).take(80) {
+        let testnet = drawn.case.testnet(&own.testnet);
+        netsplit_spec::validate(&drawn.case.experiment, &testnet).unwrap();
+        assert_eq!(testnet.interpose.is_on(), drawn.kinds.iter().any(|kind| own.intercepts(*kind)));
+        missing = &missing - &drawn.kinds;
+    }
+    assert_eq!(missing, [Kind::Join, Kind::TornWrites].into());
+}
+
+#[test]
+fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
+    let without = |faults: &str, groups, kinds: &[Kind]| {
+        generator(&format!("unsupported: {{faults: {{{faults}}}}}"), groups, kinds)
+    };
+    for key in ["partition", "cut", "link", "kill", "pause", "restart", "disk", "powerOff"] {
+        let own = without(&format!("{key}: why"), FOUR, &[]).unwrap();
+        assert!(faults(&own).iter().all(|fault| fault.kind.key() != key), "{key}");
+    }
+    for kind in [Kind::Kill, Kind::PowerOff, Kind::FullDisk] {
+        assert!(matches!(without("kill: why", FOUR, &[kind]), Err(Refusal::Unsupported { .. })));
+    }
+    let all = "kill: a, pause: b, restart: c, clock: d, disk: e";
+    assert!(matches!(without(all, "{name: n}", &[]), Err(Refusal::NoKinds(_))));
+}
+
+#[test]
+fn a_plain_split_comes_first_and_then_what_is_untried() {
+    let mut own = generator("", FOUR, &[]).unwrap();
+    for seed in 0..4 {
+        own.settings.seed = seed;
+        let runs: Vec<BTreeSet<Kind>> = own.preview(None).take(80).map(|drawn| drawn.kinds).collect();
+        assert_eq!(runs[0], [Kind::Halves].into());
+        assert!(runs[..12].iter().flatten().collect::<BTreeSet<_>>().into_iter().eq(own.kinds()), "{runs:?}");
+        let mut pairs = Pairs::default();
+        for kinds in &runs {
+            pairs.count(kinds, 1);
+        }
+        let untried = |one: &Kind| {
+            own.kinds().iter().filter(|other| *other < one && pairs.runs(*one, **other) == 0).count()
+        };
+        let untried: usize = own.kinds().iter().map(untried).sum();
+        assert!(untried <= 25, "{untried} of 105 pairs");
+    }
+}
+
+#[test]
+fn most_kills_of_a_storm_await_progress_and_some_hit_the_other_moments() {
+    let mut hits = faults(&generator("", FOUR, &[Kind::Kill, Kind::Restart]).unwrap());
+    hits.retain(|fault| fault.after.is_some());
+    let count = |awaits| hits.iter().filter(|hit| hit.awaits == awaits && hit.kill_after.is_none()).count();
+    assert!(count(Some(Milestone::Progress)) > hits.len() * 2 / 3);
+    assert!(count(None) > 0 && count(Some(Milestone::Answer)) > 0);
+    assert!(hits.iter().any(|hit| hit.kill_after.is_some()));
+}
+
+#[test]
+fn the_times_follow_the_pace_unless_the_user_sets_them() {
+    let mut own = generator("", FOUR, &[]).unwrap();
+    let mut pace = Pace::default();
+    let times = |timing: Timing| [timing.shortest, timing.longest, timing.recover].map(|time| time.as_secs());
+    assert_eq!(times(own.timing(&pace)), [2, 6, 20]);
+    pace.add_blocks(MeasuredPace { block_interval_ms: 2_000, finality_ms: 40_000 });
+    assert_eq!(times(own.timing(&pace)), [4, 20, 120]);
+    own.settings = Settings {
+        shortest: Some(SECOND),
+        longest: Some(SECOND * 2),
+        recover: Some(SECOND * 5),
+        ..Settings::default()
+    };
+    assert_eq!(times(own.timing(&pace)), [1, 2, 5]);
+}
+
+#[test]
+fn a_slow_start_raises_the_limit_but_a_slow_recovery_does_not() {
+    let own = generator("", FOUR, &[]).unwrap();
+    let limit = |setup: u32, restarts: &[Recovery]| {
+        let mut pace = Pace::default();
+        pace.add_setup(SECOND * setup);
+        for recovery in restarts {
+            pace.add_restart(*recovery);
+        }
+        own.recover(&pace).as_secs()
+    };
+    let slow = restart(15_000, 19_000);
+    assert_eq!(limit(30, &[slow]), 45);
+    assert_eq!(limit(30, &[restart(500, 19_000)]), 20, "it answers at once");
+    assert_eq!(limit(2, &[slow]), 20, "a fresh node starts quickly");
+    assert_eq!(limit(30, &[slow, restart(500, 900), slow]), 20, "it can restart quickly");
+}
+
+#[test]
+fn a_declared_chain_gets_small_offsets_and_keeps_a_node_that_has_its_recent_blocks() {
+    let own =
+        generator("losesRecentBlocks: true", "{name: n, count: 2}", &[Kind::Kill, Kind::Clock]).unwrap();
+    for drawn in own.preview(None).take(60) {
+        let mut killed = BTreeSet::new();
+        for fault in drawn.case.experiment.faults {
+            match fault.kind {
+                FaultKind::Kill { kill } => killed.extend(kill),
+                FaultKind::Clock { offset, .. } => assert!(offset.abs() <= SECOND * 4),
+                other => panic!("{other:?}"),
+            }
+        }
+        assert!(killed.len() < 2, "{killed:?}");
+    }
+}
+
+#[test]
+fn only_the_upgrades_that_the_file_describes_are_drawn() {
+    let upgrades = |groups: &str, written: &str| -> Vec<String> {
+        let (testnet, experiment) = documents("", groups, written);
+        let upgrades = UpgradePath::all(&testnet, &[experiment]);
+        let own = Generator::new(
+            &testnet,
+            Settings { kinds: vec![Kind::Upgrade], upgrades, ..Settings::default() },
+        );
+        let text = |fault: Fault| match fault.kind {
+            FaultKind::Upgrade { upgrade, to, .. } => format!("{} to {to}", upgrade.join(",")),
+            other => panic!("{other:?}"),
+        };
+        own.iter().flat_map(faults).map(text).collect::<BTreeSet<_>>().into_iter().collect()
+    };
+    assert_eq!(upgrades(TWO_VERSIONS, ""), ["old-0 to node", "old-0,old-1 to node", "old-1 to node"]);
+    assert!(upgrades(&TWO_VERSIONS.replace("old", "other"), "").is_empty());
+    let written = |start: &str| {
+        upgrades("{name: n, count: 2}", &format!("{{{start}, upgrade: [n], to: {{program: b}}}}"))
+    };
+    assert_eq!(written("at: 1s"), ["n-0,n-1 to b"]);
+    assert_eq!(written("at: 1s, inTurn: 1s").len(), 3);
+    assert!(written("halt: {height: 9, log: halt}").is_empty());
+}

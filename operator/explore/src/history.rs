@@ -1,0 +1,231 @@
+//! What a search has learned from its runs: the chain's pace, the blocks in its storms, and the kinds of faults
+//! that cannot be proven on its nodes.
+
+mod unprovable;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
+use netsplit_spec::{Expectation, Fault};
+use serde::{Deserialize, Serialize};
+
+use crate::{Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, case::name_of, coverage::Tried};
+
+/// The number of recent storms that the report lists.
+const MOST_STORMS: usize = 100;
+/// A kind is no longer drawn once it was unproven this many times more often than it was tested.
+const UNPROVEN_TO_DROP: u32 = 2;
+
+/// What one run has measured.
+#[derive(Clone, Debug)]
+pub struct Measured<'a> {
+    pub verdict: &'a Verdict,
+    /// The duration of the run, including the start and the removal of its testnet.
+    pub lasted: Duration,
+    pub pace: Option<MeasuredPace>,
+    pub faults: Vec<MeasuredFault>,
+}
+
+/// One occurrence of a fault.
+#[derive(Clone, Debug)]
+pub struct MeasuredFault {
+    pub id: String,
+    pub is_applied: bool,
+    pub is_proven: bool,
+    pub recovery: Recovery,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Storm {
+    pub experiment: String,
+    pub kind: Kind,
+    pub load: Option<u32>,
+    /// The number of blocks that the chain made between each fault and the next.
+    pub blocks_between_faults: Vec<u64>,
+    /// Whether the storm has failed, or has passed after its nodes made progress between the faults.
+    pub tested: bool,
+}
+
+/// A kind of fault that could not be applied or proven.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unproven {
+    /// The number of runs that were Invalid because of it.
+    pub runs: u32,
+    /// The most recent cause.
+    pub why: String,
+    /// Whether the search has stopped drawing this kind.
+    pub dropped: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct History {
+    pub pace: Pace,
+    /// The most recent storms, oldest first.
+    pub storms: VecDeque<Storm>,
+    pub unproven: BTreeMap<Kind, Unproven>,
+    pub(crate) tried: Tried,
+    /// The experiments that have to run again without an unproven fault, even if the time is over.
+    #[serde(default)]
+    pub(crate) follow_ups: Vec<Job>,
+}
+
+/// Why a run counts as Invalid, whatever its own verdict.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Untested {
+    pub reason: Reason,
+    pub why: String,
+    /// Whether the search has chosen an experiment that does not suit the chain. Such a run does not count
+    /// against a pass.
+    pub is_unsuitable: bool,
+}
+
+impl History {
+    pub fn has_dropped(&self, kind: Kind) -> bool {
+        self.unproven.get(&kind).is_some_and(|unproven| unproven.dropped)
+    }
+
+    /// Learns from a generated experiment. `tested` counts the judged runs so far.
+    pub(crate) fn learn(
+        &mut self,
+        generator: &Generator,
+        job: &Job,
+        trial: &Trial,
+        run: &Measured<'_>,
+        tested: &Pairs,
+    ) -> Option<Untested> {
+        let Purpose::Explore { style, kinds } = &job.purpose else { return None };
+        if trial.is_judged() {
+            self.measure(&job.case, *style, run);
+        }
+        let untested = self
+            .unprovable(generator, job, trial, run, tested)
+            .or_else(|| outdated_limit(&job.case, trial, run, generator.recover(&self.pace)));
+        if *style == Style::Storm {
+            let counted = untested.as_ref().map(|untested| Trial::Invalid(untested.reason.clone()));
+            let idle = self.add_storm(&job.case, kinds, counted.as_ref().unwrap_or(trial), run);
+            return untested.or(idle);
+        }
+        if untested.as_ref().is_some_and(|untested| untested.is_unsuitable) {
+            self.tried.mixed.count(kinds, -1);
+        }
+        untested
+    }
+
+    fn measure(&mut self, case: &Case, style: Style, run: &Measured<'_>) {
+        self.pace.add_setup(run.lasted.saturating_sub(Duration::from_millis(run.verdict.lasted_ms)));
+        // A storm's load changes the pace of the blocks.
+        if let Some(measured) = run.pace.filter(|_| style == Style::Mix) {
+            self.pace.add_blocks(measured);
+        }
+        for (fault, recovery) in applied(case, run) {
+            if fault.kind.of_nodes().is_some_and(|(what, _)| what.is_kill() || what.is_shutdown()) {
+                self.pace.add_restart(recovery);
+            }
+        }
+    }
+
+    fn add_storm(
+        &mut self,
+        case: &Case,
+        kinds: &BTreeSet<Kind>,
+        trial: &Trial,
+        run: &Measured<'_>,
+    ) -> Option<Untested> {
+        let mut between: Vec<Recovery> = applied(case, run).map(|(_, recovery)| recovery).collect();
+        between.pop();
+        let has_progress = between.iter().any(|one| one.progress_ms.is_some() && one.blocks > Some(0));
+        let is_idle = *trial == Trial::Passed && !has_progress;
+        self.storms.push_back(Storm {
+            experiment: case.experiment.name.clone(),
+            kind: *kinds.first()?,
+            load: case.load,
+            blocks_between_faults: between.iter().filter_map(|one| one.blocks).collect(),
+            tested: trial.is_judged() && !is_idle,
+        });
+        if self.storms.len() > MOST_STORMS {
+            self.storms.pop_front();
+        }
+        is_idle.then(|| Untested {
+            reason: Reason::RunTooShort,
+            why: "the storm's nodes had no new block between its faults".to_owned(),
+            is_unsuitable: false,
+        })
+    }
+
+    fn unprovable(
+        &mut self,
+        generator: &Generator,
+        job: &Job,
+        trial: &Trial,
+        run: &Measured<'_>,
+        tested: &Pairs,
+    ) -> Option<Untested> {
+        let Trial::Invalid(reason) = trial else { return None };
+        let mut reasons = run.verdict.reason_codes.iter().zip(&run.verdict.reasons);
+        let (_, why) = reasons.find(|(code, _)| *code == reason)?;
+        let kind =
+            unprovable::cause(&job.case, reason, run).filter(|kind| generator.may_be_unprovable(*kind))?;
+        if unprovable::is_suspicious(&job.case, kind, reason, run) {
+            // With this reason, the experiment is undecided until a second try has a verdict.
+            return (!trial.may_hide_failure()).then(|| Untested {
+                reason: Reason::HealNotProven,
+                why: format!("`{kind}` was not proven, which may hide a failure: {why}"),
+                is_unsuitable: false,
+            });
+        }
+        self.follow_ups.extend(unprovable::follow_up(job, kind, run));
+        let is_optional = generator.can_do_without_unprovable_kinds();
+        let unproven = self.unproven.entry(kind).or_default();
+        unproven.runs += 1;
+        unproven.why.clone_from(why);
+        unproven.dropped = is_optional && unproven.runs >= UNPROVEN_TO_DROP + tested.runs(kind, kind);
+        let result = if unproven.dropped { ", and is no longer drawn" } else { "" };
+        is_optional.then(|| Untested {
+            reason: Reason::FaultNotProven,
+            why: format!("`{kind}` could not be proven{result}: {why}"),
+            is_unsuitable: true,
+        })
+    }
+}
+
+/// Returns the recovery from each fault that was applied.
+fn applied<'a>(case: &'a Case, run: &'a Measured<'_>) -> impl Iterator<Item = (&'a Fault, Recovery)> {
+    occurrences(case, run).filter(|(_, seen)| seen.is_applied).map(|(fault, seen)| (fault, seen.recovery))
+}
+
+fn occurrences<'a>(
+    case: &'a Case,
+    run: &'a Measured<'_>,
+) -> impl Iterator<Item = (&'a Fault, &'a MeasuredFault)> {
+    case.experiment.faults.iter().enumerate().flat_map(move |(n, fault)| {
+        let name = name_of(n, fault);
+        let own = run.faults.iter().filter(move |seen| seen.id.split('/').next() == Some(name.as_str()));
+        own.map(move |seen| (fault, seen))
+    })
+}
+
+/// Detects a recovery that was slow only by a limit from before the chain's pace was known. `limit` is the
+/// current one.
+fn outdated_limit(case: &Case, trial: &Trial, run: &Measured<'_>, limit: Duration) -> Option<Untested> {
+    let Trial::Failed(failures) = trial else { return None };
+    let results = case.experiment.expect.iter().zip(&run.verdict.expectations);
+    let recoveries = results.filter(|(expected, _)| matches!(expected, Expectation::Recover { .. }));
+    let last_ms = recoveries.filter_map(|(_, result)| result.measured_ms).max()?;
+    let awaited = applied(case, run).filter(|_| case.waits() > 0).filter_map(|(_, one)| one.progress_ms);
+    let is_lower = |one: &Expectation| matches!(one, Expectation::Recover { within, .. } if *within < limit);
+    let is_outdated = failures.iter().all(|failure| failure.is_slow_recovery)
+        && case.experiment.expect.iter().any(is_lower)
+        && Duration::from_millis(awaited.fold(last_ms, u64::max)) <= limit;
+    is_outdated.then(|| Untested {
+        reason: Reason::RunTooShort,
+        why: "its time limit was too short for the measured pace of the chain".to_owned(),
+        is_unsuitable: true,
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,141 @@
+use netsplit_plan::experiment::{ExitCode, ExpectationResult, Outcome, Phase};
+
+use super::{unprovable::kind_of, *};
+use crate::{
+    Limits, Search,
+    testing::{FOUR, documents, generator},
+};
+
+const QUICK: Recovery = Recovery { answer_ms: Some(100), progress_ms: Some(900), blocks: Some(3) };
+
+fn verdict(phase: Phase) -> Verdict {
+    Verdict { phase, expectations: Vec::new(), reasons: Vec::new(), reason_codes: Vec::new(), lasted_ms: 0 }
+}
+
+/// Runs a search in which each run takes a minute, and each fault is followed by this recovery.
+fn search(
+    groups: &str,
+    kinds: &[Kind],
+    minutes: u64,
+    recovery: Recovery,
+    judge: impl Fn(&Case) -> Verdict,
+) -> Search {
+    let (testnet, _) = documents("", groups, "");
+    let generator = generator("", groups, kinds).unwrap();
+    let lasted = Duration::from_mins(1);
+    let mut search = Search::default();
+    while let Some(job) =
+        search.next(Some(&generator), Limits { time: Duration::from_mins(minutes), jobs: 1 })
+    {
+        let verdict = judge(&job.case);
+        let faults = job.case.experiment.faults.iter().enumerate();
+        let faults = faults
+            .map(|(n, fault)| MeasuredFault {
+                id: name_of(n, fault),
+                is_applied: true,
+                is_proven: kind_of(&fault.kind).is_none(),
+                recovery,
+            })
+            .collect();
+        let mut trial = Trial::of(&verdict);
+        search.learn(
+            &generator,
+            &job,
+            &mut trial,
+            &Measured { verdict: &verdict, lasted, pace: None, faults },
+        );
+        search.pass(lasted);
+        search.record(job, &trial, lasted, &testnet);
+        search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
+    }
+    search
+}
+
+/// Returns an Invalid verdict with these reasons if the case intercepts calls, and otherwise a pass.
+fn unless_intercepting(case: &Case, reasons: &[Reason]) -> Verdict {
+    if case.experiment.faults.iter().all(|fault| kind_of(&fault.kind).is_none()) {
+        return verdict(Phase::Passed);
+    }
+    Verdict {
+        reasons: vec![String::new(); reasons.len()],
+        reason_codes: reasons.to_vec(),
+        ..verdict(Phase::Invalid)
+    }
+}
+
+#[test]
+fn an_unprovable_default_kind_is_named_and_dropped_and_the_search_passes() {
+    let ended = |kinds: &[Kind], minutes| {
+        search("{name: n}", kinds, minutes, QUICK, |case| {
+            unless_intercepting(case, &[Reason::FaultNotProven])
+        })
+    };
+    for minutes in [1, 5] {
+        assert_eq!(ended(&[], minutes).exit_code(), ExitCode::Passed);
+    }
+    let long = ended(&[], 40);
+    assert_eq!(
+        (long.exit_code(), long.history.unproven.len(), long.counts.invalid()),
+        (ExitCode::Passed, 5, 10)
+    );
+    assert!(long.history.unproven.keys().all(|kind| long.pairs.runs(*kind, *kind) == 0));
+    assert_eq!(ended(&[Kind::Clock], 5).exit_code(), ExitCode::Invalid);
+}
+
+#[test]
+fn an_unproven_fault_hides_no_failure() {
+    for reasons in [&[Reason::NodeDisturbed][..], &[Reason::DiskNotTracked, Reason::NodeExited]] {
+        let ended = search(FOUR, &[], 15, QUICK, |case| unless_intercepting(case, reasons));
+        assert!(!ended.undecided().is_empty(), "{reasons:?}");
+    }
+    // The pause makes a node hang, which then does not read its clock.
+    let ended = search(FOUR, &[Kind::Pause, Kind::Clock], 1, QUICK, |case| {
+        let seen = unless_intercepting(case, &[Reason::FaultNotProven]);
+        if seen.phase == Phase::Passed { verdict(Phase::Failed) } else { seen }
+    });
+    assert_eq!((ended.counts.invalid(), ended.exit_code()), (1, ExitCode::Failed));
+}
+
+#[test]
+fn a_storm_counts_only_if_its_nodes_had_blocks_between_its_faults() {
+    for (recovery, is_tested) in [
+        (QUICK, true),
+        (Recovery { progress_ms: None, ..QUICK }, false),
+        (Recovery { blocks: Some(0), ..QUICK }, false),
+    ] {
+        let ended = search(FOUR, &[Kind::Kill], 4, recovery, |_| verdict(Phase::Passed));
+        let storm = &ended.history.storms[0];
+        assert_eq!(
+            (storm.tested, storm.blocks_between_faults.first()),
+            (is_tested, recovery.blocks.as_ref())
+        );
+        assert_eq!(ended.pairs.runs(Kind::Kill, Kind::Kill), 3 + u32::from(is_tested));
+    }
+}
+
+#[test]
+fn a_limit_from_before_the_first_restart_does_not_fail_a_node_that_starts_slowly() {
+    const TOOK_MS: u64 = 25_000;
+    let result = |expectation: &Expectation| {
+        let Expectation::Recover { within, .. } = expectation else { return None };
+        let is_missed = *within < Duration::from_millis(TOOK_MS);
+        Some(ExpectationResult {
+            text: format!("recover within {within:?} of the heal of `a`"),
+            outcome: if is_missed { Outcome::Failed } else { Outcome::Passed },
+            reason: is_missed.then_some(Reason::NotRecovered),
+            detail: String::new(),
+            measured_ms: Some(TOOK_MS),
+        })
+    };
+    let judge = |case: &Case| {
+        let expectations: Vec<ExpectationResult> = case.experiment.expect.iter().filter_map(result).collect();
+        let phase =
+            if expectations.iter().any(|one| one.reason.is_some()) { Phase::Failed } else { Phase::Passed };
+        Verdict { expectations, ..verdict(phase) }
+    };
+    for (answer_ms, code) in [(22_000, ExitCode::Passed), (8_000, ExitCode::Failed), (100, ExitCode::Failed)]
+    {
+        let recovery = Recovery { answer_ms: Some(answer_ms), progress_ms: Some(TOOK_MS), ..QUICK };
+        assert_eq!(search(FOUR, &[Kind::Kill], 1, recovery, judge).exit_code(), code, "{answer_ms}");
+    }
+}

@@ -1,0 +1,77 @@
+//! Finds the fault that has made a run Invalid because it cannot work on this program or machine.
+
+use netsplit_plan::experiment::{Outcome, Reason};
+use netsplit_spec::FaultKind;
+
+use super::{Measured, occurrences};
+use crate::{Case, Job, Kind, Purpose, Style, case::last_heal};
+
+/// The reasons that say nothing about the chain.
+const ABOUT_PROOFS: [Reason; 5] = [
+    Reason::FaultNotProven,
+    Reason::FaultNotApplied,
+    Reason::FaultViolated,
+    Reason::DiskNotTracked,
+    Reason::ClockNotShifted,
+];
+
+/// Returns the kind of the fault that has ended the run with this reason.
+pub(super) fn cause(case: &Case, reason: &Reason, run: &Measured<'_>) -> Option<Kind> {
+    let with_key = |key: &str| case.experiment.faults.iter().find(|fault| fault.kind.key() == key);
+    let applied = || occurrences(case, run).filter(|(_, seen)| seen.is_applied);
+    let unproven = || applied().filter(|(_, seen)| !seen.is_proven).map(|(fault, _)| fault);
+    let unapplied = case.experiment.faults.iter().filter(|fault| applied().all(|(other, _)| other != *fault));
+    let fault = match reason {
+        // The end of the run also leaves the later faults without a proof.
+        Reason::FaultNotProven => unproven().min_by_key(|fault| last_heal(fault)),
+        Reason::FaultNotApplied => unapplied.min_by_key(|fault| fault.at),
+        Reason::FaultViolated => unproven().find(|fault| fault.kind.key() == "upgrade"),
+        Reason::DiskNotTracked => ["powerOff", "disk"].into_iter().find_map(with_key),
+        Reason::ClockNotShifted => with_key("clock"),
+        Reason::NodeDisturbed => ["powerOff", "disk", "clock"].into_iter().find_map(with_key),
+        _ => None,
+    };
+    kind_of(&fault?.kind)
+}
+
+/// Returns whether the run has a sign that a node has failed, which the missing proof must not hide.
+pub(super) fn is_suspicious(case: &Case, kind: Kind, reason: &Reason, run: &Measured<'_>) -> bool {
+    if *reason == Reason::NodeDisturbed {
+        // Before the first fault, only the interception distinguishes this run from the others.
+        return run.faults.iter().any(|fault| fault.is_applied);
+    }
+    let verdict = run.verdict;
+    let has_worked =
+        occurrences(case, run).any(|(fault, seen)| seen.is_proven && kind_of(&fault.kind) == Some(kind));
+    verdict.reason_codes.iter().any(|code| !ABOUT_PROOFS.contains(code))
+        || verdict.expectations.iter().any(|result| matches!(result.outcome, Outcome::Failed | Outcome::Invalid))
+        || (has_worked && matches!(reason, Reason::FaultNotProven | Reason::FaultNotApplied))
+        // Only an upgrade to the same software is harmless. Otherwise, the new version may not have started.
+        || (kind == Kind::Upgrade && *reason != Reason::FaultViolated)
+}
+
+/// Returns the experiment without the faults of this kind, if another fault was applied. That fault may have
+/// made a node hang, and so have prevented the proof.
+pub(super) fn follow_up(job: &Job, kind: Kind, run: &Measured<'_>) -> Option<Job> {
+    let Purpose::Explore { style: Style::Mix, kinds } = &job.purpose else { return None };
+    occurrences(&job.case, run)
+        .find(|(fault, seen)| seen.is_applied && kind_of(&fault.kind) != Some(kind))?;
+    let mut case = job.case.clone();
+    case.experiment.faults.retain(|fault| kind_of(&fault.kind) != Some(kind));
+    let kinds = kinds.iter().copied().filter(|other| *other != kind).collect();
+    Some(Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds } })
+}
+
+/// Returns the kind of a fault whose proof can depend on the node's program.
+pub(super) fn kind_of(fault: &FaultKind) -> Option<Kind> {
+    Some(match fault {
+        FaultKind::Clock { .. } => Kind::Clock,
+        FaultKind::SlowDisk { .. } => Kind::SlowDisk,
+        FaultKind::FullDisk { .. } => Kind::FullDisk,
+        FaultKind::FailingDisk { .. } => Kind::DiskErrors,
+        FaultKind::PowerOff { torn: false, .. } => Kind::PowerOff,
+        FaultKind::PowerOff { torn: true, .. } => Kind::TornWrites,
+        FaultKind::Upgrade { .. } => Kind::Upgrade,
+        _ => return None,
+    })
+}

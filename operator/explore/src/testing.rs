@@ -1,0 +1,28 @@
+//! Testnets for the unit tests.
+
+use netsplit_spec::{Document, Experiment, Testnet};
+
+use crate::{Generator, Kind, Refusal, Settings, UpgradePath};
+
+pub const FOUR: &str = "{name: n, count: 4}";
+
+/// Returns a testnet of a declared chain with one block per second, and an experiment with these faults.
+pub fn documents(chain: &str, groups: &str, faults: &str) -> (Testnet, Experiment) {
+    let head = "---\napiVersion: netsplit.dev/v1alpha1\nmetadata: {name: c}\nkind:";
+    let text = format!(
+        "{head} Chain\nspec: {{command: node, height: get('/'), block: {{id: get('/')}}, {chain}}}\n\
+         {head} Testnet\nspec: {{chain: {{name: c}}, blockTime: 1s, nodes: [{groups}]}}\n\
+         {head} Experiment\nspec: {{testnet: c, faults: [{faults}], expect: [agreement]}}"
+    );
+    let all = netsplit_spec::parse(&text, "c.yaml").unwrap();
+    let [.., Document::Testnet(testnet), Document::Experiment(experiment)] = &all[..] else {
+        panic!("{all:?}")
+    };
+    (testnet.clone(), experiment.clone())
+}
+
+pub fn generator(chain: &str, groups: &str, kinds: &[Kind]) -> Result<Generator, Refusal> {
+    let (testnet, _) = documents(chain, groups, "");
+    let upgrades = UpgradePath::all(&testnet, &[]);
+    Generator::new(&testnet, Settings { kinds: kinds.to_vec(), upgrades, ..Settings::default() })
+}
