@@ -14,7 +14,7 @@ const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
 /// A word that contains one of these begins a crash message only in the last line of the log, because nodes
 /// keep running after most errors.
-const LAST_MARKS: [&str; 5] = ["error", "exception", "fatal", "panic", "crash"];
+const LAST_MARKS: [&str; 6] = ["error", "[err]", "exception", "fatal", "panic", "crash"];
 /// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
 /// The maximum number of words in a message. It is generous, because the cause of an error comes at its end.
@@ -104,6 +104,8 @@ fn cause(lines: &[String]) -> Option<&str> {
         return marked.or(Some(last));
     }
     let is_mark = |word: &&str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
+    // A node may log the error that ends it, and then its usual last line.
+    let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
     Some(&last[last.find(last.split_whitespace().find(is_mark)?)?..])
 }
 
@@ -137,6 +139,7 @@ mod tests {
                 "The application panicked (crashed).\nMessage:  no\nLocation: src/a.rs:3",
                 Some("panicked at src/a.rs:3"),
             ),
+            ("10:19 [ERR] no cursor\n10:19 [INF] Shutdown complete", Some("[ERR] no cursor")),
             ("ERROR peer lost\nINFO new block", None),
         ] {
             let lines: Vec<String> = log.lines().map(str::to_owned).collect();

@@ -13,6 +13,8 @@ const BEFORE: usize = 3;
 const AFTER: usize = 6;
 /// Abbreviated levels of errors, as btcd, the Cosmos SDK, geth and older releases of etcd write them.
 const SHORT_LEVELS: [&str; 6] = ["[ERR]", "[CRT]", " ERR ", "CRIT ", " E | ", " C | "];
+/// Errors that are at most this many lines apart belong together.
+const BURST_GAP: usize = 20;
 /// A shorter line may be part of a failure's text by chance.
 const SHORTEST_QUOTE: usize = 12;
 
@@ -24,7 +26,7 @@ pub(crate) fn excerpt(log: &str, detail: &str, exit: Option<&ProcessExit>) -> Ve
     let last = |fits: &dyn Fn(&str) -> bool| lines.iter().rposition(|line| fits(split_tag(line).1.trim()));
     let sign = last(&|line| PANIC_STARTS.iter().any(|start| line.contains(start)))
         .or_else(|| last(&|line| line.len() >= SHORTEST_QUOTE && detail.contains(line)))
-        .or_else(|| last(&|line| is_error(line) || SHORT_LEVELS.iter().any(|level| line.contains(level))));
+        .or_else(|| first_of_last_errors(&lines));
     let exit = exit.and_then(|exit| exit.lines.last()).and_then(|recorded| {
         let recorded = plain(recorded);
         let start: String = recorded.trim().chars().take(COMPARED_WIDTH).collect();
@@ -43,9 +45,24 @@ pub(crate) fn excerpt(log: &str, detail: &str, exit: Option<&ProcessExit>) -> Ve
     excerpt
 }
 
+/// Returns where the last burst of errors begins. Its later errors are usually consequences of the first.
+fn first_of_last_errors(lines: &[String]) -> Option<usize> {
+    let has_error = |line: &str| is_error(line) || SHORT_LEVELS.iter().any(|level| line.contains(level));
+    let errors: Vec<usize> =
+        (0..lines.len()).filter(|place| has_error(split_tag(&lines[*place]).1)).collect();
+    errors.chunk_by(|one, next| next - one <= BURST_GAP).next_back()?.first().copied()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_excerpt_without_a_panic_has_the_start_of_the_last_errors() {
+        let line = |n: u32| if [5, 60, 75, 90].contains(&n) { "[ERR] no\n" } else { "[INF] yes\n" };
+        let log: String = (1..=200).map(line).collect();
+        assert_eq!(excerpt(&log, "", None)[1 + BEFORE], "60: [ERR] no");
+    }
 
     #[test]
     fn an_excerpt_has_the_panic_the_last_exit_and_the_end() {
