@@ -11,6 +11,8 @@ spec:
     keysPerNode: {type: integer, default: 4, about: the number of validator keys of each node}
     startWithin: {type: string, default: 60s, about: the time that the nodes have to start before the genesis}
     peerScoring: {type: boolean, default: false, about: "whether Lodestar bans peers, as it does with those that a split cuts off"}
+    waitForPeers: {type: boolean, default: true, about: "whether Lodestar makes no blocks while it has no peer, or after an epoch without any"}
+    keystores: {type: boolean, default: false, about: "whether validator clients read their keys from keystore files, as in production"}
     generator: {type: string, default: "", about: "a shell script that writes genesis.ssz, usually as {from: FILE}"}
     gethImage: {type: string, default: "", about: geth's image on Kubernetes}
     lodestarImage: {type: string, default: "", about: Lodestar's image on Kubernetes}
@@ -34,12 +36,22 @@ spec:
     # netsplit cannot see the syncs that Node.js makes through io_uring.
     UV_USE_IO_URING: "0"
     # The use of `node` keeps this variable from the ceremony, which lacks the file.
-    NODE_OPTIONS: "{{ '--require ./no-scoring.cjs' if node.name and not parameters.peerScoring else '' }}"
+    NODE_OPTIONS: "{{ '--require ./overrides.cjs' if node.name and not (parameters.peerScoring and parameters.waitForPeers) else '' }}"
   files:
-    # Lodestar 1.5.1 bans a peer for 30 minutes after a few unanswered pings, and has no flag against that.
-    # With `--attachToGlobalThis`, it hands its beacon node to this setter.
-    no-scoring.cjs: |
-      Object.defineProperty(globalThis, "bn", {set(node) { node.network.peerRpcScores.applyAction = () => {}; }});
+    # Lodestar 1.5.1 bans a peer for 30 minutes after a few unanswered pings. After an epoch without blocks, it waits for a peer
+    # that is ahead. It has no flag against either, but with `--attachToGlobalThis`, it hands its beacon node to this setter.
+    overrides.cjs: |
+      Object.defineProperty(globalThis, "bn", {set(node) {
+        {%- if not parameters.peerScoring %}
+        node.network.peerRpcScores.applyAction = () => {};
+        {%- endif %}
+        {%- if not parameters.waitForPeers %}
+        Object.defineProperty(node.sync, "state", {get() {
+          const state = Reflect.get(Object.getPrototypeOf(this), "state", this);
+          return state === "Stalled" ? "Synced" : state;
+        }});
+        {%- endif %}
+      }});
     jwt: {template: "{{ node.keys.jwt.secret }}", secret: true}
     nodekey: {template: "{{ node.keys.p2p.secret }}", secret: true}
   # The genesis is assembled in the folder `genesis`, which each node gets.
@@ -78,6 +90,34 @@ spec:
         run: sh -c 'test -s genesis/genesis.ssz'
         hint: the generator must write genesis.ssz into the folder that is its first argument
       - {in: nodes, copy: ../genesis, to: genesis}
+      # This encrypts interop keys as EIP-2335 describes. They are public, so one round of PBKDF2 is enough.
+      - if: parameters.keystores
+        to: keystores.cjs
+        write: |
+          const {createCipheriv, createHash, pbkdf2Sync, randomBytes, randomUUID} = require("crypto");
+          const fs = require("fs");
+          const sha256 = (...parts) => createHash("sha256").update(Buffer.concat(parts)).digest();
+          const curveOrder = 0x73eda753299d7d483339d80809a1d80553bda402fffe5bfeffffffff00000001n;
+          const password = "netsplit";
+          const first = Number(process.argv[2]);
+          fs.mkdirSync("keystores");
+          fs.writeFileSync("password", password);
+          for (let index = first; index < first + {{ parameters.keysPerNode }}; index++) {
+            const seed = Buffer.alloc(32);
+            seed.writeUInt32LE(index);
+            const secret = BigInt("0x" + sha256(seed).reverse().toString("hex")) % curveOrder;
+            const salt = randomBytes(32);
+            const iv = randomBytes(16);
+            const key = pbkdf2Sync(password, salt, 1, 32, "sha256");
+            const encrypted = createCipheriv("aes-128-ctr", key.subarray(0, 16), iv).update(secret.toString(16).padStart(64, "0"), "hex");
+            const crypto = {
+              kdf: {function: "pbkdf2", params: {dklen: 32, c: 1, prf: "hmac-sha256", salt: salt.toString("hex")}, message: ""},
+              checksum: {function: "sha256", params: {}, message: sha256(key.subarray(16), encrypted).toString("hex")},
+              cipher: {function: "aes-128-ctr", params: {iv: iv.toString("hex")}, message: encrypted.toString("hex")},
+            };
+            fs.writeFileSync(`keystores/${index}.json`, JSON.stringify({version: 4, uuid: randomUUID(), path: "", crypto}));
+          }
+      - {if: parameters.keystores, in: nodes, run: "node ../keystores.cjs {{ parameters.keysPerNode * node.index }}"}
   # The node has its own network namespace. Listening on all of its addresses lets its processes and scripts use localhost.
   sidecars:
     - name: geth
@@ -106,7 +146,8 @@ spec:
   # The validator client starts last, because it waits for 12 s whenever the beacon node does not answer.
   command: >-
     lodestar validator --network dev --paramsFile genesis/config.yaml --dataDir data/validator --beaconNodes http://127.0.0.1:9596
-    --interopIndexes {{ parameters.keysPerNode * node.index }}..{{ parameters.keysPerNode * (node.index + 1) - 1 }}
+    {% if parameters.keystores %} --importKeystores keystores --importKeystoresPassword password
+    {% else %} --interopIndexes {{ parameters.keysPerNode * node.index }}..{{ parameters.keysPerNode * (node.index + 1) - 1 }} {% endif %}
     --logFileLevel error --suggestedFeeRecipient 0x0000000000000000000000000000000000000001
   # Without discovery, Lodestar never dials a lost peer again.
   reconnect: {afterHeal: true, fromRestarted: true}

@@ -36,7 +36,7 @@ fn the_commands_of_the_ethereum_guide_end_as_it_says() {
 
 /// The generator marks its state, which shows that the beacon node has not computed its own.
 #[test]
-fn a_node_starts_from_the_genesis_of_another_generator() {
+fn a_node_starts_from_the_genesis_of_another_generator_and_reads_keystores() {
     let lab = lab();
     let generator = r#"
 NODE_BACKEND=js node --input-type=module - "$@" <<'END'
@@ -58,7 +58,7 @@ apiVersion: netsplit.dev/v1alpha1
 kind: Testnet
 metadata: {name: own}
 spec:
-  chain: {name: ethereum, parameters: {generator: {from: generator.sh}, keysPerNode: 8, chainId: 77}}
+  chain: {name: ethereum, parameters: {generator: {from: generator.sh}, keysPerNode: 8, chainId: 77, keystores: true, waitForPeers: false}}
   blockTime: 1s
   nodes: [{name: n}]
   load: {transfersPerSecond: 5, accounts: 4}
@@ -70,6 +70,7 @@ spec:
     until("transfers are final", Duration::from_mins(1), || {
         lab.status("own").load.is_some_and(|load| load.committed > 20)
     });
+    lab.ok(&["exec", "n-0", "--", "test", "-f", "keystores/7.json.lock"]);
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
