@@ -19,11 +19,12 @@ macro_rules! bundled {
     };
 }
 
-pub static ALL: [Bundled; 9] = bundled!(
+pub static ALL: [Bundled; 10] = bundled!(
     "cosmos",
     "ethereum",
     "bitcoin",
     "btcd",
+    "btcd-simnet",
     "litecoin",
     "etcd",
     "cometbft",
@@ -33,7 +34,7 @@ pub static ALL: [Bundled; 9] = bundled!(
 
 /// The [digests](Declaration::digest) that bundled chains had in earlier releases. When you change a bundled
 /// chain, add its old digest here, so that the files of existing testnets still fit them.
-const EARLIER_DIGESTS: [(&str, &str); 10] = [
+const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("cosmos", "eb83c73b"),
     ("cosmos", "f4a5c2f3"),
     ("etcd", "606d29ff"),
@@ -44,6 +45,11 @@ const EARLIER_DIGESTS: [(&str, &str); 10] = [
     ("litecoin", "5b768bc4"),
     ("clique", "7dddce24"),
     ("ethereum", "b224faee"),
+    ("bitcoin", "123e295f"),
+    ("litecoin", "d4fa6835"),
+    ("clique", "86de82b4"),
+    ("etcd", "a340ab16"),
+    ("ethereum", "080d8288"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
@@ -60,6 +66,21 @@ impl Bundled {
     }
 }
 
+impl Declaration {
+    /// Returns `maxLostBlocks`. A stored testnet keeps its version of a bundled chain, which its user cannot
+    /// edit, so a version from before that field gets the current bound.
+    pub fn loss_bound(&self) -> Option<u32> {
+        self.max_lost_blocks.or_else(|| {
+            let current = find(&self.name).filter(|_| self.loses_recent_blocks)?.declaration();
+            current.max_lost_blocks.filter(|_| self.is_earlier_bundled())
+        })
+    }
+
+    fn is_earlier_bundled(&self) -> bool {
+        EARLIER_DIGESTS.contains(&(self.name.as_str(), self.digest().as_str()))
+    }
+}
+
 impl Testnet {
     /// Takes over from the existing testnet what a file leaves to the release: the rules of the built-in chain,
     /// and the version of a bundled chain.
@@ -68,7 +89,7 @@ impl Testnet {
         let mut copies: Vec<_> = self.chain_copies().cloned().collect();
         for own in &mut copies {
             if let Some(kept) = existing.chain_copies().find(|kept| kept.name == own.name)
-                && EARLIER_DIGESTS.contains(&(own.name.as_str(), kept.digest().as_str()))
+                && kept.is_earlier_bundled()
                 && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
                 && let Some((_, named)) = self.chain_fields().find(|(_, named)| named.as_str() == kept.name)
                 && named.parameters().keys().all(|name| kept.parameters.contains_key(name))
