@@ -1,24 +1,36 @@
 #!/usr/bin/env bash
-# What `netsplit explore` must find, and where it must find nothing. Prints a line for each search.
-# Usage: explore.sh FOLDER_OF_BINARIES [planted] [clean] [published]
+# Runs the searches of docs/reference/findings.md, and prints for each whether it had the expected result.
+# Usage: explore.sh FOLDER_OF_BINARIES [NAME...]
+#
+#   planted     six defects of a test node, each of which must be found
+#   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
+#   published   etcd-3.5.2, etcd-3.4.16 and lodestar, whose known bugs must be found
+#   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
+#
+# NAME is one of these groups, or one of their searches. The default is all groups but `current`.
+# SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
 set -euo pipefail
-netsplit=$(realpath "$1")/netsplit
-parts=("${@:2}")
-[ ${#parts[@]} != 0 ] || parts=(planted clean published)
+netsplit=$(realpath "${1:?usage: explore.sh FOLDER_OF_BINARIES [NAME...]}")/netsplit
+names=("${@:2}")
+[ ${#names[@]} != 0 ] || names=(planted clean published)
+reports=$(realpath -m "${REPORTS:-$(mktemp -d)}")
+mkdir -p "$reports"
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # e2e/chains/flawed.py says what each needs.
 declare -A faults_needed=([alone]=1 [torn]=1 [stuck]=1 [orphan]=2 [fragile]=2 [stale]=2)
-reports=$(mktemp -d)
+hunts=scripts/soak/hunts
 export NETSPLIT_STATE_DIR=$reports/state
 code=0
+keep=${REPORTS:-}
 
-# NAME CONDITION ARGUMENT...: the condition is Python, about `runs` that were judged and the `sizes` and `reasons` of the findings.
+# Usage: search NAME CONDITION TIME JOBS ARGUMENT...
+# The condition is Python, about `runs` that were judged and the `sizes` and `reasons` of the findings.
 search() {
     local name=$1 condition=$2 result=ok
-    shift 2
-    "$netsplit" explore "$@" --seed "${SEED:-1}" --report "$reports/$name" >"$reports/$name.log" 2>&1 || true
-    python3 - "$reports/$name/explore.json" "$condition" <<'END' || { result=FAILED; code=1; }
+    "$netsplit" explore "${@:5}" --for "${FOR:-$3}" --jobs "${JOBS:-$4}" --seed "${SEED:-1}" \
+        --report "$reports/$name" >"$reports/$name.log" 2>&1 || true
+    python3 - "$reports/$name/explore.json" "$condition" <<'END' || { result=FAILED; code=1; keep=yes; }
 import json, sys
 search = json.load(open(sys.argv[1]))
 runs = search["runs"]["passed"] + search["runs"]["failed"]
@@ -26,38 +38,66 @@ sizes = [len(finding["faults"]) for finding in search["findings"]]
 reasons = [finding["reason"] for finding in search["findings"]]
 sys.exit(not eval(sys.argv[2]))
 END
-    printf '%-8s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
+    printf '%-12s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
 }
 
-planted() {
-    local defect
-    for defect in "${!faults_needed[@]}"; do
-        search "$defect" "${faults_needed[$defect]} in sizes" e2e/chains/flawed.yaml --for 10m --jobs 2 \
-            --set "spec.nodes[n].args=[--defect=$defect]"
-    done
+# Usage: search_current NAME JOBS ARGUMENT...
+search_current() {
+    keep=yes
+    search "$1" 'runs >= 20' 30m "$2" "$hunts/$1.yaml" "${@:3}"
 }
 
-clean() {
-    scripts/setup.sh chains
-    search none 'runs >= 100 and not sizes' e2e/chains/flawed.yaml --for 15m --jobs 2
-    search etcd 'runs >= 100 and not sizes' examples/etcd.yaml --for 15m --jobs 3 --load 30
-}
-
-published() {
-    local flawed mended options=(docs/reference/findings/etcd-diverges.yaml --for 30m --kinds kill --load 2000 --jobs 2)
-    flawed=$(scripts/go-node.sh etcd 3.5.2)
-    mended=$(scripts/go-node.sh etcd 3.5.4)
-    NETSPLIT_ETCD=$flawed search 3.5.2 '"Fork" in reasons' "${options[@]}"
-    NETSPLIT_ETCD=$mended search 3.5.4 'runs and not reasons' "${options[@]}"
-}
-
-for part in "${parts[@]}"; do
-    case $part in
-        planted) planted ;;
-        clean) clean ;;
-        published) published ;;
-        *) echo "there is no part $part: write planted, clean or published" >&2; exit 2 ;;
+hunt() {
+    local name
+    local -x NETSPLIT_ETCD NETSPLIT_COMETBFT NETSPLIT_WASMD NETSPLIT_BTCD NETSPLIT_GETH NETSPLIT_LODESTAR
+    case $1 in
+        planted)
+            for name in "${!faults_needed[@]}"; do
+                search "$name" "${faults_needed[$name]} in sizes" 10m 2 e2e/chains/flawed.yaml \
+                    --set "spec.nodes[n].args=[--defect=$name]"
+            done ;;
+        clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
+        published) for name in etcd-3.5.2 etcd-3.4.16 lodestar; do hunt $name; done ;;
+        current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
+        test-node) search "$1" 'runs >= 100 and not sizes' 15m 3 e2e/chains/flawed.yaml ;;
+        etcd-debian)
+            scripts/setup.sh chains
+            search "$1" 'runs >= 100 and not sizes' 15m 3 examples/etcd.yaml --load 30 ;;
+        etcd-3.5.4)
+            NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.4)
+            search "$1" 'runs and not sizes' 30m 2 $hunts/etcd.yaml --kinds kill --load 2000 ;;
+        etcd-3.5.2)
+            NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.2)
+            search "$1" '{"Fork", "TransactionLost"} & set(reasons)' 30m 2 $hunts/etcd.yaml --kinds kill --load 2000 ;;
+        etcd-3.4.16)
+            local prefix=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/$1
+            NETSPLIT_ETCD=$prefix/bin/etcd
+            [ -x "$NETSPLIT_ETCD" ] || micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge etcd=3.4.16
+            search "$1" '{"Fork", "TransactionLost"} & set(reasons)' 10m 1 $hunts/etcd-single.yaml --load 100 ;;
+        lodestar)
+            NETSPLIT_GETH=$(scripts/geth.sh)/geth
+            NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
+            search "$1" '"NodeExited" in reasons' 30m 1 $hunts/lodestar.yaml --load 5 ;;
+        etcd)
+            NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.7.5)
+            search_current "$1" 1 --load 200 ;;
+        cometbft)
+            NETSPLIT_COMETBFT=$(scripts/go-node.sh cometbft 0.40.1)
+            search_current "$1" 1 --load 50 ;;
+        wasmd)
+            NETSPLIT_WASMD=$(scripts/go-node.sh wasmd 0.70.4)
+            search_current "$1" 1 --load 20 ;;
+        btcd)
+            NETSPLIT_BTCD=$(scripts/btcd.sh)/btcd
+            search_current "$1" 1 ;;
+        geth)
+            NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
+            NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
+            search_current "$1" 2 --load 10 ;;
+        *) echo "there is no search $1: the first lines of $0 list them" >&2; exit 2 ;;
     esac
-done
-if [ $code = 0 ]; then rm -rf "$reports"; else echo "the reports are in $reports" >&2; fi
+}
+
+for name in "${names[@]}"; do hunt "$name"; done
+if [ -z "$keep" ]; then rm -rf "$reports"; else echo "the reports are in $reports" >&2; fi
 exit $code
