@@ -1,6 +1,6 @@
 //! Compares what the nodes report for each height, which is either the final block or the state after it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -9,16 +9,27 @@ use super::is_default;
 /// The number of heights that are kept below the slowest node, in order to notice a node that reports a
 /// second block for a recent height.
 const TAIL: u64 = 64;
-/// The maximum number of heights that are kept. The blocks of a node that is further behind count as not
-/// compared.
+/// The maximum number of heights in the stored state, which has to fit into a Kubernetes object.
 const MAX_HEIGHTS: usize = 4_096;
+/// The number of heights in one page of [`Agreement::older`].
+const PAGE: u64 = 512;
+/// The maximum number of such pages, which take about 40 MB. The blocks of a node that is further behind count
+/// as not compared.
+const MAX_PAGES: usize = 512;
+
+/// The first report of each height, and its node.
+type Reports = BTreeMap<u64, (String, usize)>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Agreement {
-    /// The first report of each height, and its node.
     #[serde(rename = "told")]
-    first: BTreeMap<u64, (String, usize)>,
-    /// Heights up to this one were dropped before all nodes had reported them.
+    first: Reports,
+    /// The reports that `first` has no room for, by page number. On a fast chain, a node needs them after only
+    /// seconds of downtime. The pages are shared because each step copies the state. They are not stored, so
+    /// an operator that takes over counts these heights as not compared.
+    #[serde(skip)]
+    older: BTreeMap<u64, Arc<Reports>>,
+    /// Heights up to this one were dropped from `first` before all nodes had reported them.
     dropped_to: u64,
     /// The number of blocks that could not be compared.
     uncompared: u64,
@@ -43,18 +54,25 @@ pub(crate) struct Conflict {
 }
 
 impl Agreement {
+    fn get(&self, height: u64) -> Option<(&str, usize)> {
+        let (report, node) =
+            self.first.get(&height).or_else(|| self.older.get(&(height / PAGE))?.get(&height))?;
+        Some((report.as_str(), *node))
+    }
+
     /// Compares one report. `highest` is the highest height that this node has reported before.
     pub fn see(&mut self, node: usize, highest: u64, height: u64, report: &str) {
-        match self.first.get(&height) {
-            Some((known, first)) if known == report => self.compared += u64::from(*first != node),
+        match self.get(height) {
+            Some((known, first)) if known == report => self.compared += u64::from(first != node),
             Some((known, first)) => {
-                let conflict = self.conflict.get_or_insert_with(|| Conflict {
+                let new = Conflict {
                     height,
-                    nodes: (*first, node),
-                    reports: (known.clone(), report.to_owned()),
+                    nodes: (first, node),
+                    reports: (known.to_owned(), report.to_owned()),
                     dissenters: Vec::new(),
-                    is_next: height == highest + 1 && self.first.contains_key(&highest),
-                });
+                    is_next: height == highest + 1 && self.get(highest).is_some(),
+                };
+                let conflict = self.conflict.get_or_insert(new);
                 if conflict.height == height
                     && conflict.nodes.1 != node
                     && !conflict.dissenters.contains(&node)
@@ -73,11 +91,10 @@ impl Agreement {
     /// Compares a node's answer to an audit. `streamed` is a different block that the streams have shown at
     /// that height, possibly before this run.
     pub fn audit(&mut self, node: usize, height: u64, report: &str, streamed: Option<&str>) {
-        let kept = self.first.get(&height).map(|(known, first)| (known.as_str(), *first));
-        let kept = kept.filter(|(known, _)| *known != report);
+        let kept = self.get(height).filter(|(known, _)| *known != report);
         let Some((known, first)) = kept.or(streamed.map(|known| (known, node))) else { return };
-        if known != report {
-            self.conflict.get_or_insert_with(|| Conflict {
+        if known != report && self.conflict.is_none() {
+            self.conflict = Some(Conflict {
                 height,
                 nodes: (first, node),
                 reports: (known.to_owned(), report.to_owned()),
@@ -89,12 +106,16 @@ impl Agreement {
 
     /// Returns the first report of this height, if it is still kept.
     pub fn first_report(&self, height: u64) -> Option<&str> {
-        self.first.get(&height).map(|(report, _)| report.as_str())
+        self.get(height).map(|(report, _)| report)
     }
 
     /// Forgets the reports above this height, so that new blocks there are compared only with each other.
     pub fn forget_above(&mut self, height: u64) {
         self.first.retain(|known, _| *known <= height);
+        self.older.retain(|page, _| *page <= height / PAGE);
+        if let Some(page) = self.older.get_mut(&(height / PAGE)) {
+            Arc::make_mut(page).retain(|known, _| *known <= height);
+        }
         self.dropped_to = self.dropped_to.min(height);
     }
 
@@ -104,13 +125,19 @@ impl Agreement {
 
     /// Drops the heights that are not needed any more. All nodes have reported every height up to `slowest`.
     pub fn prune(&mut self, slowest: u64) {
-        self.first = self.first.split_off(&slowest.saturating_sub(TAIL));
-        while self.first.len() > MAX_HEIGHTS {
-            if let Some((height, _)) = self.first.pop_first()
-                && height > slowest
-            {
+        let lowest = slowest.saturating_sub(TAIL);
+        self.first = self.first.split_off(&lowest);
+        self.older = self.older.split_off(&(lowest / PAGE));
+        while self.first.len() > MAX_HEIGHTS
+            && let Some((height, report)) = self.first.pop_first()
+        {
+            if height > slowest {
                 self.dropped_to = height;
             }
+            Arc::make_mut(self.older.entry(height / PAGE).or_default()).insert(height, report);
+        }
+        while self.older.len() > MAX_PAGES {
+            self.older.pop_first();
         }
     }
 
@@ -171,14 +198,42 @@ mod tests {
         assert!(seen.conflict().is_some());
     }
 
+    /// Returns the state after node 0 has reported this many blocks, and node 1 none.
+    fn ahead_by(blocks: u64) -> Agreement {
+        let mut seen = Agreement::default();
+        (1..=blocks).for_each(|height| seen.see(0, height - 1, height, "a"));
+        seen.prune(0);
+        seen
+    }
+
+    #[test]
+    fn a_node_that_is_far_behind_is_still_compared() {
+        let mut seen = ahead_by(10_000);
+        for height in 1..=2_000 {
+            seen.see(1, height - 1, height, if height == 1_500 { "z" } else { "a" });
+            seen.prune(height);
+        }
+        assert_eq!((seen.compared(), seen.uncompared()), (1_999, 0));
+        assert_eq!(seen.conflict().map(|conflict| (conflict.height, conflict.is_next)), Some((1_500, true)));
+        seen.forget_above(2_000);
+        assert_eq!(
+            [1, 2_000, 2_001, 3_000].map(|height| seen.first_report(height)),
+            [None, Some("a"), None, None]
+        );
+    }
+
+    #[test]
+    fn blocks_below_the_stored_heights_count_as_not_compared_after_a_takeover() {
+        let mut seen: Agreement =
+            serde_json::from_str(&serde_json::to_string(&ahead_by(5_000)).unwrap()).unwrap();
+        seen.see(1, 0, 1, "a");
+        assert_eq!((seen.compared(), seen.uncompared()), (0, 1));
+    }
+
     #[test]
     fn memory_is_bounded_and_blocks_below_it_count_as_not_compared() {
-        let mut seen = Agreement::default();
-        for height in 1..=2 * MAX_HEIGHTS as u64 {
-            seen.see(0, height - 1, height, "a");
-            seen.prune(0);
-        }
-        assert_eq!(seen.first.len(), MAX_HEIGHTS);
+        let mut seen = ahead_by(MAX_HEIGHTS as u64 + PAGE * MAX_PAGES as u64);
+        assert_eq!((seen.first.len(), seen.older.len()), (MAX_HEIGHTS, MAX_PAGES));
         seen.see(1, 0, 1, "z");
         assert_eq!((seen.uncompared(), seen.conflict()), (1, None));
     }
