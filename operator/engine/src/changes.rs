@@ -305,7 +305,14 @@ mod tests {
                 ..testnet("chain: {name: etcd}, blockTime: 1s, nodes: [{name: v}]")
             }
         };
-        let earlier = etcd(|chain| chain.send_is_final = false);
+        let earlier = etcd(|chain| {
+            let put = "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64})";
+            let range = "{'key': 'block' | base64, 'revision': height + 1, 'serializable': true}";
+            chain.produce = Some(put.to_owned());
+            chain.send = Some(format!("{put} and unique | base64"));
+            chain.block.get = Some(format!("post('/v3/kv/range', {range}).kvs[0]"));
+            chain.block.batch = None;
+        });
         let edited = etcd(|chain| chain.version = None);
         assert_eq!(between(&earlier, &etcd(|_| ())), []);
         assert_eq!(between(&earlier, &edited)[0].takes, Takes::Genesis);

@@ -34,11 +34,17 @@ pub struct ObserverConfig {
     /// mempool size.
     pub status_every: Duration,
     /// The delay before a broken stream is reopened. It doubles after each failed attempt, up to
-    /// `backoff_limit`.
+    /// `backoff_limit`. It grows more slowly before the node's first block.
     pub backoff: Duration,
     pub backoff_limit: Duration,
     /// Whether the nodes lose recent blocks in a crash by design, so that their streams may go back.
     pub loses_recent_blocks: bool,
+}
+
+impl ObserverConfig {
+    /// The value of `blocks_kept` for a chain that is read in batches. The stream of a node that catches up
+    /// delivers about this many blocks in a second or two.
+    pub const BATCHED_BLOCKS_KEPT: usize = 32_768;
 }
 
 impl Default for ObserverConfig {
@@ -290,6 +296,7 @@ impl Watch {
                 following: news.view.following && !news.has_backlog,
                 outruns_stream: news.outruns_stream(crate::now_ms()),
                 is_mute: news.view.is_mute(crate::now_ms()),
+                answered_at_ms: news.view.answered_at_ms,
                 final_height: news.view.final_height,
                 read_until_ms: news.view.read_until_ms(),
                 unfinal_blocks: news.view.unfinal_blocks(),

@@ -1,4 +1,7 @@
-# etcd as a chain: each write to one key is a block, whose id is the value that was written. Every node is a member.
+# etcd as a chain: each write is a block, whose id is the value that was written. Every node is a member.
+#
+# The writes go to 256 keys in turn. One range over these keys at some revision therefore shows the writes that led up to it, which
+# takes etcd much less work than a range for each revision.
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: etcd}
@@ -16,15 +19,23 @@ spec:
     --listen-peer-urls http://{{ node.bind | at(2380) }} --initial-advertise-peer-urls http://{{ node.host | at(2380) }}
     --listen-client-urls http://{{ node.bind | at(2379) }} --advertise-client-urls http://{{ node.host | at(2379) }}
     --initial-cluster {% for one in nodes %}{{ one.name }}=http://{{ one.host | at(2380) }}{{ ',' if not loop.last }}{% endfor %}
-  produce: "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64})"
+  produce: "post('/v3/kv/put', {'key': ('block/' ~ (sequence % 256)) | base64, 'value': unique | base64})"
   # A new store has revision 1.
   height: post('/v3/maintenance/status', {}).header.revision | number - 1
   block:
-    get: "post('/v3/kv/range', {'key': 'block' | base64, 'revision': height + 1, 'serializable': true}).kvs[0]"
+    get: >-
+      post('/v3/kv/range', {'key': 'block' | base64, 'range_end': 'block0' | base64, 'serializable': true,
+      'min_mod_revision': height + 1, 'revision': height + 1}).kvs[0]
+    batch:
+      get: >-
+        post('/v3/kv/range', {'key': 'block' | base64, 'range_end': 'block0' | base64, 'serializable': true,
+        'min_mod_revision': first + 1, 'revision': last + 1}).kvs
+      height: it.mod_revision | number - 1
+      size: 128
     id: it.value
     transactions: "[it.value]"
   identity: post('/v3/maintenance/status', {}).header.member_id
   version: post('/v3/maintenance/status', {}).version
-  send: "post('/v3/kv/put', {'key': 'block' | base64, 'value': unique | base64}) and unique | base64"
+  send: "post('/v3/kv/put', {'key': ('block/' ~ (sequence % 256)) | base64, 'value': unique | base64}) and unique | base64"
   # A member answers a write only after a majority has stored it.
   sendIsFinal: true

@@ -20,6 +20,7 @@
 
 mod allowance;
 mod attack;
+pub mod batch;
 pub mod bundled;
 mod capabilities;
 mod characters;
@@ -87,7 +88,7 @@ pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use suggest::{nearest, typo_hint};
 pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
-pub use trigger::{Halt, LogTrigger};
+pub use trigger::{Halt, LogTrigger, Milestone};
 pub use units::{
     Offset, Share, format_bits, format_duration, parse_bits, parse_duration, parse_offset, parse_rate,
     parse_share,

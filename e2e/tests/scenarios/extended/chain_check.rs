@@ -34,3 +34,19 @@ fn a_produce_that_is_always_refused_is_a_problem() {
     let ended = lab.run(&["chain", "check", &lab.write("asked.yaml", &spec)]);
     assert!(ended.code == Some(exit::FAILED) && ended.stdout.contains("spec.produce: "), "{ended:#?}");
 }
+
+#[test]
+fn a_batch_is_compared_with_the_single_read() {
+    let lab = Lab::new();
+    let chain = read("operator/spec/chains/etcd.yaml").edited("{name: etcd}", "{name: mine}");
+    let testnet = json!({ "chain": { "name": "mine" }, "blockTime": "200ms", "nodes": [{ "name": "v" }] });
+    let spec = chain + &document("Testnet", "mine", &testnet);
+    let ended = lab.run(&["chain", "check", &lab.write("right.yaml", &spec)]);
+    assert!(ended.code == Some(0) && ended.stdout.contains("block.batch.get of v-0"), "{ended:#?}");
+    let shifted = spec.edited("it.mod_revision | number - 1", "it.mod_revision | number");
+    let ended = lab.run(&["chain", "check", &lab.write("shifted.yaml", &shifted)]);
+    assert!(
+        ended.code == Some(exit::FAILED) && ended.stdout.contains("check `block.batch.height`"),
+        "{ended:#?}"
+    );
+}

@@ -81,7 +81,8 @@ pub struct Id(pub [u8; 32]);
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        // This runs for each block of each node, and formatting single bytes is several times slower.
+        self.0.as_chunks::<8>().0.iter().try_for_each(|word| write!(f, "{:016x}", u64::from_be_bytes(*word)))
     }
 }
 

@@ -260,7 +260,7 @@ impl Hooks {
                     is_busy[node] = true;
                     calls.push(async move {
                         if self.has_reached(node, prepared_height).await {
-                            let own: [(&str, Value); 1] = [("unique", unique())];
+                            let own: [(&str, Value); 2] = [("unique", unique()), ("sequence", self.nodes[node].next_sequence())];
                             let with = With { own: &own, limit: CALL_LIMIT, ..With::default() };
                             self.record(produce, self.nodes[node].run(produce, with).await);
                         }

@@ -11,7 +11,7 @@
 //!   missing fields, known names and exact numbers in expressions.
 //! * `memory.rs`, `language/worker` and `language/inline.rs` limit the memory of an evaluation.
 //! * `implementations.rs` finds the Chain of each node, if groups name their own.
-//! * `node/client.rs` polls the nodes.
+//! * `node/client.rs` polls the nodes, and `node/batch.rs` fetches many blocks in one request.
 //! * `transfers.rs` and `node/sequenced.rs` sign and submit the transfers of a signed load.
 //! * `node/misbehaviour.rs` reads the evidence in a block.
 //! * `node/history.rs` reads blocks again for the final audit.
@@ -37,10 +37,13 @@ mod topology;
 mod transfers;
 mod variables;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use netsplit_chain_api::{
-    ArtifactsError, Chain, ChainClient, Complaint, Extras, Inspector, LoadSource, Network,
+    ArtifactsError, Chain, ChainClient, ClientError, Complaint, Extras, Inspector, LoadSource, Network,
 };
 use netsplit_plan::TestnetPlan;
 use netsplit_spec::Declaration;
@@ -90,6 +93,8 @@ struct Shared {
     /// The chain's height after `prepare`. It is `None` while `prepare` runs, and 0 if it does not run at
     /// all.
     prepared_height: Arc<Mutex<Option<u64>>>,
+    /// The next value of the variable `sequence`.
+    sequence: Arc<AtomicU64>,
     trace: Option<Trace>,
 }
 
@@ -140,6 +145,7 @@ impl Shared {
             unusable: first.map(|first| Arc::clone(&first.unusable)).unwrap_or_default(),
             prepared_height: first
                 .map_or_else(|| Arc::new(Mutex::new(Some(0))), |first| Arc::clone(&first.prepared_height)),
+            sequence: first.map(|first| Arc::clone(&first.sequence)).unwrap_or_default(),
             trace,
         })
     }
@@ -166,6 +172,13 @@ impl Declared {
     pub fn inspector_with(&self, network: &Network, rpc: Option<&Arc<dyn Rpc>>) -> Arc<dyn Inspector> {
         let node = |index| Node::new(Arc::clone(self.chain_of(index)), index, network).with_rpc(rpc.cloned());
         Arc::new(Nodes((0..self.0.plan.nodes.len()).map(node).collect()))
+    }
+
+    /// Checks that `block.batch` and `block.get` give the same blocks from 1 to `last`, which must be final.
+    /// Returns one result for each node.
+    pub async fn check_batches(&self, network: &Network, last: u64) -> Vec<Result<(), ClientError>> {
+        let nodes: Vec<_> = (0..self.0.plan.nodes.len()).map(|index| self.node(index, network)).collect();
+        futures::future::join_all(nodes.iter().map(|node| node.check_batch(last))).await
     }
 
     fn node(&self, index: usize, network: &Network) -> Arc<Node> {

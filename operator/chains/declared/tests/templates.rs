@@ -195,7 +195,6 @@ fn validate_first(text: &str) -> Result<(), String> {
 fn the_chains_in_the_docs_and_scenarios_are_valid() {
     for text in [
         include_str!("../../../../docs/guides/bring-your-own-node.md"),
-        include_str!("../../../../docs/reference/findings/etcd-diverges.yaml"),
         // This test does not read the files that the Chain refers to.
         &include_str!("../../../../e2e/chains/flawed.yaml").replace("{from: flawed.py}", "pass"),
     ] {

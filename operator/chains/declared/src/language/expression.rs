@@ -17,8 +17,8 @@ use super::{
 };
 use crate::variables::{GLOBALS, Scope};
 
-/// The fields whose values a verdict compares, and the field that provides `it` to them.
-const COMPARED: [&str; 3] = ["block.get", "block.id", "block.state"];
+/// The fields whose values a verdict compares, and the fields that provide `it` to them.
+const COMPARED: [&str; 4] = ["block.get", "block.batch.get", "block.id", "block.state"];
 
 /// One field of a Chain that is an expression.
 pub(crate) struct Expression {
@@ -126,6 +126,10 @@ impl Expression {
     /// Checks that the expression can be evaluated up to its first call.
     pub fn validate_start(&self, scope: &Scope) -> Result<(), ArtifactsError> {
         if let Outcome::Failed(problem) = self.begin(scope) { Err(self.error(problem)) } else { Ok(()) }
+    }
+
+    pub fn has_call(&self) -> bool {
+        self.analysis.has_call()
     }
 
     pub(super) fn dialect(&self) -> Dialect {

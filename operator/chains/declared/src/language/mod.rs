@@ -105,11 +105,30 @@ fn did_you_mean<'a>(word: &str, candidates: impl Iterator<Item = &'a str>) -> Op
     netsplit_spec::nearest(word, candidates).map(|near| format!(", did you mean `{near}`?"))
 }
 
+/// The compiled `block.batch` of a Chain.
+pub(crate) struct BatchExpressions {
+    pub get: Expression,
+    pub height: Expression,
+    pub size: u64,
+}
+
+impl BatchExpressions {
+    fn of(chain: &Declaration) -> Result<Option<Self>, ArtifactsError> {
+        let Some(batch) = &chain.block.batch else { return Ok(None) };
+        Ok(Some(Self {
+            get: Expression::new(chain, "block.batch.get", &batch.get, &["first", "last"])?,
+            height: Expression::new(chain, "block.batch.height", &batch.height, &["it"])?,
+            size: batch.size.into(),
+        }))
+    }
+}
+
 /// All expressions of a Chain.
 pub(crate) struct Expressions {
     pub height: Expression,
     pub final_height: Option<Expression>,
     pub get: Option<Expression>,
+    pub batch: Option<BatchExpressions>,
     pub id: Expression,
     pub parent: Option<Expression>,
     pub transactions: Option<Expression>,
@@ -147,6 +166,7 @@ impl Expressions {
             height: Expression::new(chain, "height", &chain.height, &[])?,
             final_height: optional("finality", &reported, &[])?,
             get: optional("block.get", &block.get, &["height"])?,
+            batch: BatchExpressions::of(chain)?,
             id: Expression::new(chain, "block.id", &block.id, of_block)?,
             parent: optional("block.parent", &block.parent, of_block)?,
             transactions: optional("block.transactions", &block.transactions, of_block)?,
@@ -156,7 +176,7 @@ impl Expressions {
             after_start: optional("afterStart", &chain.after_start, &[])?,
             prepare: optional("prepare", &chain.prepare, &[])?,
             connect: optional("connect", &chain.connect, &["peer"])?,
-            produce: optional("produce", &chain.produce, &["unique"])?,
+            produce: optional("produce", &chain.produce, &["unique", "sequence"])?,
             identity: optional("identity", &chain.identity, &[])?,
             expected_identity: optional("expectedIdentity", &chain.expected_identity, &[])?,
             peers: optional("peers", &chain.peers, &[])?,
@@ -168,7 +188,7 @@ impl Expressions {
                 .collect::<Result<_, _>>()?,
             mempool: optional("mempool", &chain.mempool, &[])?,
             voting_power: optional("votingPower", &chain.voting_power, &[])?,
-            send: optional("send", &chain.send, &["unique", "account"])?,
+            send: optional("send", &chain.send, &["unique", "sequence", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
         })
     }
@@ -186,6 +206,7 @@ impl Expressions {
             height,
             final_height,
             get,
+            batch,
             id,
             parent,
             transactions,
@@ -227,9 +248,9 @@ impl Expressions {
             send,
             senders,
         ];
-        for expression in
-            [height, id].into_iter().chain(optional.into_iter().chain(sidecar_versions).flatten())
-        {
+        let required =
+            [height, id].into_iter().chain(batch.iter().flat_map(|batch| [&batch.get, &batch.height]));
+        for expression in required.chain(optional.into_iter().chain(sidecar_versions).flatten()) {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
         let templates = Templates::validating(chain);

@@ -1,6 +1,6 @@
 //! Reads a node's heights and blocks, and tracks its branches above the final block.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use minijinja::Value;
 use netsplit_chain_api::{
@@ -37,12 +37,17 @@ pub(super) struct Block {
 /// The inputs of the expressions that read the fields of one block.
 pub(super) struct Fetched {
     own: Vec<(&'static str, Value)>,
-    source: Option<Evaluated>,
+    source: Option<Arc<Evaluated>>,
 }
 
 impl Fetched {
+    /// `source` is the evaluation that produced `block`.
+    pub fn new(height: u64, block: Value, source: Arc<Evaluated>) -> Self {
+        Self { own: vec![("height", height.into()), ("it", block)], source: Some(source) }
+    }
+
     pub fn with(&self) -> With<'_> {
-        With { own: &self.own, source: self.source.as_ref(), ..With::default() }
+        With { own: &self.own, source: self.source.as_deref(), ..With::default() }
     }
 }
 
@@ -67,19 +72,37 @@ impl Node {
 
     /// Evaluates `block.get`, if the Chain has it.
     pub(super) async fn fetch(&self, height: u64) -> Result<Fetched, ClientError> {
-        let mut fetched = Fetched { own: vec![("height", Value::from(height))], source: None };
-        if let Some(get) = &self.chain.expressions.get {
-            let ((), got) = self.read(get, fetched.with(), values::present).await?;
-            fetched.own.push(("it", got.value.clone()));
-            fetched.source = Some(got);
+        let only_height = Fetched { own: vec![("height", Value::from(height))], source: None };
+        let Some(get) = &self.chain.expressions.get else { return Ok(only_height) };
+        let ((), got) = self.read(get, only_height.with(), values::present).await?;
+        Ok(Fetched::new(height, got.value.clone(), Arc::new(got)))
+    }
+
+    /// Returns the block from a batch, or fetches it if no batch had it.
+    pub(super) async fn or_fetch(
+        &self,
+        height: u64,
+        batched: Option<Fetched>,
+    ) -> Result<Fetched, ClientError> {
+        match batched {
+            Some(fetched) => Ok(fetched),
+            None => self.fetch(height).await,
         }
-        Ok(fetched)
     }
 
     /// Reads the block that the node currently has at this height.
     pub(super) async fn block(&self, height: u64, query: BlocksQuery) -> Result<Block, ClientError> {
+        self.block_from(height, &self.fetch(height).await?, query).await
+    }
+
+    /// Evaluates the fields of a block that has been fetched.
+    pub(super) async fn block_from(
+        &self,
+        height: u64,
+        fetched: &Fetched,
+        query: BlocksQuery,
+    ) -> Result<Block, ClientError> {
         let expressions = &self.chain.expressions;
-        let fetched = self.fetch(height).await?;
         let with = fetched.with();
         let mut seen = BlockSeen {
             height,

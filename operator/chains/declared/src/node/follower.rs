@@ -14,7 +14,7 @@ use super::{
     READ_LIMIT,
     blocks::{BARE, Block, Heights},
     client::{Inner, is_state_missing, retry_time_for},
-    history::Fields,
+    history::{AT_ONCE, Fields},
     misbehaviour::EVIDENCE,
 };
 
@@ -25,9 +25,7 @@ const POLL_OF_MANY: Duration = Duration::from_millis(90);
 /// The longest polling interval of a chain with `finalityBlocks`. It must stay well below [`RECENT`].
 const POLL_OF_SLOW: Duration = Duration::from_millis(200);
 const FEW: usize = 16;
-/// The number of blocks that are requested concurrently.
-const AT_ONCE: usize = 4;
-/// The maximum number of blocks that are read before the first of them is delivered.
+/// The maximum number of blocks that get a request of their own before the first block is delivered.
 const PIECE: u64 = 32;
 /// A block gets the time of the poll that showed it, provided that the previous poll was at most this long
 /// ago.
@@ -120,13 +118,15 @@ pub(super) struct Follower {
 impl Follower {
     pub fn new(client: Arc<Inner>, query: BlocksQuery, next: u64) -> Self {
         let rewinds = query.state_roots && client.node.chain.plan.loses_recent_blocks();
+        // The final audit covers only the last seconds of a fast chain, so it may miss what a crash replaced.
+        let is_fast = query.state_roots && client.node.batched_heights().is_some();
         Self {
             client,
             query,
             next,
             last_read: None,
             // The node may have crashed since the previous stream.
-            has_fallen: rewinds,
+            has_fallen: rewinds || is_fast,
             rewinds,
             caught_up_at: None,
             read: VecDeque::new(),
@@ -238,11 +238,25 @@ impl Follower {
         if self.has_fallen {
             self.read_again(self.next - 1).await?;
             self.has_fallen = false;
+            if !self.read.is_empty() {
+                return Ok(());
+            }
         }
         let client = Arc::clone(&self.client);
         let query = self.query;
-        let heights = stream::iter(self.next..=last_final.min(self.next + PIECE - 1));
-        let mut blocks = heights.map(|height| client.node.block(height, query)).buffered(AT_ONCE);
+        let node = &*client.node;
+        // The first piece is short, because some callers open a stream for only one block.
+        let is_short = self.last_read.is_none() || node.has_calls_per_block();
+        let piece = node.batched_heights().filter(|_| !is_short).unwrap_or(PIECE);
+        let last = last_final.min(self.next + piece - 1);
+        let mut batched = node.batches(self.next, last).await?;
+        let end = (self.next..=last).filter(|height| !batched.contains_key(height)).nth(PIECE as usize);
+        let heights = self.next..end.unwrap_or(last + 1);
+        let read_block = |height| {
+            let fetched = batched.remove(&height);
+            async move { node.block_from(height, &node.or_fetch(height, fetched).await?, query).await }
+        };
+        let mut blocks = stream::iter(heights).map(read_block).buffered(AT_ONCE);
         let mut read = Vec::new();
         let ended = loop {
             match blocks.next().await {
@@ -358,4 +372,4 @@ impl Follower {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

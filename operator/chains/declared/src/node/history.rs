@@ -1,16 +1,21 @@
 //! Records the fields of a node's final blocks, and reads them again for the final audit.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use minijinja::Value;
 use netsplit_chain_api::{ClientError, Id};
 use netsplit_plan::experiment::{BlockField, Replaced};
 
-use super::{Node, With, blocks::Block, client::Inner, shorten, values};
+use super::{
+    Node, With,
+    blocks::{Block, Fetched},
+    client::Inner,
+    shorten, values,
+};
 use crate::language::Expression;
 
-/// The number of blocks that are requested concurrently.
+/// The number of blocks or batches that are requested concurrently.
 pub(super) const AT_ONCE: usize = 4;
 
 /// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not
@@ -94,16 +99,27 @@ pub(super) async fn replaced_block(
     with_states: bool,
 ) -> Result<Option<Replaced>, ClientError> {
     let up_to = up_to.min(client.node.heights().await?.last_final);
-    let known: Vec<(u64, Fields)> =
+    let mut known: BTreeMap<u64, Fields> =
         client.memory.lock().blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
-    let compare = |(height, was): (u64, Fields)| async move {
-        let now = client.node.fields_again(height, &was, with_states).await?;
-        Ok::<_, ClientError>(was.difference(height, &now))
-    };
-    let mut differences = stream::iter(known).map(compare).buffered(AT_ONCE);
-    while let Some(difference) = differences.try_next().await? {
-        if difference.is_some() {
-            return Ok(difference);
+    let node = &*client.node;
+    while let Some(first) = known.keys().next().copied() {
+        let last = node.batched_heights().map_or(up_to, |heights| up_to.min(first + heights - 1));
+        let later = known.split_off(&(last + 1));
+        let piece = std::mem::replace(&mut known, later);
+        // A node may refuse a whole batch because of one pruned block. The others are then read one by one.
+        let mut batched = unless_pruned(node.batches(first, last).await)?.unwrap_or_default();
+        let compare = |(height, was): (u64, Fields)| {
+            let fetched = batched.remove(&height);
+            async move {
+                let now = node.fields_again(height, fetched, &was, with_states).await?;
+                Ok::<_, ClientError>(was.difference(height, &now))
+            }
+        };
+        let mut differences = stream::iter(piece).map(compare).buffered(AT_ONCE);
+        while let Some(difference) = differences.try_next().await? {
+            if difference.is_some() {
+                return Ok(difference);
+            }
         }
     }
     client.node.replaced_results(up_to).await
@@ -112,9 +128,17 @@ pub(super) async fn replaced_block(
 impl Node {
     /// Reads each field of a block separately, because a node may have pruned the block's state or body and
     /// still return the rest.
-    async fn fields_again(&self, height: u64, was: &Fields, with_state: bool) -> Result<Fields, ClientError> {
+    async fn fields_again(
+        &self,
+        height: u64,
+        batched: Option<Fetched>,
+        was: &Fields,
+        with_state: bool,
+    ) -> Result<Fields, ClientError> {
         let expressions = &self.chain.expressions;
-        let Some(fetched) = unless_pruned(self.fetch(height).await)? else { return Ok(Fields::default()) };
+        let Some(fetched) = unless_pruned(self.or_fetch(height, batched).await)? else {
+            return Ok(Fields::default());
+        };
         let with = fetched.with();
         let list = expressions.transactions.as_ref().filter(|_| was.transactions.is_some());
         let state = expressions.state.as_ref().filter(|_| with_state && was.state.is_some());

@@ -1,5 +1,6 @@
 //! Evaluates expressions for one running node, and makes their calls.
 
+mod batch;
 mod blocks;
 mod client;
 mod cosmos;
@@ -20,7 +21,7 @@ pub(crate) mod values;
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, SystemTime},
 };
@@ -147,12 +148,22 @@ pub(crate) struct Node {
     rpc: Option<Arc<dyn Rpc>>,
     last_sent: Mutex<Option<Id>>,
     reads_results: bool,
+    /// Whether `block.batch` has given the same block as `block.get`.
+    is_batch_checked: AtomicBool,
 }
 
 impl Node {
     pub fn new(chain: Arc<Shared>, index: usize, network: &Network) -> Self {
         let endpoints = Endpoints::new(&chain, index, network);
-        Self { chain, index, endpoints, rpc: None, last_sent: Mutex::default(), reads_results: false }
+        Self {
+            chain,
+            index,
+            endpoints,
+            rpc: None,
+            last_sent: Mutex::default(),
+            reads_results: false,
+            is_batch_checked: AtomicBool::new(false),
+        }
     }
 
     pub fn with_rpc(self, rpc: Option<Arc<dyn Rpc>>) -> Self {
@@ -167,6 +178,11 @@ impl Node {
 
     pub fn name(&self) -> &str {
         &self.chain.plan.nodes[self.index].name
+    }
+
+    /// Counts a call of `send` or `produce`, and returns how many the testnet has had before it.
+    pub fn next_sequence(&self) -> Value {
+        self.chain.sequence.fetch_add(1, Ordering::Relaxed).into()
     }
 
     /// Evaluates an expression whose value does not matter.
@@ -366,7 +382,7 @@ impl Sender for Node {
 
     async fn send(&self, account: usize) -> Result<Id, ClientError> {
         let expression = self.chain.expressions.send.as_ref().expect("a chain without `send` has no senders");
-        let own = [("unique", unique()), ("account", account.into())];
+        let own = [("unique", unique()), ("sequence", self.next_sequence()), ("account", account.into())];
         let (id, _) = self
             .read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, values::id)
             .await?;

@@ -213,6 +213,9 @@ impl Trial<'_> {
         }
         self.note_ports(&state);
         start::spinning("reading blocks", self.compare_blocks(&clients)).await;
+        if self.found.problems.is_empty() {
+            self.note_failures(&self.chain.check_batches(&network, BLOCKS as u64).await);
+        }
         let scrapes = metrics::unserved(&self.chain, &self.plan, &network);
         for port in start::spinning("reading metrics", scrapes).await {
             let list =

@@ -71,13 +71,17 @@ fn client_with_outage(execution_ms: u64, outage_ms: Range<u64>) -> Client {
 }
 
 fn client_of(spec: &str, rpc: Arc<dyn Rpc>) -> Client {
+    Client::with_branches(node_of(spec, rpc))
+}
+
+pub(crate) fn node_of(spec: &str, rpc: Arc<dyn Rpc>) -> Arc<Node> {
     let Some(Document::Testnet(testnet)) = netsplit_spec::parse(spec, "slow.yaml").unwrap().pop() else {
         unreachable!("the last document is the testnet")
     };
     let chain = Declared::new(&netsplit_plan::plan_testnet(&testnet), None).unwrap();
     let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
     let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
-    Client::with_branches(Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc))))
+    Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc)))
 }
 
 const QUERY: BlocksQuery =
