@@ -1,5 +1,5 @@
-//! Measures the cost of running and observing declared chains. Except in the etcd rows, the node is this
-//! program itself, which starts immediately and derives its height from the clock.
+//! Measures the cost of running and observing declared chains. The node is this program itself, which starts
+//! immediately and derives its height from the clock.
 
 use std::{
     io::{BufRead as _, BufReader, Write as _},
@@ -20,7 +20,7 @@ use crate::{
 pub const NODE_COMMAND: &str = "__clock-node";
 /// The block time. It is not a multiple of the observer's polling interval, so that blocks appear at all
 /// points between two polls.
-const BLOCK_MS: u64 = 473;
+pub const BLOCK_MS: u64 = 473;
 /// The environment variable that sets how many lines a node logs per second.
 const LINES_VARIABLE: &str = "LINES_A_SECOND";
 const LINES_A_SECOND: u32 = 1_000;
@@ -61,23 +61,6 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
         50.0,
         of(|it| it.mib),
     ));
-
-    let mut rate = 0.0;
-    let loaded =
-        harness.launch("bft: {blockTime: 1s}", &group(3), "chain: {name: etcd}").and_then(|testnet| {
-            cost(&testnet, || {
-                testnet.load(2_000, MEASURING_TIME.as_secs()).map(|load| rate = load.committed_per_second)
-            })
-        });
-    let percent = loaded.as_ref().map(|cost| cost.percent);
-    rows.push(Row::once(
-        "offering etcd 2,000 writes/s, and following each",
-        "% of a core",
-        Goal::AtMost,
-        50.0,
-        percent,
-    ));
-    rows.push(Row::once("of those, seen final", "/s", Goal::AtLeast, 1_900.0, loaded.as_ref().map(|_| rate)));
     rows
 }
 
@@ -119,14 +102,18 @@ fn start_clock_nodes(harness: &Harness, nodes: usize) -> Result<Testnet<'_>> {
 }
 
 fn start_clock_nodes_with<'a>(harness: &'a Harness, nodes: usize, environment: &str) -> Result<Testnet<'a>> {
+    harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &clock_chain(1, environment)?)
+}
+
+/// Returns the last line of a Testnet's spec, followed by the Chain of nodes that are now at this height.
+pub fn clock_chain(height: u64, environment: &str) -> Result<String> {
     let program = std::env::current_exe()?;
-    let rest = format!(
+    Ok(format!(
         "chain: {{name: clock}}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: clock}}\nspec:\n  \
          command: \"'{}' {NODE_COMMAND} {}\"\n  env: {environment}\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
         program.display(),
-        unix_ms() - BLOCK_MS
-    );
-    harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &rest)
+        unix_ms() - height * BLOCK_MS
+    ))
 }
 
 /// Returns, for each block, the milliseconds from its creation until the observer first requested it.
@@ -142,12 +129,12 @@ fn lags(harness: &Harness) -> Result<Vec<f64>> {
 }
 
 /// The resource usage of the supervisor, which observes the nodes and sends the load.
-struct Cost {
-    percent: f64,
+pub struct Cost {
+    pub percent: f64,
     mib: f64,
 }
 
-fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Cost> {
+pub fn cost(testnet: &Testnet<'_>, during: impl FnOnce() -> Result<()>) -> Result<Cost> {
     let supervisor = testnet.supervisor()?;
     let before = harness::processor_seconds(supervisor)?;
     let began = Instant::now();

@@ -52,6 +52,8 @@ struct Node {
     pid: u32,
     api: String,
     http: SocketAddr,
+    #[serde(rename = "finalHeight")]
+    final_height: u64,
 }
 
 /// The output of `netsplit load --json`.
@@ -221,6 +223,11 @@ impl Testnet<'_> {
     /// Returns the address of each node's API.
     pub fn api_addresses(&self) -> Result<Vec<String>> {
         Ok(self.nodes()?.into_iter().map(|node| node.api).collect())
+    }
+
+    /// Returns the height up to which netsplit has read the blocks of all nodes.
+    pub fn common_height(&self) -> Result<u64> {
+        self.nodes()?.iter().map(|node| node.final_height).min().context("the testnet has no nodes")
     }
 
     /// Returns the process id of each node.

@@ -3,8 +3,7 @@
 
 use std::{
     hint::black_box,
-    io::{BufRead as _, BufReader, Read as _, Write as _},
-    net::TcpStream,
+    io::Write as _,
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -12,6 +11,7 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::{
+    etcd::Client,
     harness::{Harness, Testnet, unix_ms},
     netns::run_in_namespace,
     report::{Goal, Row, progress},
@@ -89,23 +89,10 @@ fn writes_a_second(testnet: &Testnet<'_>, duration: Duration) -> Result<f64> {
 
 /// Sends one write at a time, and returns how many etcd has acknowledged.
 fn write_until(end: Instant) -> Result<u64> {
-    const BODY: &str = r#"{"key": "a2V5", "value": "dmFsdWU="}"#;
-    let request = format!(
-        "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n{BODY}",
-        BODY.len()
-    );
-    let mut stream = BufReader::new(TcpStream::connect("127.0.0.1:2379")?);
-    stream.get_ref().set_read_timeout(Some(Duration::from_secs(10)))?;
+    let mut client = Client::connect(2379)?;
     let mut writes = 0;
     while Instant::now() < end {
-        stream.get_mut().write_all(request.as_bytes())?;
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            ensure!(stream.read_line(&mut head)? > 0, "etcd closed the connection");
-        }
-        ensure!(head.starts_with("HTTP/1.1 200"), "etcd refused a write: {head}");
-        let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
-        stream.read_exact(&mut vec![0; length.context("etcd's answer has no length")?.parse()?])?;
+        client.put()?;
         writes += 1;
     }
     Ok(writes)

@@ -11,6 +11,7 @@ mod consensus;
 mod cosmos;
 mod cut;
 mod earlier;
+mod etcd;
 mod ethereum;
 mod explore;
 mod files;
@@ -22,6 +23,7 @@ mod ledger;
 mod links;
 mod measures;
 mod netns;
+mod overhead;
 mod peers;
 mod propagation;
 mod report;
@@ -61,7 +63,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, cosmos, ethereum, interposer, logs, explore, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, etcd, cosmos, ethereum, interposer, logs, explore, overhead, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

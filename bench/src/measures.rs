@@ -37,11 +37,13 @@ pub enum Part {
     Ledger,
     Files,
     Chains,
+    Etcd,
     Cosmos,
     Ethereum,
     Interposer,
     Logs,
     Explore,
+    Overhead,
     Links,
     Kubernetes,
 }
@@ -146,6 +148,9 @@ pub async fn all(
     if wanted(Part::Chains) {
         rows.extend(crate::chains::rows(harness));
     }
+    if wanted(Part::Etcd) {
+        rows.extend(crate::etcd::rows(harness, plan.loads, plan.load_seconds));
+    }
     if wanted(Part::Cosmos) {
         rows.extend(crate::cosmos::rows(harness));
     }
@@ -157,6 +162,9 @@ pub async fn all(
     }
     if wanted(Part::Explore) {
         rows.push(crate::explore::row(harness, plan.search_minutes));
+    }
+    if wanted(Part::Overhead) {
+        rows.extend(crate::overhead::rows(harness, plan.ups));
     }
     if wanted(Part::Links) {
         rows.extend(links::rows(&plan.links).await);
