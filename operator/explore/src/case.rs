@@ -8,7 +8,7 @@ use std::{
 use netsplit_spec::{Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration};
 use serde::{Deserialize, Serialize};
 
-use crate::Family;
+use crate::{Family, Kind};
 
 /// Everything that a search varies. The rest of the testnet stays as the user wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +46,24 @@ impl Case {
         self.experiment.faults.iter().filter(|fault| fault.awaits.is_some()).count() as u32
     }
 
+    /// Counts the disk failures that are not followed by [a kill](kill_after_disk_failure).
+    pub(crate) fn disk_failures_without_kill(&self) -> usize {
+        let faults = &self.experiment.faults;
+        let kills = faults.iter().filter_map(kill_after_disk_failure);
+        kills
+            .filter(|kill| !faults.iter().any(|other| other.at == kill.at && other.kind == kill.kind))
+            .count()
+    }
+
+    /// Returns the kind of the case's only fault, if that is a fault of nodes.
+    pub(crate) fn sole_kind(&self) -> Option<Kind> {
+        match &self.experiment.faults[..] {
+            [only] => Kind::of(&only.kind),
+            [disk, next] if kill_after_disk_failure(disk)?.kind == next.kind => Kind::of(&disk.kind),
+            _ => None,
+        }
+    }
+
     pub fn families(&self) -> BTreeSet<Family> {
         self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).collect()
     }
@@ -71,6 +89,15 @@ impl Case {
         });
         self
     }
+}
+
+/// Returns the fault that restarts the nodes of a full or failing disk. A correct node may halt after an error
+/// without exiting, and leave the restart to its operator.
+pub(crate) fn kill_after_disk_failure(fault: &Fault) -> Option<Fault> {
+    let (FaultKind::FullDisk { disk, .. } | FaultKind::FailingDisk { disk, .. }) = &fault.kind else {
+        return None;
+    };
+    Some(Fault::timed(last_heal(fault), Fault::SHORTEST, FaultKind::Kill { kill: disk.clone() }))
 }
 
 /// Returns the name of the fault with this index.

@@ -124,6 +124,9 @@ impl History {
         for (fault, recovery) in applied(case, run) {
             if fault.kind.of_nodes().is_some_and(|(what, _)| what.is_kill() || what.is_shutdown()) {
                 self.pace.add_restart(recovery);
+            } else if matches!(Kind::of(&fault.kind), Some(Kind::KillProcess | Kind::RestartProcess)) {
+                // Another process may have answered all along.
+                self.pace.add_restart(Recovery { answer_ms: None, ..recovery });
             }
         }
     }

@@ -57,6 +57,27 @@ impl Kind {
         Self::Upgrade,
     ];
 
+    /// Returns the kind of a fault of nodes.
+    pub(crate) fn of(fault: &FaultKind) -> Option<Self> {
+        Some(match fault {
+            FaultKind::Clock { .. } => Self::Clock,
+            FaultKind::SlowDisk { .. } => Self::SlowDisk,
+            FaultKind::FullDisk { .. } => Self::FullDisk,
+            FaultKind::FailingDisk { .. } => Self::DiskErrors,
+            FaultKind::PowerOff { torn: false, .. } => Self::PowerOff,
+            FaultKind::PowerOff { torn: true, .. } => Self::TornWrites,
+            FaultKind::Upgrade { .. } => Self::Upgrade,
+            FaultKind::Kill { .. } => Self::Kill,
+            FaultKind::Pause { .. } => Self::Pause,
+            FaultKind::Restart { .. } => Self::Restart,
+            FaultKind::Join { .. } => Self::Join,
+            FaultKind::KillOne { .. } => Self::KillProcess,
+            FaultKind::PauseOne { .. } => Self::PauseProcess,
+            FaultKind::RestartOne { .. } => Self::RestartProcess,
+            _ => return None,
+        })
+    }
+
     /// Returns the kind's name on the command line.
     pub fn as_str(self) -> &'static str {
         match self {

@@ -366,9 +366,11 @@ impl Search {
                 return Some(Job { case, purpose: Purpose::Probe });
             }
         }
+        let reliable = self.found().filter(|one| one.rate.failed == one.rate.runs && one.rate.runs > 1);
+        let failing: Vec<Kind> = reliable.filter_map(|finding| finding.case.sole_kind()).collect();
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) = numbers
-            .map(|number| (number, generator.draw(number, self.borne_load(), &self.history)))
+            .map(|number| (number, generator.draw(number, self.borne_load(), &self.history, &failing)))
             .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
         self.drawn = number;
         self.history.tried.add(&drawn);

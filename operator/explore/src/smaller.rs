@@ -65,6 +65,7 @@ impl Pass {
         };
         let unloaded =
             (self == Self::Load && case.load.is_some()).then(|| Case { load: None, ..case.clone() });
+        let without_kill = case.disk_failures_without_kill();
         let with_faults = move |faults| {
             let mut candidate = case.clone();
             candidate.experiment.faults = faults;
@@ -74,6 +75,7 @@ impl Pass {
             .into_iter()
             .map(with_faults)
             .chain(unloaded)
+            .filter(move |candidate| candidate.disk_failures_without_kill() <= without_kill)
             .map(|candidate| candidate.with_fitting_expectations(testnet))
             // Without an expectation nothing is judged, and an exit fails no run.
             .filter(|candidate| !candidate.experiment.expect.is_empty() && candidate.is_valid(testnet))

@@ -446,3 +446,11 @@ fn a_missed_recovery_is_one_finding_whatever_its_limit() {
     });
     assert_eq!(search.found().map(|finding| finding.seen).collect::<Vec<_>>(), [2]);
 }
+
+#[test]
+fn a_kind_that_always_fails_is_rarely_drawn_again() {
+    let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+        fails_if(job.case.families().contains(&Family::Pause), Reason::Fork)
+    });
+    assert!((2..search.counts.runs() / 10).contains(&search.counts.failed), "{:?}", search.counts);
+}

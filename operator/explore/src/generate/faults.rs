@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     Family, Kind,
-    case::{last_heal, lists_of},
+    case::{kill_after_disk_failure, last_heal, lists_of},
 };
 
 /// The time after a heal in which no other fault may affect the same nodes or links. A heal is only proven by
@@ -21,8 +21,6 @@ use crate::{
 const HEAL_PROOF: Duration = Duration::from_millis(700);
 /// The same after a power loss, which is healed later than planned by the time that undoing its writes took.
 const POWER_HEAL_PROOF: Duration = Duration::from_secs(2);
-/// The same after a failing disk, which may still end a declared chain's node after the heal.
-const DISK_HEAL_PROOF: Duration = Duration::from_secs(3);
 /// The time that a fault needs to take effect.
 const LEAD: Duration = Duration::from_millis(200);
 /// A fault is left out if it still does not fit after this many random draws.
@@ -54,7 +52,11 @@ impl<'a> Schedule<'a> {
     }
 
     pub fn faults(&self) -> Vec<Fault> {
-        self.placed.iter().map(|one| one.fault.clone()).collect()
+        let with_kill = |one: &Placed| {
+            let kill = kill_after_disk_failure(&one.fault).filter(|_| self.actions.limits.is_declared);
+            [one.fault.clone()].into_iter().chain(kill)
+        };
+        self.placed.iter().flat_map(with_kill).collect()
     }
 
     pub fn kinds(&self) -> BTreeSet<Kind> {
@@ -116,7 +118,7 @@ impl<'a> Schedule<'a> {
         }
         let heal_proof = match kind {
             Kind::PowerOff | Kind::TornWrites => POWER_HEAL_PROOF,
-            Kind::FullDisk | Kind::DiskErrors if limits.is_declared => DISK_HEAL_PROOF + timing.block_time,
+            Kind::FullDisk | Kind::DiskErrors if limits.is_declared => Fault::SHORTEST + HEAL_PROOF,
             // The new process has to answer.
             Kind::Upgrade | Kind::KillProcess | Kind::RestartProcess => HEAL_PROOF + timing.comeback,
             _ => HEAL_PROOF,

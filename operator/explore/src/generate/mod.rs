@@ -25,6 +25,8 @@ use crate::{Case, History, Kind, Pace};
 /// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
 /// check.
 const LIGHT_LOAD: u32 = 20;
+/// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
+const FAILING_KINDS_EVERY: u32 = 7;
 const SETTLE: Duration = Duration::from_secs(1);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
@@ -145,7 +147,7 @@ impl Generator {
     pub fn preview(&self, borne: Option<u32>) -> impl Iterator<Item = Drawn> {
         let mut history = History::default();
         (1..=u32::MAX).map(move |number| {
-            let drawn = self.draw(number, borne, &history);
+            let drawn = self.draw(number, borne, &history, &[]);
             history.tried.add(&drawn);
             drawn
         })
@@ -157,14 +159,17 @@ impl Generator {
     }
 
     /// Generates the experiment with this number. `borne` is the highest load that the chain is known to
-    /// sustain.
-    pub(crate) fn draw(&self, number: u32, borne: Option<u32>, history: &History) -> Drawn {
+    /// sustain, and `failing` lists the kinds of which a single fault is known to fail reliably.
+    pub(crate) fn draw(&self, number: u32, borne: Option<u32>, history: &History, failing: &[Kind]) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
         let timing = self.timing(&history.pace);
         let actions = Actions { limits: &self.limits, timing: &timing };
-        let usable: Vec<Kind> =
+        let mut usable: Vec<Kind> =
             self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
+        if !number.is_multiple_of(FAILING_KINDS_EVERY) && usable.iter().any(|kind| !failing.contains(kind)) {
+            usable.retain(|kind| !failing.contains(kind));
+        }
         let light = (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD);
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);

@@ -153,3 +153,15 @@ fn only_the_upgrades_that_the_file_describes_are_drawn() {
     assert_eq!(written("at: 1s, inTurn: 1s").len(), 3);
     assert!(written("halt: {height: 9, log: halt}").is_empty());
 }
+
+#[test]
+fn a_node_is_restarted_after_a_disk_failure_even_in_a_shrunk_case() {
+    let own = generator("", FOUR, &[Kind::DiskErrors]).unwrap();
+    let case = own.preview(None).next().unwrap().case;
+    assert_eq!(case.experiment.faults[1].kind.key(), "kill");
+    let kills =
+        |case: &Case| case.experiment.faults.iter().filter(|fault| fault.kind.key() == "kill").count();
+    let smaller: Vec<usize> =
+        crate::smaller::Pass::OneFault.candidates(&case, &own.testnet).map(|one| kills(&one)).collect();
+    assert_eq!(smaller, vec![kills(&case); kills(&case)]);
+}

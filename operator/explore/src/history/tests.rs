@@ -1,12 +1,16 @@
 use netsplit_plan::experiment::{ExitCode, ExpectationResult, Outcome, Phase};
 
-use super::{unprovable::kind_of, *};
+use super::*;
 use crate::{
     Limits, Search,
     testing::{FOUR, documents, generator},
 };
 
 const QUICK: Recovery = Recovery { answer_ms: Some(100), progress_ms: Some(900), blocks: Some(3) };
+
+fn intercepts(fault: &Fault) -> bool {
+    ["clock", "disk", "powerOff"].contains(&fault.kind.key())
+}
 
 fn verdict(phase: Phase) -> Verdict {
     Verdict { phase, expectations: Vec::new(), reasons: Vec::new(), reason_codes: Vec::new(), lasted_ms: 0 }
@@ -33,7 +37,7 @@ fn search(
             .map(|(n, fault)| MeasuredFault {
                 id: name_of(n, fault),
                 is_applied: true,
-                is_proven: kind_of(&fault.kind).is_none(),
+                is_proven: !intercepts(fault),
                 recovery,
             })
             .collect();
@@ -53,7 +57,7 @@ fn search(
 
 /// Returns an Invalid verdict with these reasons if the case intercepts calls, and otherwise a pass.
 fn unless_intercepting(case: &Case, reasons: &[Reason]) -> Verdict {
-    if case.experiment.faults.iter().all(|fault| kind_of(&fault.kind).is_none()) {
+    if case.experiment.faults.iter().all(|fault| !intercepts(fault)) {
         return verdict(Phase::Passed);
     }
     Verdict {

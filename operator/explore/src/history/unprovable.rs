@@ -1,7 +1,6 @@
 //! Finds the fault that has made a run Invalid because it cannot work on this program or machine.
 
 use netsplit_plan::experiment::{Outcome, Reason};
-use netsplit_spec::FaultKind;
 
 use super::{Measured, occurrences};
 use crate::{Case, Job, Kind, Purpose, Style, case::last_heal};
@@ -31,7 +30,7 @@ pub(super) fn cause(case: &Case, reason: &Reason, run: &Measured<'_>) -> Option<
         Reason::NodeDisturbed => ["powerOff", "disk", "clock"].into_iter().find_map(with_key),
         _ => None,
     };
-    kind_of(&fault?.kind)
+    Kind::of(&fault?.kind)
 }
 
 /// Returns whether the run has a sign that a node has failed, which the missing proof must not hide.
@@ -42,7 +41,7 @@ pub(super) fn is_suspicious(case: &Case, kind: Kind, reason: &Reason, run: &Meas
     }
     let verdict = run.verdict;
     let has_worked =
-        occurrences(case, run).any(|(fault, seen)| seen.is_proven && kind_of(&fault.kind) == Some(kind));
+        occurrences(case, run).any(|(fault, seen)| seen.is_proven && Kind::of(&fault.kind) == Some(kind));
     verdict.reason_codes.iter().any(|code| !ABOUT_PROOFS.contains(code))
         || verdict.expectations.iter().any(|result| matches!(result.outcome, Outcome::Failed | Outcome::Invalid))
         || (has_worked && matches!(reason, Reason::FaultNotProven | Reason::FaultNotApplied))
@@ -55,23 +54,13 @@ pub(super) fn is_suspicious(case: &Case, kind: Kind, reason: &Reason, run: &Meas
 pub(super) fn follow_up(job: &Job, kind: Kind, run: &Measured<'_>) -> Option<Job> {
     let Purpose::Explore { style: Style::Mix, kinds } = &job.purpose else { return None };
     occurrences(&job.case, run)
-        .find(|(fault, seen)| seen.is_applied && kind_of(&fault.kind) != Some(kind))?;
+        .find(|(fault, seen)| seen.is_applied && Kind::of(&fault.kind) != Some(kind))?;
+    // The kill that belongs to a disk fault needs no run of its own.
+    if kinds.len() < 2 {
+        return None;
+    }
     let mut case = job.case.clone();
-    case.experiment.faults.retain(|fault| kind_of(&fault.kind) != Some(kind));
+    case.experiment.faults.retain(|fault| Kind::of(&fault.kind) != Some(kind));
     let kinds = kinds.iter().copied().filter(|other| *other != kind).collect();
     Some(Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds } })
-}
-
-/// Returns the kind of a fault whose proof can depend on the node's program.
-pub(super) fn kind_of(fault: &FaultKind) -> Option<Kind> {
-    Some(match fault {
-        FaultKind::Clock { .. } => Kind::Clock,
-        FaultKind::SlowDisk { .. } => Kind::SlowDisk,
-        FaultKind::FullDisk { .. } => Kind::FullDisk,
-        FaultKind::FailingDisk { .. } => Kind::DiskErrors,
-        FaultKind::PowerOff { torn: false, .. } => Kind::PowerOff,
-        FaultKind::PowerOff { torn: true, .. } => Kind::TornWrites,
-        FaultKind::Upgrade { .. } => Kind::Upgrade,
-        _ => return None,
-    })
 }
