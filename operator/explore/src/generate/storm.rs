@@ -36,7 +36,9 @@ pub(super) fn draw(actions: Actions<'_>, kind: Kind, random: &mut ChaCha8Rng) ->
     let mut rare_moments = Vec::new();
     // A crash has to hit the right moment to reveal a bug, and each killed node is one more chance.
     if let FaultKind::Kill { kill: nodes } | FaultKind::PowerOff { power_off: nodes, .. } = &mut what {
-        *nodes = actions.any_number(None, random);
+        // Fewer nodes are likelier, because the chain takes no load while its quorum is down.
+        let first = actions.any_number(None, random);
+        *nodes = std::cmp::min_by_key(first, actions.any_number(None, random), Vec::len);
         lasts = timing.downtime;
         rare_moments = vec![Moment::Start, Moment::Recovery];
     }
