@@ -100,6 +100,13 @@ pub struct FaultOutcome {
     pub recovery: Recovery,
 }
 
+impl FaultOutcome {
+    /// Returns the ID without the experiment's name, such as `crash` or `crash/2`.
+    pub fn name(&self) -> &str {
+        self.id.split_once('/').map_or(self.id.as_str(), |(_, name)| name)
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeOutcome {

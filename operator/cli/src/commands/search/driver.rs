@@ -251,8 +251,7 @@ fn renamed(testnet: Testnet, suffix: &str) -> Testnet {
 
 fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
     let faults = outcome.faults.iter().map(|fault| MeasuredFault {
-        // The outcome puts the name of the experiment first.
-        id: fault.id.split_once('/').map_or(fault.id.as_str(), |(_, id)| id).to_owned(),
+        id: fault.name().to_owned(),
         is_applied: fault.applied_at_ms.is_some(),
         is_proven: fault.proven,
         recovery: fault.recovery,

@@ -28,7 +28,7 @@ pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
             .map_or_else(|| applied.description.clone(), |fault| action(fault, applied));
         let lasted_ms = applied.healed_at_ms.map(|end_ms| end_ms.saturating_sub(at_ms));
         let pause_ms = outcome.faults.iter().filter_map(|other| at_ms.checked_sub(other.healed_at_ms?)).min();
-        let name = applied.id.split_once('/').map_or(applied.id.as_str(), |(_, name)| name).to_owned();
+        let name = applied.name().to_owned();
         Some(Step { name, action, at_ms, lasted_ms, pause_ms })
     };
     let mut steps: Vec<Step> = outcome.faults.iter().filter_map(step).collect();
@@ -47,9 +47,9 @@ pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
     lines.chain(power_losses(&outcome.power_losses)).collect::<Vec<_>>().join("\n")
 }
 
-/// Finds the experiment's fault from an id such as `EXPERIMENT/FAULT/OCCURRENCE`.
+/// Finds the experiment's fault from a name such as `FAULT/OCCURRENCE`.
 fn written<'a>(experiment: &'a Experiment, applied: &FaultOutcome) -> Option<&'a Fault> {
-    let name = applied.id.split('/').nth(1)?;
+    let name = applied.name().split('/').next()?;
     let named = experiment.faults.iter().find(|fault| fault.name.as_deref() == Some(name));
     named.or_else(|| experiment.faults.get(name.strip_prefix("fault-")?.parse::<usize>().ok()?))
 }
