@@ -37,7 +37,7 @@ metadata: {name: restart}
 spec:
   testnet: simnet
   faults: [{at: 1s, for: 1s, restart: [miner]}]
-  expect: [{recover: {within: 1m}}, {log: {seen: 'Chain state .height [1-9]'}}]
+  expect: [{recover: {within: 1m}}, {log: {seen: 'Chain state .height [1-9]', within: 1m}}]
 ";
     lab.passes(&lab.write("simnet.yaml", file));
     lab.assert_nothing_left();
