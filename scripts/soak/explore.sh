@@ -93,7 +93,9 @@ hunt() {
         geth)
             NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
             NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
-            search_current "$1" 2 --load 10 ;;
+            # A killed Lodestar 1.5.1 starts from an old state, and needs a peer. This field makes each run keep one.
+            { "$netsplit" chain show ethereum; printf '  losesRecentBlocks: true\n---\n'; cat $hunts/geth.yaml; } >"$reports/geth.yaml"
+            hunts=$reports FOR=${FOR:-75m} search_current "$1" 1 --load 10 ;;
         *) echo "there is no search $1: the first lines of $0 list them" >&2; exit 2 ;;
     esac
 }
