@@ -188,7 +188,7 @@ impl History {
         unproven.dropped = is_optional && unproven.runs >= UNPROVEN_TO_DROP + tested.runs(kind, kind);
         let result = if unproven.dropped { ", and is no longer drawn" } else { "" };
         is_optional.then(|| Untested {
-            reason: Reason::FaultNotProven,
+            reason: if trial.may_hide_failure() { Reason::FaultNotProven } else { reason.clone() },
             why: format!("`{kind}` could not be proven{result}: {why}"),
             is_unsuitable: true,
         })

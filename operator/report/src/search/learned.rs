@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use maud::{Markup, html};
-use netsplit_explore::{Pace, Search, Storm};
+use netsplit_explore::{Pace, Storm};
 use netsplit_spec::format_duration;
 use serde_json::Value;
 
-use super::counted;
+use super::{View, counted};
 
 /// Returns each time with its JSON key and its description.
 fn times(pace: &Pace) -> [(&'static str, &'static str, Option<Duration>); 4] {
@@ -23,7 +23,8 @@ pub(super) fn pace_json(pace: &Pace) -> Value {
     times(pace).into_iter().map(|(key, _, time)| (key, time.map(|time| time.as_millis() as u64))).collect()
 }
 
-pub(super) fn lines(search: &Search) -> Vec<String> {
+pub(super) fn lines(view: &View<'_>) -> Vec<String> {
+    let search = view.search;
     let history = &search.history;
     let mut lines = Vec::new();
     let measured: Vec<String> = times(&history.pace)
@@ -52,11 +53,18 @@ pub(super) fn lines(search: &Search) -> Vec<String> {
         };
         lines.push(format!("`{kind}` {result}: {}", unproven.why));
     }
+    let untested = view.kinds.iter().copied().filter(|kind| search.pairs.runs(*kind, *kind) == 0);
+    let others: Vec<String> =
+        untested.filter(|kind| !history.unproven.contains_key(kind)).map(|kind| kind.to_string()).collect();
+    if !others.is_empty() {
+        lines.push(format!("not tested yet: {}", others.join(", ")));
+    }
     lines
 }
 
-pub(super) fn section(search: &Search) -> Markup {
-    let lines = lines(search);
+pub(super) fn section(view: &View<'_>) -> Markup {
+    let search = view.search;
+    let lines = lines(view);
     let blocks =
         |storm: &Storm| storm.blocks_between_faults.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     html! {

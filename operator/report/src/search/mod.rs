@@ -68,7 +68,7 @@ impl View<'_> {
             lines.extend(all.map(|line| format!("  {line}")));
             lines.push(String::new());
         }
-        lines.extend(learned::lines(self.search));
+        lines.extend(learned::lines(self));
         lines.push(format!("{}: {}", self.phase().as_str().to_uppercase(), self.result()));
         lines.join("\n")
     }

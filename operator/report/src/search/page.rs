@@ -18,7 +18,7 @@ pub(super) fn render(view: &View<'_>) -> String {
     };
     let sections = html! {
         @for one in &search.findings { (finding(one)) }
-        (learned::section(search))
+        (learned::section(view))
         @if !view.kinds.is_empty() { (pairs(view)) }
         @if !search.counts.invalid.is_empty() {
             section {
