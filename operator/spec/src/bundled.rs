@@ -50,6 +50,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("clique", "86de82b4"),
     ("etcd", "a340ab16"),
     ("ethereum", "080d8288"),
+    ("btcd", "68028083"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
