@@ -331,6 +331,10 @@ fn interpret(call: &Call, Answer { status, body }: &Answer) -> Result<Value, Fai
         return Err(refused(&format!("status {status} {}", text())));
     }
     match request {
+        // A Go server that drops a request while it shuts down sends status 200, as btcd does.
+        Request::Rpc { .. } if body.is_empty() => {
+            Err(Failure::Unreachable("the answer is empty, where JSON-RPC was expected".into()))
+        }
         Request::Rpc { .. } => {
             field("result").ok_or_else(|| Failure::Unusable("the answer is not JSON-RPC".to_owned()))
         }
@@ -399,6 +403,16 @@ impl Sender for Node {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_answer_to_an_rpc_counts_as_no_answer() {
+        let request = Request::Rpc { method: "mine".to_owned(), params: serde_json::json!([]) };
+        let call = Call { port: None, request };
+        let status = hyper::StatusCode::OK;
+        let of = |body: &'static str| interpret(&call, &Answer { status, body: body.into() });
+        assert!(matches!(of(""), Err(Failure::Unreachable(_))));
+        assert!(matches!(of("{}"), Err(Failure::Unusable(_))));
+    }
 
     #[test]
     fn only_an_error_that_is_not_empty_is_a_refusal() {
