@@ -15,7 +15,7 @@ use nix::{
     unistd::Pid,
 };
 
-use crate::lab::{LEASE, LISTENER, Lab, OLD, PATIENCE, run, unprivileged, until};
+use crate::lab::{LEASE, LISTENER, Lab, OLD, PATIENCE, memory_folder, run, unprivileged, until};
 
 fn kinds(causes: &[Cause]) -> Vec<CauseKind> {
     causes.iter().map(|cause| cause.kind).collect()
@@ -204,6 +204,22 @@ fn a_file_outside_that_the_node_keeps_writing_is_untracked_without_any_sync() {
     guest.ask("echo >../pid; echo >../blocks; sleep 1.1; echo >>../blocks; echo 0");
     assert!(lab.cut(&mut guest, None).causes[0].detail.contains("blocks"));
     assert_eq!(lab.cut(&mut lab.script("unlink ../blocks, put ../pid"), None).causes, []);
+}
+
+#[test]
+fn a_mapped_file_outside_is_untracked() {
+    let lab = Lab::new();
+    assert_eq!(kinds(&lab.cut(&mut lab.script("put ../f, store"), None).causes), [CauseKind::UntrackedFile]);
+}
+
+#[test]
+fn data_in_memory_is_untracked_but_shared_memory_is_not() {
+    let lab = Lab::new();
+    let folder = memory_folder();
+    for (calls, causes) in [("store", vec![]), ("fsync, write", vec![CauseKind::UntrackedFile])] {
+        let script = format!("put {}/f, {calls}", folder.path().display());
+        assert_eq!(kinds(&lab.cut(&mut lab.script(&script), None).causes), causes, "{calls}");
+    }
 }
 
 mod extended {
