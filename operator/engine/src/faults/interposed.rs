@@ -278,7 +278,8 @@ fn see_node(fault: &mut Fault, node: &str, status: Option<&NodeStatus>, sent: Se
         *earlier = calls.min(*earlier);
         let noun = if fault.effect.disk_failure().is_some() { "call" } else { "sync" };
         let plural = if calls == *earlier + 1 { "" } else { "s" };
-        (calls > *earlier).then(|| format!("{node}: {} {noun}{plural} {what}", calls - *earlier))
+        let scope = if status.runs.processes.len() > 1 { " in the node or its sidecars" } else { "" };
+        (calls > *earlier).then(|| format!("{node}: {} {noun}{plural} {what}{scope}", calls - *earlier))
     };
     fault.measured_by_node.extend(measured.map(|text| (node.to_owned(), text)));
     Ok(())
