@@ -2,7 +2,7 @@
 //!
 //! An error from the fault's last moment may end a node only after the heal. A node that is still running
 //! therefore keeps its permission to exit until it finalizes blocks again, or has had the time of a whole
-//! shutdown. A node that has exited is released at once, and starts.
+//! shutdown. The time of a pause does not count. A node that has exited is released at once, and starts.
 //!
 //! The [`Fate`] of each node tells the experiment which of these has happened, however late it sees an exit.
 
@@ -20,9 +20,18 @@ const LATE_EXIT_MS: u64 = 2_000;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Aftermath {
-    /// The nodes that may still exit after the heal, each with its final height at the end of [`LATE_EXIT_MS`].
-    running: BTreeMap<String, u64>,
+    /// The nodes that may still exit after the heal.
+    running: BTreeMap<String, Exposed>,
+    updated_at_ms: u64,
     pub fates: BTreeMap<String, Fate>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Exposed {
+    /// The time since the heal in which none of the node's processes was paused.
+    ran_ms: u64,
+    /// The node's final height at the end of [`LATE_EXIT_MS`].
+    height: u64,
 }
 
 impl Aftermath {
@@ -48,19 +57,23 @@ fn update(
     now_ms: u64,
 ) -> bool {
     if fault.healed_at_ms.is_none() {
-        let running = fault.nodes().iter().map(|node| (node.clone(), 0)).collect();
-        fault.aftermath = Aftermath { running, fates: BTreeMap::new() };
+        let running = fault.nodes().iter().map(|node| (node.clone(), Exposed::default())).collect();
+        fault.aftermath = Aftermath { running, ..Aftermath::default() };
     }
-    let late_ms = fault.healed_at_ms.map_or(u64::MAX, |at_ms| at_ms + LATE_EXIT_MS);
-    let Aftermath { running, fates } = &mut fault.aftermath;
+    let Aftermath { running, updated_at_ms, fates } = &mut fault.aftermath;
+    let elapsed_ms = now_ms.saturating_sub(fault.healed_at_ms.unwrap_or(now_ms).max(*updated_at_ms));
+    *updated_at_ms = now_ms;
     let before = running.len();
-    running.retain(|node, known_height| {
-        let height = views.iter().find(|view| view.name == *node).map_or(0, |view| view.final_height);
-        if now_ms < late_ms {
-            *known_height = height;
-        }
-        let may_exit = height <= *known_height && now_ms < late_ms.saturating_add(shutdown_ms);
+    running.retain(|node, exposed| {
         let Some(status) = nodes.iter().find(|status| status.name == *node) else { return false };
+        if !status.paused && !status.runs.processes.iter().any(|process| process.paused) {
+            exposed.ran_ms += elapsed_ms;
+        }
+        let height = views.iter().find(|view| view.name == *node).map_or(0, |view| view.final_height);
+        if exposed.ran_ms < LATE_EXIT_MS {
+            exposed.height = height;
+        }
+        let may_exit = height <= exposed.height && exposed.ran_ms < LATE_EXIT_MS.saturating_add(shutdown_ms);
         let fate = match status.state {
             NodeState::Running if may_exit => return true,
             NodeState::Running => Fate::Survived,
@@ -133,5 +146,10 @@ mod tests {
         assert!(works.aftermath.is_over() && works.aftermath.has_survived("a-0"));
         let mut hangs = healed(&running);
         assert_eq!([22_999, 23_000].map(|now_ms| releases(&mut hangs, &running, 5, now_ms)), [false, true]);
+        let mut sleeps = healed(&running);
+        assert!(!releases(&mut sleeps, &running, 5, 1_500));
+        assert!(!releases(&mut sleeps, &[NodeStatus { paused: true, ..status() }], 5, 60_000));
+        assert!(!releases(&mut sleeps, &running, 6, 61_499), "a pause does not count");
+        assert!(releases(&mut sleeps, &running, 7, 61_500));
     }
 }

@@ -30,7 +30,11 @@ impl State {
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
-            let watched_ms = if self.awaits_its_node(n) { 0 } else { watched_ms };
+            let is_paused = self.awaits_paused_node(n);
+            if is_paused {
+                self.note_returns(n, log.now_ms, observed, &up);
+            }
+            let watched_ms = if is_paused || self.awaits_its_node(n) { 0 } else { watched_ms };
             let fault = &mut self.faults[n];
             let healing = fault.heal_requested_at_ms.is_some();
             invalid.extend(fault.see(log, watched_ms, observed, &up));

@@ -1,11 +1,12 @@
 //! Decides which exits a full or failing disk excuses, and names them.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
-use netsplit_spec::NodeIndex;
+use netsplit_spec::{NodeFault, NodeIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{ExitCause, FaultState, Observed, Problem, ProcessExit, Reason, State, nodes::FailingDisk};
+use crate::faults::Effect;
 
 /// The maximum number of different exits that are named for one node.
 const MAX_KINDS: usize = 16;
@@ -27,7 +28,50 @@ impl Fate {
     }
 }
 
+/// When a disk fault was over for each node that did not have to wait for the fault's other nodes.
+pub(super) type Returned = BTreeMap<NodeIndex, u64>;
+
+impl FaultState {
+    /// Returns the fault's effect without the nodes that had [returned](Returned) by that time.
+    pub(super) fn effect_at(&self, at_ms: u64) -> Cow<'_, Effect> {
+        let mut effect = Cow::Borrowed(&self.plan.effect);
+        if !self.returned.is_empty()
+            && let Effect::Process(process) = effect.to_mut()
+        {
+            process.nodes.retain(|node| self.returned.get(node).is_none_or(|own_ms| at_ms < *own_ms));
+        }
+        effect
+    }
+}
+
 impl State {
+    /// Returns whether this is a healed disk fault that waits for a paused node, which may exit when it resumes.
+    pub(super) fn awaits_paused_node(&self, fault: usize) -> bool {
+        let fault = &self.faults[fault];
+        let others =
+            self.faults.iter().filter(|other| other.is_outstanding()).filter_map(FaultState::process);
+        let mut paused = others.filter(|other| other.what == NodeFault::Pause).flat_map(|pause| &pause.nodes);
+        fault.plan.effect.disk_failure().is_some()
+            && fault.healed_at_ms.is_some()
+            && paused.any(|node| fault.suspends(*node))
+    }
+
+    /// Ends a disk fault for the nodes that run again, so that another node's long pause does not excuse them.
+    pub(super) fn note_returns(
+        &mut self,
+        fault: usize,
+        now_ms: u64,
+        observed: &Observed,
+        up: &[Option<bool>],
+    ) {
+        let fault = &mut self.faults[fault];
+        for (node, up) in up.iter().enumerate() {
+            if *up == Some(true) && Fate::of(fault, self.nodes.name(node), observed).is_some() {
+                fault.returned.entry(node).or_insert(now_ms);
+            }
+        }
+    }
+
     /// Returns the stage of the disk faults that may explain an exit of the node's last known process.
     pub(super) fn failing_disk(&self, index: NodeIndex, observed: &Observed) -> Option<FailingDisk> {
         let node = &self.nodes.list[index];

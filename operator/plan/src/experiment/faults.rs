@@ -3,7 +3,6 @@
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
-use super::Action;
 use super::halt::Halt;
 use super::limits::{EARLY_MS, MEASUREMENT_AGE_MS, PENDING_MS, PROOF_MS, REPEAT_MS};
 use super::log::{Log, seconds};
@@ -11,6 +10,7 @@ use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::verdict::TimelineKind;
+use super::{Action, failing_disks::Returned};
 use crate::faults::{Effect, Kind, PlannedFault, SuspensionFault, Words};
 
 /// The state of a fault.
@@ -64,6 +64,8 @@ pub struct FaultState {
     /// The halt that an upgrade waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) halt: Option<Halt>,
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub(super) returned: Returned,
 }
 
 /// Returns a problem with this text, followed by the evidence that is missing.
@@ -97,6 +99,7 @@ impl FaultState {
             extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),
             extra_shutdown_ms: if may_shut_down { extra_shutdown_ms } else { 0 },
             halt: Halt::of(&plan),
+            returned: Returned::new(),
             plan,
             requested_at_ms: None,
             applied_at_ms: None,
@@ -199,7 +202,8 @@ impl FaultState {
     /// Returns whether the fault suspends this node, or did so and the node has not been seen running since.
     /// Nothing is expected of such a node.
     pub(crate) fn suspends(&self, node: NodeIndex) -> bool {
-        self.waits_for_nodes() && self.process().is_some_and(|process| process.nodes.contains(&node))
+        let is_awaited = self.waits_for_nodes() && !self.returned.contains_key(&node);
+        is_awaited && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
     /// Returns whether the fault [suspends](Self::suspends) this node in a way that leaves it no process.

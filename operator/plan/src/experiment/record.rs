@@ -1,6 +1,8 @@
 //! The record of a run, as every expectation reads it. This module alone decides whether a node counts as
 //! suspended, cut off or watched.
 
+use std::borrow::Cow;
+
 use netsplit_spec::{Finality, NodeIndex};
 
 use super::{
@@ -169,14 +171,14 @@ impl Record<'_> {
     pub fn blocked_nodes_at(&self, except: usize, at_ms: u64) -> Vec<bool> {
         let others =
             self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.had_effect_at(at_ms));
-        let others: Vec<&Effect> = others.map(|(_, fault)| &fault.plan.effect).collect();
+        let others: Vec<_> = others.map(|(_, fault)| fault.effect_at(at_ms)).collect();
         self.blocked_by(&others)
     }
 
     /// Returns for each node whether it could make no progress now even if no node had halted.
     pub fn blocked_without_halts(&self) -> Vec<bool> {
         let others = self.faults.iter().filter(|fault| fault.has_effect() && fault.halt.is_none());
-        self.blocked_by(&others.map(|fault| &fault.plan.effect).collect::<Vec<_>>())
+        self.blocked_by(&others.map(|fault| fault.effect_at(self.now_ms)).collect::<Vec<_>>())
     }
 
     /// Returns for each node whether a fault keeps it from making progress now, or changes its links, its
@@ -186,8 +188,8 @@ impl Record<'_> {
             .faults
             .iter()
             .filter(|fault| fault.had_effect_at(self.now_ms))
-            .map(|fault| &fault.plan.effect);
-        let effects: Vec<&Effect> = effects.collect();
+            .map(|fault| fault.effect_at(self.now_ms));
+        let effects: Vec<_> = effects.collect();
         let mut affected = self.blocked_by(&effects);
         for kind in effects.iter().filter(|effect| effect.cut().is_none()).map(|effect| effect.kind()) {
             let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
@@ -196,11 +198,12 @@ impl Record<'_> {
         affected
     }
 
-    fn blocked_by(&self, effects: &[&Effect]) -> Vec<bool> {
+    fn blocked_by(&self, effects: &[Cow<'_, Effect>]) -> Vec<bool> {
         if effects.is_empty() {
             return vec![false; self.nodes.list.len()];
         }
-        reach::can_progress(&self.nodes.list, self.finality, effects)
+        let effects: Vec<&Effect> = effects.iter().map(Cow::as_ref).collect();
+        reach::can_progress(&self.nodes.list, self.finality, &effects)
             .into_iter()
             .map(|goes_on| !goes_on)
             .collect()

@@ -158,6 +158,36 @@ fn a_node_that_has_survived_its_disk_may_not_exit_while_the_fault_waits_for_othe
 }
 
 #[test]
+fn a_disk_fault_waits_for_its_paused_node_and_no_longer_excuses_the_others() {
+    let verdict = |lost_node: Option<usize>| {
+        let mut valid = experiment(
+            "faults: [{name: disk, at: 5s, for: 5s, kill: [full]}, \
+             {name: nap, at: 9s, for: 60s, pause: [full-0]}, {name: crash, at: 20s, for: 3s, kill: [validator-0]}]\n  \
+             expect: [{recover: {after: crash, within: 3s}}]",
+        );
+        valid.faults[0].kind = FaultKind::FullDisk { disk: vec![4, 5], full: true };
+        valid.faults[0].is_interposed = true;
+        let edit = Box::new(move |now: u64, observed: &mut Observed| {
+            let has_exited = now >= 70_000;
+            observed.nodes[4].restarts = has_exited.into();
+            for fault in observed.faults.iter_mut().filter(|fault| fault.id == "disk" && now >= 12_000) {
+                fault.fates.insert("full-1".to_owned(), Fate::Survived);
+            }
+            for fault in observed.faults.iter_mut().filter(|fault| fault.id == "disk") {
+                fault.confirmed_open = has_exited;
+            }
+            // The node stops only for a while, which nothing but `recover` notices.
+            if let Some(node) = lost_node.filter(|_| (15_000..60_000).contains(&now)) {
+                observed.nodes[node].new_blocks.clear();
+            }
+        });
+        World { edit, ..World::default() }.run(&valid, &|_| false).verdict
+    };
+    assert_ends(&verdict(None), Phase::Passed, None);
+    assert_eq!(verdict(Some(5)).expectations[0].outcome, Outcome::Failed);
+}
+
+#[test]
 fn a_permitted_exit_is_excused_however_late_it_is_seen() {
     let world = World { confirms_after: 500, ..World::default() };
     assert_ends(&with_fate(Fate::Exited { restarts: 0 }, world, 11_500), Phase::Passed, None);
