@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_backend::{CutState, ExitCause, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
+use netsplit_backend::{CutState, NodeState, NodeStatus, NodeSuspension, ProcessFault, Proof};
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, SuspensionFault, seed_of};
 
@@ -226,8 +226,7 @@ impl Seen<'_> {
     /// Says which shutdowns were cut short. A node's exits are those since its last start.
     fn describe_kills(&self, nodes: &[String]) -> String {
         let was_hit = |node: &&str| {
-            let mut exits = self.status(node).into_iter().flat_map(|status| &status.runs.exits);
-            exits.any(|exit| matches!(exit.cause, ExitCause::Killed | ExitCause::GraceExpired))
+            self.status(node).into_iter().flat_map(crate::exits::of).any(|one| one.exit.cause.is_kill())
         };
         let hit: Vec<&str> = nodes.iter().map(String::as_str).filter(was_hit).collect();
         if hit.is_empty() {

@@ -57,6 +57,13 @@ pub enum ExitCause {
     Dependency,
 }
 
+impl ExitCause {
+    /// Returns whether netsplit ended the process with SIGKILL.
+    pub fn is_kill(self) -> bool {
+        matches!(self, Self::Killed | Self::GraceExpired)
+    }
+}
+
 /// An exit as the backend reports it. The same exit is usually reported at many steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExitObserved {

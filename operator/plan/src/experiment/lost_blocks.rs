@@ -36,6 +36,9 @@ pub(super) struct LostBlocks {
     /// The highest block that each node has lost.
     #[serde(default)]
     peaks: BTreeMap<NodeIndex, u64>,
+    /// The height of each node at a graceful shutdown, until it has shown that height again.
+    #[serde(default)]
+    shut_down_at: BTreeMap<NodeIndex, u64>,
     /// The first loss that was deeper than `maxLostBlocks`.
     #[serde(default)]
     pub failure: Option<Problem>,
@@ -118,7 +121,16 @@ impl LostBlocks {
             *peak = node.height.max(*peak);
             let loss = Loss { node: &node.name, kept: outage.kept, from, peak: *peak };
             let bound = observed.node(index, &node.name).and_then(|seen| seen.loss_bound);
-            let Some(problem) = loss.problem(bound) else { continue };
+            let unclear = self.shut_down_at.remove(&index).filter(|height| *height >= from).map(|height| {
+                let text = format!(
+                    "{} has lost the final {}, either in its graceful shutdown or in the crash that came before it \
+                     had shown them again: leave more time between these faults",
+                    node.name,
+                    blocks_text(from, height)
+                );
+                Problem::new(Reason::LossNotBounded, text)
+            });
+            let Some(problem) = loss.problem(bound).or(unclear) else { continue };
             is_excused = false;
             let first =
                 if problem.reason == Reason::FinalBlocksLost { &mut self.failure } else { &mut self.doubt };
@@ -136,6 +148,7 @@ impl State {
         if !observed.loses_recent_blocks {
             return;
         }
+        self.note_shutdowns();
         let mut kept = 0;
         for (index, node) in self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest()) {
             let kills = |fault: &FaultState| fault.process().is_some_and(|process| process.what.is_kill());
@@ -145,11 +158,27 @@ impl State {
             if node.following || !(is_killed || node.is_known_down()) {
                 return;
             }
-            if !faults().all(kills) {
+            // The first exit after a restart replaces the earlier ones, and each step decides anew.
+            let mut exits = observed.node(index, &node.name).into_iter().flat_map(|seen| &seen.exits);
+            let was_hit = exits.any(|one| one.exit.cause.is_kill());
+            let interrupts =
+                |fault: &FaultState| fault.process().is_some_and(|it| it.kill_after_ms.is_some());
+            if !faults().all(|fault| kills(fault) || (was_hit && interrupts(fault))) {
                 kept = kept.max(node.height);
             }
         }
         self.lost_blocks.outage = Some(Outage { kept, top: self.nodes.height }).filter(|it| it.kept < it.top);
+    }
+
+    fn note_shutdowns(&mut self) {
+        let is_graceful = |fault: &FaultState| {
+            fault.plan.effect.is_shutdown() && fault.process().is_some_and(|it| it.kill_after_ms.is_none())
+        };
+        for (index, node) in self.nodes.list.iter().enumerate().filter(|(_, node)| !node.following) {
+            if self.faults.iter().any(|fault| fault.suspends_now(index) && is_graceful(fault)) {
+                self.lost_blocks.shut_down_at.insert(index, node.height);
+            }
+        }
     }
 
     /// Looks for replaced blocks. Call this before the step's blocks are compared.
@@ -162,6 +191,7 @@ impl State {
             let Some(seen) = observed.node(index, &node.name).filter(|_| node.is_honest()) else { continue };
             for block in &seen.new_blocks {
                 self.see_block_after_outage(log, observed, index, block);
+                self.lost_blocks.shut_down_at.retain(|node, height| *node != index || block.height < *height);
             }
         }
     }
@@ -200,6 +230,17 @@ impl State {
             self.rewind(log, &lost, outage.top);
             self.lost_blocks.unconfirmed.remove(&node);
         } else {
+            let known = &self.nodes.list[node];
+            let bound = observed.node(node, &known.name).and_then(|seen| seen.loss_bound);
+            let depth = known.height.saturating_sub(block.height);
+            if outage.kept == 0 && depth > bound.map_or(RECENT_BLOCKS, u64::from) {
+                let text = format!(
+                    "{} is back at height {}, {depth} blocks below its last final block; they count as lost unless \
+                     it shows the same blocks again",
+                    known.name, block.height
+                );
+                log.note(TimelineKind::Note, text);
+            }
             self.lost_blocks.outage =
                 (block.height < outage.top).then_some(Outage { kept: block.height, ..outage });
         }
@@ -277,6 +318,18 @@ mod tests {
             let problem = Loss { node: "a-0", kept, from, peak }.problem(bound);
             assert_eq!(problem.map(|problem| problem.reason), expected, "{from} to {peak}");
         }
+    }
+
+    #[test]
+    fn a_loss_that_a_graceful_shutdown_may_have_caused_is_not_excused() {
+        let mut nodes = Nodes::new(&["a-0".to_owned()]);
+        nodes.list[0].height = 30;
+        let doubts = [20, 21].map(|height| {
+            let mut losses = LostBlocks { shut_down_at: [(0, height)].into(), ..LostBlocks::default() };
+            losses.judge(&nodes, &Observed::default(), Outage { kept: 20, top: 30 }, 21);
+            losses.doubt.is_some()
+        });
+        assert_eq!(doubts, [false, true]);
     }
 
     #[test]

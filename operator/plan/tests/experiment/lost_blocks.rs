@@ -1,8 +1,10 @@
 //! Which losses of final blocks `losesRecentBlocks` excuses.
 
-use netsplit_plan::experiment::{FinalBlock, Observed, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{
+    ExitCause, ExitObserved, FinalBlock, Observed, Phase, ProcessExit, Reason, Verdict,
+};
 
-use crate::world::{World, experiment};
+use crate::world::{Run, World, experiment};
 
 /// The height at which the faults stop the chain.
 const TOP: u64 = 20;
@@ -16,6 +18,10 @@ fn verdict(fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict 
 }
 
 fn verdict_of(expect: &str, fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Verdict {
+    run(expect, fault, edit).verdict
+}
+
+fn run(expect: &str, fault: &str, edit: impl Fn(u64, &mut Observed) + 'static) -> Run {
     let edit = Box::new(move |now, observed: &mut Observed| {
         observed.loses_recent_blocks = true;
         for node in observed.nodes.iter_mut().filter(|node| node.final_height > TOP) {
@@ -34,7 +40,7 @@ fn verdict_of(expect: &str, fault: &str, edit: impl Fn(u64, &mut Observed) + 'st
     let valid =
         experiment(&format!("faults: [{{at: 5s, for: 2s, {fault}}}]\n  settle: 6s\n  expect: [{expect}]"));
     let dead = Box::new(|now| (5_100..8_000).contains(&now));
-    World { dead, edit, load_latency_ms: Some(100), ..World::default() }.run(&valid, &|_| false).verdict
+    World { dead, edit, load_latency_ms: Some(100), ..World::default() }.run(&valid, &|_| false)
 }
 
 fn old_block(height: u64) -> FinalBlock {
@@ -65,6 +71,30 @@ fn a_loss_is_not_excused_unless_it_is_declared_and_all_nodes_have_crashed() {
     for fault in ["kill: [validator, full-0]", "restart: [validator, full]", "pause: [validator, full]"] {
         assert_fork(&verdict(fault, |_, _| ()));
     }
+}
+
+#[test]
+fn a_shutdown_is_a_crash_only_if_kill_after_has_hit_it() {
+    let ended_by = |cause: ExitCause| {
+        let exit = ProcessExit {
+            process: "node".to_owned(),
+            child_of: None,
+            status: "killed (9)".to_owned(),
+            cause,
+            crashed: false,
+            may_have_crashed: false,
+            out_of_memory_bytes: None,
+            panic: None,
+            lines: Vec::new(),
+        };
+        verdict("restart: [validator, full], killAfter: 20ms", move |now, observed| {
+            for node in observed.nodes.iter_mut().filter(|_| now >= 5_500) {
+                node.exits.push(ExitObserved { id: 1, exit: exit.clone() });
+            }
+        })
+    };
+    assert_eq!(ended_by(ExitCause::Killed).reason_codes, [Reason::RecentBlocksLost]);
+    assert_fork(&ended_by(ExitCause::Shutdown));
 }
 
 #[test]
@@ -123,4 +153,14 @@ fn each_node_is_held_to_the_bound_of_its_own_chain() {
 fn a_loss_that_may_be_the_whole_chain_is_invalid_without_a_bound() {
     let verdict = verdict(ALL, |now, observed| observed.nodes[1].new_blocks.retain(|_| now != 7_500));
     assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
+}
+
+#[test]
+fn a_return_below_the_bound_is_noted() {
+    let notes = [14, 15].map(|bound| {
+        let state =
+            run("agreement", ALL, move |_, observed| observed.nodes[1].loss_bound = Some(bound)).state;
+        format!("{:?}", state.timeline()).matches("validator-1 is back at height 5, 15 blocks below").count()
+    });
+    assert_eq!(notes, [1, 0]);
 }
