@@ -36,7 +36,7 @@ pub(super) struct LostBlocks {
     /// The highest block that each node has lost.
     #[serde(default)]
     peaks: BTreeMap<NodeIndex, u64>,
-    /// The height of each node at a graceful shutdown, until it has shown that height again.
+    /// The height of each node at its latest graceful shutdown.
     #[serde(default)]
     shut_down_at: BTreeMap<NodeIndex, u64>,
     /// The first loss that was deeper than `maxLostBlocks`.
@@ -121,10 +121,10 @@ impl LostBlocks {
             *peak = node.height.max(*peak);
             let loss = Loss { node: &node.name, kept: outage.kept, from, peak: *peak };
             let bound = observed.node(index, &node.name).and_then(|seen| seen.loss_bound);
-            let unclear = self.shut_down_at.remove(&index).filter(|height| *height >= from).map(|height| {
+            let unclear = self.shut_down_at.get(&index).copied().filter(|height| *height >= from).map(|height| {
                 let text = format!(
-                    "{} has lost the final {}, either in its graceful shutdown or in the crash that came before it \
-                     had shown them again: leave more time between these faults",
+                    "{} has lost the final {} from before its graceful shutdown, which either lost them or did not \
+                     make them durable: run that shutdown without the later crash to tell which",
                     node.name,
                     blocks_text(from, height)
                 );
@@ -191,7 +191,6 @@ impl State {
             let Some(seen) = observed.node(index, &node.name).filter(|_| node.is_honest()) else { continue };
             for block in &seen.new_blocks {
                 self.see_block_after_outage(log, observed, index, block);
-                self.lost_blocks.shut_down_at.retain(|node, height| *node != index || block.height < *height);
             }
         }
     }
