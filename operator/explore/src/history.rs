@@ -78,9 +78,19 @@ pub struct History {
 pub(crate) struct Untested {
     pub reason: Reason,
     pub why: String,
-    /// Whether the search has chosen an experiment that does not suit the chain. Such a run does not count
-    /// against a pass.
-    pub is_unsuitable: bool,
+    pub weight: Weight,
+}
+
+/// How much an Invalid run counts against a pass.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Weight {
+    /// The search has chosen an experiment that does not suit the chain, so the run does not count.
+    Unsuitable,
+    /// The reason code decides.
+    #[default]
+    Ordinary,
+    /// The experiment is undecided until a second try has a verdict.
+    Suspicious,
 }
 
 impl History {
@@ -109,7 +119,7 @@ impl History {
             let idle = self.add_storm(&job.case, kinds, counted.as_ref().unwrap_or(trial), run);
             return untested.or(idle);
         }
-        if untested.as_ref().is_some_and(|untested| untested.is_unsuitable) {
+        if untested.as_ref().is_some_and(|untested| untested.weight == Weight::Unsuitable) {
             self.tried.mixed.count(kinds, -1);
         }
         untested
@@ -155,7 +165,7 @@ impl History {
         is_idle.then(|| Untested {
             reason: Reason::RunTooShort,
             why: "the storm's nodes had no new block between its faults".to_owned(),
-            is_unsuitable: false,
+            weight: Weight::Ordinary,
         })
     }
 
@@ -173,11 +183,10 @@ impl History {
         let kind =
             unprovable::cause(&job.case, reason, run).filter(|kind| generator.may_be_unprovable(*kind))?;
         if unprovable::is_suspicious(&job.case, kind, reason, run) {
-            // With this reason, the experiment is undecided until a second try has a verdict.
             return (!trial.may_hide_failure()).then(|| Untested {
-                reason: Reason::HealNotProven,
+                reason: reason.clone(),
                 why: format!("`{kind}` was not proven, which may hide a failure: {why}"),
-                is_unsuitable: false,
+                weight: Weight::Suspicious,
             });
         }
         self.follow_ups.extend(unprovable::follow_up(job, kind, run));
@@ -188,9 +197,9 @@ impl History {
         unproven.dropped = is_optional && unproven.runs >= UNPROVEN_TO_DROP + tested.runs(kind, kind);
         let result = if unproven.dropped { ", and is no longer drawn" } else { "" };
         is_optional.then(|| Untested {
-            reason: if trial.may_hide_failure() { Reason::FaultNotProven } else { reason.clone() },
+            reason: reason.clone(),
             why: format!("`{kind}` could not be proven{result}: {why}"),
-            is_unsuitable: true,
+            weight: Weight::Unsuitable,
         })
     }
 }
@@ -226,7 +235,7 @@ fn outdated_limit(case: &Case, trial: &Trial, run: &Measured<'_>, limit: Duratio
     is_outdated.then(|| Untested {
         reason: Reason::RunTooShort,
         why: "its time limit was too short for the measured pace of the chain".to_owned(),
-        is_unsuitable: true,
+        weight: Weight::Unsuitable,
     })
 }
 

@@ -9,7 +9,7 @@ use std::{
 use netsplit_plan::experiment::Reason;
 use serde::{Deserialize, Serialize};
 
-use crate::{Job, Purpose, Style, Trial, storm_load::StormLoad};
+use crate::{Job, Purpose, Style, Trial, history::Weight, storm_load::StormLoad};
 
 /// The queue of experiments that wait for a second try.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -59,7 +59,7 @@ impl RetryQueue {
     }
 
     /// Records the end of any run, and queues a retry if one is needed.
-    pub fn record(&mut self, job: &Job, trial: &Trial, storm_load: &mut StormLoad) {
+    pub fn record(&mut self, job: &Job, trial: &Trial, weight: Weight, storm_load: &mut StormLoad) {
         let earlier = self.running.take().map(|place| self.waiting.remove(place));
         let Trial::Invalid(reason) = trial else { return };
         let has_second_try = match job.purpose {
@@ -70,8 +70,13 @@ impl RetryQueue {
             Purpose::Probe | Purpose::Finding(_) => return,
         };
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
+        let may_hide_failure = match weight {
+            Weight::Unsuitable => false,
+            Weight::Ordinary => trial.may_hide_failure(),
+            Weight::Suspicious => true,
+        };
         // Only a retry that passes or fails clears the run before it.
-        let masking_reason = trial.may_hide_failure().then(|| reason.to_string()).or_else(|| earlier?.hiding);
+        let masking_reason = may_hide_failure.then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
         let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
         if let Some(lower) = high_load.and_then(|load| storm_load.lower(load)) {

@@ -12,7 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
-    concurrency::Concurrency, finding::RUNS, hangs::Hangs, history::Untested, retry_queue::RetryQueue,
+    concurrency::Concurrency,
+    finding::RUNS,
+    hangs::Hangs,
+    history::{Untested, Weight},
+    retry_queue::RetryQueue,
     storm_load::StormLoad,
 };
 
@@ -157,6 +161,8 @@ struct Round {
 struct Live {
     running: Vec<Purpose>,
     concurrency: Concurrency,
+    /// What [`Search::learn`] has concluded about the run that is recorded next.
+    weight: Weight,
 }
 
 impl Search {
@@ -253,8 +259,9 @@ impl Search {
         trial: &mut Trial,
         run: &Measured<'_>,
     ) -> Option<String> {
-        let Untested { reason, why, is_unsuitable } =
-            self.history.learn(generator, job, trial, run, &self.pairs)?;
+        let Untested { reason, why, weight } = self.history.learn(generator, job, trial, run, &self.pairs)?;
+        self.live.weight = weight;
+        let is_unsuitable = weight == Weight::Unsuitable;
         self.counts.unsuitable += u32::from(is_unsuitable);
         self.round.counts.unsuitable += u32::from(is_unsuitable);
         *trial = Trial::Invalid(reason);
@@ -309,7 +316,7 @@ impl Search {
             }
         }
         if job.purpose != Purpose::Probe {
-            self.doubts.record(&job, trial, &mut self.storm_load);
+            self.doubts.record(&job, trial, std::mem::take(&mut self.live.weight), &mut self.storm_load);
             events.extend(
                 self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),
             );

@@ -90,7 +90,7 @@ fn an_unprovable_default_kind_is_named_and_dropped_and_the_search_passes() {
 fn an_unproven_fault_hides_no_failure() {
     for reasons in [&[Reason::NodeDisturbed][..], &[Reason::DiskNotTracked, Reason::NodeExited]] {
         let ended = search(FOUR, &[], 15, QUICK, |case| unless_intercepting(case, reasons));
-        assert!(!ended.undecided().is_empty(), "{reasons:?}");
+        assert!(ended.undecided().contains_key(&reasons[0].to_string()), "{:?}", ended.undecided());
     }
     // The pause makes a node hang, which then does not read its clock.
     let ended = search(FOUR, &[Kind::Pause, Kind::Clock], 1, QUICK, |case| {
