@@ -14,7 +14,7 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FaultState, FinalBlock, Observed, Problem, Reason, State, TimelineKind,
+    FaultState, FinalBlock, NodeObserved, Observed, Problem, Reason, State, TimelineKind,
     log::{Log, listed},
     nodes::Nodes,
 };
@@ -39,6 +39,9 @@ pub(super) struct LostBlocks {
     /// The height of each node at its latest graceful shutdown.
     #[serde(default)]
     shut_down_at: BTreeMap<NodeIndex, u64>,
+    /// The same for a shutdown that is still in progress, and that `killAfter` may yet turn into a crash.
+    #[serde(default)]
+    shutting_down_at: BTreeMap<NodeIndex, u64>,
     /// The first loss that was deeper than `maxLostBlocks`.
     #[serde(default)]
     pub failure: Option<Problem>,
@@ -112,6 +115,13 @@ fn blocks_text(from: u64, to: u64) -> String {
     if from < to { format!("blocks {from} to {to}") } else { format!("block {to}") }
 }
 
+/// Returns whether this fault has ended the node without a complete shutdown. The node's exits are those of an
+/// earlier fault until it exits again, so the caller has to ask anew in each step.
+fn has_crashed(node: Option<&NodeObserved>, fault: &FaultState) -> bool {
+    let was_hit = node.is_some_and(|node| node.exits.iter().any(|one| one.exit.cause.is_kill()));
+    fault.process().is_some_and(|it| it.what.is_kill() || (it.kill_after_ms.is_some() && was_hit))
+}
+
 impl LostBlocks {
     /// Compares each node's loss, which begins at the height `from`, with the bound of its own Chain.
     fn judge(&mut self, nodes: &Nodes, observed: &Observed, outage: Outage, from: u64) {
@@ -148,7 +158,7 @@ impl State {
         if !observed.loses_recent_blocks {
             return;
         }
-        self.note_shutdowns();
+        self.note_shutdowns(observed);
         let mut kept = 0;
         for (index, node) in self.nodes.list.iter().enumerate().filter(|(_, node)| node.is_honest()) {
             let kills = |fault: &FaultState| fault.process().is_some_and(|process| process.what.is_kill());
@@ -158,25 +168,22 @@ impl State {
             if node.following || !(is_killed || node.is_known_down()) {
                 return;
             }
-            // The first exit after a restart replaces the earlier ones, and each step decides anew.
-            let mut exits = observed.node(index, &node.name).into_iter().flat_map(|seen| &seen.exits);
-            let was_hit = exits.any(|one| one.exit.cause.is_kill());
-            let interrupts =
-                |fault: &FaultState| fault.process().is_some_and(|it| it.kill_after_ms.is_some());
-            if !faults().all(|fault| kills(fault) || (was_hit && interrupts(fault))) {
+            if !faults().all(|fault| has_crashed(observed.node(index, &node.name), fault)) {
                 kept = kept.max(node.height);
             }
         }
         self.lost_blocks.outage = Some(Outage { kept, top: self.nodes.height }).filter(|it| it.kept < it.top);
     }
 
-    fn note_shutdowns(&mut self) {
-        let is_graceful = |fault: &FaultState| {
-            fault.plan.effect.is_shutdown() && fault.process().is_some_and(|it| it.kill_after_ms.is_none())
-        };
-        for (index, node) in self.nodes.list.iter().enumerate().filter(|(_, node)| !node.following) {
-            if self.faults.iter().any(|fault| fault.suspends_now(index) && is_graceful(fault)) {
-                self.lost_blocks.shut_down_at.insert(index, node.height);
+    fn note_shutdowns(&mut self, observed: &Observed) {
+        let LostBlocks { shutting_down_at, shut_down_at, .. } = &mut self.lost_blocks;
+        for (index, node) in self.nodes.list.iter().enumerate() {
+            let mut shutdowns = self.faults.iter().filter(|fault| fault.plan.effect.is_shutdown());
+            let earlier = shutting_down_at.remove(&index);
+            match shutdowns.find(|fault| !node.following && fault.suspends_now(index)) {
+                Some(fault) if has_crashed(observed.node(index, &node.name), fault) => {}
+                Some(_) => shutting_down_at.extend([(index, node.height)]),
+                None => shut_down_at.extend(earlier.map(|height| (index, height))),
             }
         }
     }

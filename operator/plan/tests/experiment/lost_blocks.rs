@@ -167,10 +167,9 @@ fn a_return_below_the_bound_is_noted() {
 
 #[test]
 fn a_loss_from_before_an_earlier_graceful_shutdown_is_invalid() {
-    let verdict = verdict_of(
-        "agreement",
-        "kill: [validator, full]}, {at: 2s, for: 1500ms, restart: [full-0]",
-        |_, _| (),
-    );
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
+    for kill_that_misses in ["", ", killAfter: 500ms"] {
+        let faults = format!("{ALL}}}, {{at: 2s, for: 1500ms, restart: [full-0]{kill_that_misses}");
+        let verdict = verdict_of("agreement", &faults, |_, _| ());
+        assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
+    }
 }
