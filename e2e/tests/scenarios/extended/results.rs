@@ -52,7 +52,7 @@ fn another_result_in_a_single_block_fails_the_run() {
 
 #[test]
 fn a_chain_without_a_first_block_cannot_start() {
-    let spec = SPEC.edited(".hash", ".hash if height > 3 else none");
+    let spec = SPEC.edited(".hash", ".hash if height > 3 or node.index > 0 else none");
     ends(
         &spec,
         exit::INVALID,
