@@ -36,7 +36,7 @@ impl Case {
         for (n, fault) in self.experiment.faults.iter().enumerate() {
             let earlier = fault.after.as_ref().and_then(|name| heals.get(name)).copied().unwrap_or_default();
             let delay = (earlier + fault.wait.unwrap_or_default()).saturating_sub(fault.at);
-            heals.insert(name_of(n, fault), last_heal(fault) + delay);
+            heals.insert(fault.id(n), last_heal(fault) + delay);
         }
         heals.into_values().max().unwrap_or(self.experiment.baseline()) + self.experiment.settle()
     }
@@ -102,12 +102,12 @@ pub(crate) fn kill_after_disk_failure(fault: &Fault) -> Option<Fault> {
 
 /// Returns the name of the fault with this index.
 pub(crate) fn name_of(n: usize, fault: &Fault) -> String {
-    fault.name.clone().unwrap_or_else(|| format!("fault-{n}"))
+    fault.id(n)
 }
 
 /// Returns whether fault `n` waits for the one that is listed before it.
 pub(crate) fn follows_previous(faults: &[Fault], n: usize) -> bool {
-    n > 0 && faults[n].after == Some(name_of(n - 1, &faults[n - 1]))
+    n > 0 && faults[n].after == Some(faults[n - 1].id(n - 1))
 }
 
 /// Returns when the last occurrence of a fault ends.

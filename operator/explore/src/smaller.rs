@@ -90,8 +90,10 @@ fn pinned(case: &Case, testnet: &Testnet) -> Case {
     let names =
         |nodes: &mut Vec<usize>| nodes.iter().map(|node| valid.nodes[*node].clone()).collect::<Vec<_>>();
     for (n, fault) in case.experiment.faults.iter_mut().enumerate() {
-        let name = fault.name.get_or_insert_with(|| format!("fault-{n}"));
-        let mut occurrences = valid.faults.iter().filter(|one| one.id.split('/').next() == Some(name));
+        let name = fault.id(n);
+        fault.name = Some(name.clone());
+        let mut occurrences =
+            valid.faults.iter().filter(|one| one.id.split('/').next() == Some(name.as_str()));
         let Some(first) = occurrences.next() else { continue };
         if first.live.is_some() || occurrences.any(|other| other.kind != first.kind) {
             continue;

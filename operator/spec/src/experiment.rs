@@ -217,6 +217,15 @@ impl Fault {
         }
     }
 
+    /// Returns the fault's name, or its default ID if it has none. `index` is its position in the experiment.
+    pub fn id(&self, index: usize) -> String {
+        self.name.clone().unwrap_or_else(|| Self::default_id(index))
+    }
+
+    pub(crate) fn default_id(index: usize) -> String {
+        format!("fault-{index}")
+    }
+
     /// Returns whether an event starts the fault, so that `at` is only its earliest start.
     pub fn has_trigger(&self) -> bool {
         self.height.is_some() || self.log.is_some() || self.after.is_some() || self.halt.is_some()

@@ -160,7 +160,7 @@ fn fault_ids(report: &mut Report, draft: &Draft) -> Vec<String> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
     let mut ids = Vec::new();
     for (n, fault) in draft.faults.iter().enumerate() {
-        let id = fault.name.clone().unwrap_or_else(|| format!("fault-{n}"));
+        let id = fault.name.clone().unwrap_or_else(|| Fault::default_id(n));
         let path = format!("spec.faults[{n}].name");
         if fault.name.is_some() {
             label(report, &path, &id);

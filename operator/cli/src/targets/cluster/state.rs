@@ -175,9 +175,7 @@ pub fn faults_of(object: &crd::Experiment) -> Vec<Fault> {
     let fault = |(place, fault): (usize, &crd::FaultStatus)| {
         let since_ms = fault.applied_at.as_deref().map_or(0, of_rfc3339);
         let configured = spec.as_ref().and_then(|spec| {
-            spec.faults.iter().enumerate().find(|(n, configured)| {
-                configured.name.as_ref().map_or(fault.id == format!("fault-{n}"), |name| *name == fault.id)
-            })
+            spec.faults.iter().enumerate().find(|(n, configured)| configured.id(*n) == fault.id)
         });
         let lasts = configured.map(|(_, configured)| configured.lasts).filter(|lasts| *lasts < UNTIL_HEALED);
         let words = configured.map(|(_, configured)| super::faults::describe(&configured.kind));

@@ -50,8 +50,7 @@ pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
 /// Finds the experiment's fault from a name such as `FAULT/OCCURRENCE`.
 fn written<'a>(experiment: &'a Experiment, applied: &FaultOutcome) -> Option<&'a Fault> {
     let name = applied.name().split('/').next()?;
-    let named = experiment.faults.iter().find(|fault| fault.name.as_deref() == Some(name));
-    named.or_else(|| experiment.faults.get(name.strip_prefix("fault-")?.parse::<usize>().ok()?))
+    experiment.faults.iter().enumerate().find(|(n, fault)| fault.id(*n) == name).map(|(_, fault)| fault)
 }
 
 /// Describes consecutive occurrences of the same fault.
