@@ -9,7 +9,7 @@ use netsplit_plan::experiment::Reason;
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Failure, Trial, smaller::Pass};
+use crate::{Case, Failure, Programs, Trial, smaller::Pass};
 
 /// The number of judged runs from which a failure rate is calculated.
 pub(crate) const RUNS: u32 = 5;
@@ -77,6 +77,12 @@ pub struct Finding {
     pub original: Option<Original>,
     /// The number of generated runs that showed this failure.
     pub seen: u32,
+    /// The programs of the run that first showed this failure.
+    #[serde(default)]
+    pub programs: Programs,
+    /// Whether one of those programs has changed. Later runs then say nothing about this finding.
+    #[serde(default)]
+    pub is_outdated: bool,
     /// The duration of the last failing run.
     pub(crate) lasted: Duration,
     /// The time spent on repeating and shrinking this finding.
@@ -106,6 +112,8 @@ impl Finding {
             rate,
             original: None,
             seen: 1,
+            programs: Programs::new(),
+            is_outdated: false,
             lasted,
             spent: Duration::ZERO,
             pass: Pass::FIRST,
@@ -134,6 +142,7 @@ impl Finding {
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
             (Stage::Dismissed, _) => "it did not recur, so it does not count".to_owned(),
+            _ if self.is_outdated => "found with other programs, so no longer repeated or shrunk".to_owned(),
             _ if self.failure.is_hang() => "it needs no fault".to_owned(),
             (Stage::Done, None) if self.rate.failed == 1 => "too rare to be shrunk".to_owned(),
             (Stage::Done, None) if self.needs_its_faults() => {
@@ -156,6 +165,7 @@ impl Finding {
     /// Returns the case to run next for this finding.
     pub(crate) fn wanted(&self) -> Option<&Case> {
         match self.stage {
+            _ if self.is_outdated => None,
             Stage::Repeating | Stage::Confirming => Some(&self.case),
             Stage::Shrinking => self.candidate.as_ref(),
             Stage::Done | Stage::Dismissed => None,

@@ -44,7 +44,8 @@ impl Hangs {
     /// Gives the finding of the hang its rate among all runs so far.
     pub fn update_rate(&self, findings: &mut [Finding]) {
         let invalid = self.starved + self.unmeasured;
-        for finding in findings.iter_mut().filter(|finding| finding.failure.is_hang()) {
+        for finding in findings.iter_mut().filter(|finding| finding.failure.is_hang() && !finding.is_outdated)
+        {
             finding.rate = Rate { failed: self.not_starved, runs: self.runs - invalid, invalid };
             finding.seen = self.not_starved + invalid;
         }

@@ -43,5 +43,5 @@ pub use generate::{Drawn, Generator, Refusal, Settings, Style, UpgradePath};
 pub use history::{History, Measured, MeasuredFault, Storm, Unproven};
 pub use kind::{Family, Kind};
 pub use pace::Pace;
-pub use search::{Counts, Event, Job, Limits, Purpose, Search};
+pub use search::{Counts, Event, Job, Limits, Programs, Purpose, Search};
 pub use trial::{Failure, Symptom, Trial};

@@ -1,6 +1,8 @@
 //! Divides the available time between new experiments and the existing findings. The whole state can be
 //! stored, so that a search can continue after its process has exited.
 
+mod programs;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -10,6 +12,7 @@ use netsplit_plan::experiment::{ExitCode, Reason};
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
+pub use self::programs::Programs;
 use crate::{
     Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
     concurrency::Concurrency,
@@ -163,6 +166,8 @@ struct Live {
     concurrency: Concurrency,
     /// What [`Search::learn`] has concluded about the run that is recorded next.
     weight: Weight,
+    /// The programs of the run that is recorded next.
+    programs: Programs,
 }
 
 impl Search {
@@ -305,7 +310,8 @@ impl Search {
                 self.round.on_findings += lasted;
                 // A different failure in a repeat is as real as the failure of a new experiment.
                 let is_own = |first: &Failure| {
-                    self.finding(*number).is_some_and(|finding| finding.failure.symptom == first.symptom)
+                    self.finding(*number)
+                        .is_some_and(|own| !own.is_outdated && own.failure.symptom == first.symptom)
                 };
                 // The user's expectations were written for all of the faults, and need not be met with fewer.
                 let is_inapplicable = |first: &Failure| self.given.is_some() && !first.is_unconditional();
@@ -373,7 +379,9 @@ impl Search {
                 return Some(Job { case, purpose: Purpose::Probe });
             }
         }
-        let reliable = self.found().filter(|one| one.rate.failed == one.rate.runs && one.rate.runs > 1);
+        let reliable = self
+            .found()
+            .filter(|one| !one.is_outdated && one.rate.failed == one.rate.runs && one.rate.runs > 1);
         let failing: Vec<Kind> = reliable.filter_map(|finding| finding.case.sole_kind()).collect();
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) = numbers
@@ -403,7 +411,8 @@ impl Search {
         let families = new.case.families();
         // Before a finding is shrunk, it is not known which of its faults it needs.
         let explains = |old: &&mut Finding| {
-            are_alike(&old.failure, &new.failure)
+            !old.is_outdated
+                && are_alike(&old.failure, &new.failure)
                 && (old.stage != Stage::Done
                     || old.original.is_none() && old.rate.failed == 1
                     || old.case.families().is_subset(&families))
@@ -418,13 +427,15 @@ impl Search {
         }
         self.numbered += 1;
         new.number = self.numbered;
+        new.programs.clone_from(&self.live.programs);
         new.advance(testnet);
         self.findings.push(new);
         Some(Event::Found(self.numbered))
     }
 
     fn advance(&mut self, number: u32, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
-        let Some(place) = self.findings.iter().position(|finding| finding.number == number) else {
+        let Some(place) = self.findings.iter().position(|one| one.number == number && !one.is_outdated)
+        else {
             return Vec::new();
         };
         let finding = &mut self.findings[place];
@@ -436,6 +447,7 @@ impl Search {
         let finding = finding.clone();
         let is_same = |old: &&mut Finding| {
             old.number != number
+                && !old.is_outdated
                 && old.stage == Stage::Done
                 && finding.counts()
                 && are_alike(&old.failure, &finding.failure)

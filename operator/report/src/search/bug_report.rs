@@ -27,6 +27,7 @@ use crate::{
 pub(super) const FIRST_LINE: &str = "<!-- netsplit rewrites this file during a search. Edit a copy. -->";
 /// The maximum number of nodes whose logs are quoted.
 const MAX_LOGS: usize = 2;
+const OUTDATED: &str = " The programs have changed since then, and later runs are not counted.";
 
 /// What a finding's report says about the testnet, beyond what its run has recorded.
 #[derive(Debug, Default)]
@@ -43,10 +44,19 @@ pub struct Setup {
 
 /// The content of a run's `report.json`.
 #[derive(Deserialize)]
-struct Run {
+pub(super) struct Run {
     about: About,
     #[serde(flatten)]
-    outcome: RunOutcome,
+    pub outcome: RunOutcome,
+}
+
+impl Run {
+    pub fn read(dir: &Path) -> Result<Self> {
+        let file = dir.join(JSON);
+        let unreadable = || format!("cannot read {}", file.display());
+        let bytes = fs::read(&file).with_context(unreadable)?;
+        serde_json::from_slice(&bytes).with_context(unreadable)
+    }
 }
 
 #[derive(Deserialize)]
@@ -57,19 +67,17 @@ struct About {
 
 /// Renders the report. `dir` contains the report of a failed run of the finding's smallest case.
 pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<String> {
-    let file = dir.join(JSON);
-    let unreadable = || format!("cannot read {}", file.display());
-    let bytes = fs::read(&file).with_context(unreadable)?;
-    let Run { about, outcome } = serde_json::from_slice(&bytes).with_context(unreadable)?;
+    let Run { about, outcome } = Run::read(dir)?;
     let (title, expected) = title_and_expectation(&finding.failure);
     let versions: Vec<_> = outcome.software.iter().map(Ran::row).collect();
     let blocks = [
         format!("{FIRST_LINE}\n# {title}"),
         format!(
-            "- **Expected:** {}.\n- **Seen:** {}.\n- **How often:** {}",
+            "- **Expected:** {}.\n- **Seen:** {}.\n- **How often:** {}{}",
             escaped(&expected),
             escaped(finding.failure.detail.trim_end_matches('.')),
-            frequency(finding)
+            frequency(finding),
+            if finding.is_outdated { OUTDATED } else { "" }
         ),
         format!(
             "This was found by {}, which runs a private network, injects faults, and reads each node's blocks \

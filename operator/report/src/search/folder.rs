@@ -106,7 +106,15 @@ impl Folder {
         if state.subject != self.subject {
             return Ok(Earlier::Other);
         }
-        serde_json::from_value(state.search).map(Earlier::Same).map_err(|error| refusal(error.to_string()))
+        let mut search: Box<Search> =
+            serde_json::from_value(state.search).map_err(|error| refusal(error.to_string()))?;
+        // Earlier releases recorded the programs only in a finding's report, which the user may have removed.
+        for finding in search.findings.iter_mut().filter(|finding| finding.programs.is_empty()) {
+            if let Ok(run) = bug_report::Run::read(&self.dir.join(of_finding(finding.number)).join(REPORT)) {
+                finding.programs = super::programs(&run.outcome);
+            }
+        }
+        Ok(Earlier::Same(search))
     }
 
     /// Returns the folder for the report of a run in progress. No two concurrent runs have the same slot.

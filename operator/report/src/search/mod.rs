@@ -8,9 +8,10 @@ mod page;
 use std::time::Duration;
 
 use anyhow::Result;
-use netsplit_explore::{Finding, Kind, Search};
+use netsplit_engine::outcome::RunOutcome;
+use netsplit_explore::{Finding, Kind, Programs, Search};
 use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
-use netsplit_spec::format_duration;
+use netsplit_spec::{MAIN_PROCESS, format_duration};
 use serde_json::{Value, json};
 
 pub use self::bug_report::Setup;
@@ -136,6 +137,27 @@ impl View<'_> {
     }
 }
 
+/// Returns the digests of the programs and images that a run has used.
+pub fn programs(outcome: &RunOutcome) -> Programs {
+    let own_folder = format!("/{}/", outcome.testnet);
+    let mut programs = Programs::new();
+    for ran in &outcome.software {
+        // A program in a node's folder comes from the Chain's `files`, and may differ from run to run.
+        let is_generated = !ran.program.starts_with('/') || ran.program.contains(&own_folder);
+        if ran.digest.is_empty() || (ran.image.is_empty() && is_generated) {
+            continue;
+        }
+        let process = ran.sidecar.as_deref().unwrap_or(MAIN_PROCESS);
+        if ran.from_ms == 0 {
+            programs.extend(ran.nodes.iter().map(|node| (format!("{node}/{process}"), ran.digest.clone())));
+        } else {
+            // The upgraded nodes differ from run to run.
+            programs.insert(format!("{}:{}", ran.image, ran.program), ran.digest.clone());
+        }
+    }
+    programs
+}
+
 fn finding_json(finding: &Finding) -> Value {
     let original = finding.original.as_ref();
     json!({
@@ -145,6 +167,7 @@ fn finding_json(finding: &Finding) -> Value {
         "slowRecovery": finding.failure.is_slow_recovery,
         "detail": finding.failure.detail,
         "stage": finding.stage,
+        "outdated": finding.is_outdated,
         "seen": finding.seen,
         "experiment": folder::experiment_of(finding.number),
         "report": folder::bug_report_of(finding.number),

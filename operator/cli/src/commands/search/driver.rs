@@ -13,7 +13,7 @@ use netsplit_explore::{
     Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
 };
 use netsplit_plan::experiment::{ExitCode, Phase, Reason};
-use netsplit_report::search::{Folder, View};
+use netsplit_report::search::{Folder, View, programs};
 use netsplit_spec::{Experiment, Testnet, format_duration};
 
 use super::setup;
@@ -131,6 +131,8 @@ impl Driver<'_> {
         }
         let lines_of = |node: &str| Some(&outcome.logs.iter().find(|log| log.node == node)?.lines[..]);
         let trial = Trial::of(&outcome.verdict).with_crash_messages(lines_of);
+        let earlier = search.findings.clone();
+        let outdated = search.see_programs(programs(&outcome));
         let mut trial = search.weigh_hangs(trial, &outcome.hangs);
         let why = match &trial {
             Trial::Passed => String::new(),
@@ -147,7 +149,9 @@ impl Driver<'_> {
         for note in self.learn(search, &job, &mut trial, &measured(&outcome, lasted)) {
             eprintln!("        {note}");
         }
-        let earlier = search.findings.clone();
+        for number in outdated {
+            eprintln!("        finding {number} was found with other programs: it gets no more runs");
+        }
         let events = search.record(job, &trial, lasted, &self.testnet);
         anyhow::ensure!(
             has_report,

@@ -4,7 +4,10 @@ use netsplit_plan::{Hang, experiment::ExitCode};
 use netsplit_spec::{Document, Renames};
 
 use super::*;
-use crate::{logs::Log, search::Folder};
+use crate::{
+    logs::Log,
+    search::{Earlier, Folder, STATE},
+};
 
 /// Returns a search that shrinks three power losses, after runs with these results.
 fn search_after(runs: &[(Trial, &[Hang])]) -> Search {
@@ -113,4 +116,30 @@ fn a_hang_is_reported_without_faults_and_with_its_rate_among_all_runs() {
     let folder = folder_with_finding(dir.path(), RunOutcome { faults: Vec::new(), ..sample::failed() });
     folder.write_bug_report(&search.findings[0], &Setup::default()).unwrap();
     assert_has(&folder, &["hung in 2 of 3 starts", "No fault was injected", "1: this is v-3"]);
+}
+
+#[test]
+fn a_state_without_programs_takes_them_from_the_reports() {
+    let ran = |node: &str, program: &str| Ran {
+        nodes: vec![node.to_owned()],
+        program: program.to_owned(),
+        digest: "old".to_owned(),
+        ..Ran::default()
+    };
+    let outcome =
+        RunOutcome { software: vec![ran("v-0", "/bin/a"), ran("v-1", "./start")], ..sample::failed() };
+    let mut search = serde_json::to_value(search_after(&[(Trial::of(&outcome.verdict), &[])])).unwrap();
+    for key in ["programs", "is_outdated"] {
+        search["findings"][0].as_object_mut().unwrap().remove(key).unwrap();
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let folder = folder_with_finding(dir.path(), outcome);
+    let state = serde_json::json!({ "format": 1, "subject": null, "search": search });
+    fs::write(dir.path().join(STATE), state.to_string()).unwrap();
+
+    let Earlier::Same(mut search) = folder.earlier().unwrap() else { panic!() };
+    let mut change = |key: &str| search.see_programs([(key.to_owned(), "new".to_owned())].into()).len();
+    assert_eq!((change("v-1/node"), change("v-0/node")), (0, 1));
+    folder.write_bug_report(&search.findings[0], &Setup::default()).unwrap();
+    assert_has(&folder, &[OUTDATED]);
 }
