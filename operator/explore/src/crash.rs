@@ -2,6 +2,8 @@
 
 mod any_build;
 
+use netsplit_plan::experiment::last_error;
+
 pub use any_build::may_be_one_crash;
 pub(crate) use any_build::messages_in_any_build;
 
@@ -12,9 +14,6 @@ const EYRE_PANIC: &str = "The application panicked";
 const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
 /// Texts that begin a crash message, even if a stack trace follows it.
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
-/// A word that contains one of these begins a crash message only in the last line of the log, because nodes
-/// keep running after most errors.
-const LAST_MARKS: [&str; 6] = ["error", "[err]", "exception", "fatal", "panic", "crash"];
 /// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
 /// The maximum number of words in a message. It is generous, because the cause of an error comes at its end.
@@ -98,15 +97,17 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
 /// Returns the part of a line that says why a node exited without a Rust panic.
 fn cause(lines: &[String]) -> Option<&str> {
     let lines = without_backtrace(lines);
-    let marked = lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]));
+    let marked = marked_message(lines);
     let last = lines.last()?;
     if marked.is_some() || lines.iter().any(|line| line == CAUSES) {
         return marked.or(Some(last));
     }
-    let is_mark = |word: &&str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
-    // A node may log the error that ends it, and then its usual last line.
-    let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
-    Some(&last[last.find(last.split_whitespace().find(is_mark)?)?..])
+    last_error(lines)
+}
+
+/// Returns the first crash message that other lines may follow, such as a failed assertion.
+pub(crate) fn marked_message(lines: &[String]) -> Option<&str> {
+    lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]))
 }
 
 fn has_digit(word: &str) -> bool {

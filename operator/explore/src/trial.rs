@@ -45,6 +45,16 @@ impl Failure {
         self.symptom.reason == Reason::NodeHung
     }
 
+    /// Adds the crash message in `lines` if the verdict quotes a later line, such as the end of a stack trace.
+    fn quote_cause(&mut self, lines: &[String]) {
+        if let Some((_, quoted)) = self.detail.split_once(EXIT_MESSAGE)
+            && crash::marked_message(&[quoted.to_owned()]).is_none()
+            && let Some(cause) = crash::marked_message(lines)
+        {
+            self.detail = format!("{}; and before that: {cause}", self.detail);
+        }
+    }
+
     /// Returns a short title, such as `Fork` or `NotRecovered (recover within 30s)`.
     pub fn title(&self) -> String {
         let Symptom { reason, what } = &self.symptom;
@@ -86,7 +96,13 @@ impl Trial {
     /// Distinguishes crashes that have the same exit status by adding their messages. `lines_of` returns the
     /// errors and the last log lines of the node with that name.
     #[must_use]
-    pub fn with_crash_messages<'a>(self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
+    pub fn with_crash_messages<'a>(mut self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
+        if let Self::Failed(failures) = &mut self {
+            for failure in failures.iter_mut().filter(|one| one.symptom.reason == Reason::NodeExited) {
+                let lines = failure.detail.split(' ').next().and_then(&lines_of);
+                failure.quote_cause(lines.unwrap_or_default());
+            }
+        }
         self.describe_crashes(|node| lines_of(node).and_then(crash::message).into_iter().collect())
     }
 
@@ -371,5 +387,15 @@ mod tests {
             titles(vec![recover("10s", "a", Outcome::Failed)], &[exit]),
             ["NodeExited (exited (7))", "NotRecovered (recover within 10s)"]
         );
+    }
+
+    #[test]
+    fn a_crash_message_above_a_stack_trace_is_quoted_once() {
+        let text = "n-2 exited, at 3 s: killed (6); it logged: main+0x1d";
+        let lines = ["FATAL no tip", "main+0x1d"].map(str::to_owned);
+        let quote = |trial: Trial| trial.with_crash_messages(|_| Some(&lines[..]));
+        let exit = Trial::Failed(vec![unconditional(&Reason::NodeExited, text)]);
+        let Trial::Failed(failures) = quote(quote(exit)) else { panic!("it has failed") };
+        assert_eq!(failures[0].detail, format!("{text}; and before that: FATAL no tip"));
     }
 }

@@ -12,6 +12,9 @@ pub const EXIT_MESSAGE: &str = "; it logged: ";
 /// The maximum number of exits that a run keeps with their log lines. The run's state has to fit into the
 /// status of a Kubernetes object.
 const MAX_EXITS: usize = 64;
+/// A word that contains one of these begins a crash message only in the last line of the log, because nodes
+/// keep running after most errors.
+const LAST_MARKS: [&str; 6] = ["error", "[err]", "exception", "fatal", "panic", "crash"];
 
 /// How one process has exited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,11 +116,13 @@ impl ProcessExit {
         if is_own { String::new() } else { format!(" ({})", self.name()) }
     }
 
-    /// Returns [`EXIT_MESSAGE`] followed by the process's panic message, or else by its last line. Returns an
-    /// empty string if the process has logged nothing.
+    /// Returns [`EXIT_MESSAGE`] followed by the process's panic message, the error that ended it, or else its
+    /// last line. Returns an empty string if the process has logged nothing.
     pub(super) fn message(&self) -> String {
+        let error = last_error(&self.lines).filter(|_| self.cause == ExitCause::ByItself);
         self.panic
             .as_ref()
+            .or_else(|| error.and_then(|error| self.lines.iter().rfind(|line| line.ends_with(error))))
             .or(self.lines.last())
             .map(|line| format!("{EXIT_MESSAGE}{line}"))
             .unwrap_or_default()
@@ -136,6 +141,14 @@ impl fmt::Display for ProcessExit {
         };
         write!(f, "{} {} {when}{}", self.name(), self.status, self.message())
     }
+}
+
+/// Returns the error with which a log ends, from the word that marks it as an error to the end of its line.
+pub fn last_error(lines: &[String]) -> Option<&str> {
+    let is_mark = |word: &&str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
+    // A node may log the error that ends it, and then its usual last line.
+    let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
+    last.get(last.find(last.split_whitespace().find(is_mark)?)?..)
 }
 
 /// Returns the exits after the one with this id.
@@ -208,5 +221,15 @@ mod tests {
         let last = &exits.events()[MAX_EXITS - 1];
         assert_eq!((exits.events().len(), first.exit.crashed), (MAX_EXITS, true));
         assert_eq!(last.at_ms, 2 * MAX_EXITS as u64);
+    }
+
+    #[test]
+    fn an_exit_quotes_its_error_rather_than_the_end_of_its_shutdown() {
+        let message = |first: &str| {
+            let lines = vec![first.to_owned(), "Shutdown complete".to_owned()];
+            ProcessExit { cause: ExitCause::ByItself, lines, ..exit(false) }.message()
+        };
+        assert_eq!(message("10:19 [ERR] no cursor"), "; it logged: 10:19 [ERR] no cursor");
+        assert_eq!(message("10:19 [INF] new block"), "; it logged: Shutdown complete");
     }
 }

@@ -83,7 +83,7 @@ mod voting_power;
 pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
 };
-pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit};
+pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit, last_error};
 pub use faults::FaultState;
 pub use latency_histogram::LatencyHistogram;
 pub use listeners::{ListenerObserved, ListenersObserved};
