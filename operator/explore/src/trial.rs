@@ -93,6 +93,13 @@ impl Trial {
         }
     }
 
+    /// Returns the verdict's text for the reason code of an Invalid run.
+    pub fn why_invalid<'a>(&self, verdict: &'a Verdict) -> Option<&'a str> {
+        let Self::Invalid(reason) = self else { return None };
+        let place = verdict.reason_codes.iter().position(|code| code == reason)?;
+        verdict.reasons.get(place).map(String::as_str)
+    }
+
     /// Distinguishes crashes that have the same exit status by adding their messages. `lines_of` returns the
     /// errors and the last log lines of the node with that name.
     #[must_use]
@@ -324,11 +331,12 @@ mod tests {
         let verdict = Verdict {
             phase: Phase::Invalid,
             expectations: Vec::new(),
-            reasons: vec![String::new(); 2],
+            reasons: vec!["no load".to_owned(), "no answer".to_owned()],
             reason_codes: vec![Reason::LoadNotSent, Reason::NodeNotWatched],
             lasted_ms: 0,
         };
         assert_eq!(Trial::of(&verdict), Trial::Invalid(Reason::NodeNotWatched));
+        assert_eq!(Trial::of(&verdict).why_invalid(&verdict), Some("no answer"));
     }
 
     #[test]

@@ -143,6 +143,10 @@ impl Driver<'_> {
         };
         let seconds = search.round_lasted().as_secs();
         eprintln!("{:>3}:{:02}  {}{why}  {}", seconds / 60, seconds % 60, outcome.verdict.phase, label(&job));
+        let is_hang = |text: &str| outcome.hangs.iter().any(|hang| hang.detail == text);
+        if let Some(text) = trial.why_invalid(&outcome.verdict).filter(|text| !is_hang(text)) {
+            eprintln!("        {text}");
+        }
         for hang in &outcome.hangs {
             eprintln!("        {}", hang.detail);
         }
