@@ -387,10 +387,7 @@ mod tests {
 
     #[test]
     fn an_exit_comes_before_the_recovery_that_it_prevents_and_names_no_node() {
-        let exit = (
-            Reason::NodeExited,
-            "n-2 exited during the run without a fault, at 3.1 s: exited (7) at its start",
-        );
+        let exit = (Reason::NodeExited, "n-2 exited during the run, at 3.1 s: exited (7) at its start");
         assert_eq!(
             titles(vec![recover("10s", "a", Outcome::Failed)], &[exit]),
             ["NodeExited (exited (7))", "NotRecovered (recover within 10s)"]

@@ -206,7 +206,7 @@ impl State {
         } else if self.is_after_power_loss(&node.name, exit.at_ms) {
             "exited after a power loss"
         } else {
-            "exited during the run without a fault"
+            "exited during the run"
         };
         // `explore` and `compare` distinguish exits by the text between the colon and the logged message.
         let (process, message) = exit

@@ -258,7 +258,7 @@ fn an_exit_that_is_allowed_makes_a_stall_undecidable() {
     let exits = |node: usize, from: u64, to: u64| -> Box<dyn Fn(usize, u64) -> bool> {
         Box::new(move |index, now| index != node || !(from..to).contains(&now))
     };
-    let exited = "exited during the run without a fault";
+    let exited = "exited during the run";
     ends(
         "in the fault",
         World { up: exits(1, 12_000, 15_000), ..w() },

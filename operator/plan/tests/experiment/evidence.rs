@@ -23,7 +23,7 @@ fn ends(verdict: &Verdict, phase: Phase, reason: &Reason, part: &str) {
 fn an_exit_fails_the_run_unless_it_is_allowed_or_that_of_an_attacker() {
     let exits = || World { up: Box::new(|node, now| node != 2 || now < 6_900), ..World::default() };
     let expect = "expect: [progress, agreement]";
-    let said = "validator-2 exited during the run without a fault, at 6.90s: killed (9)";
+    let said = "validator-2 exited during the run, at 6.90s: killed (9)";
     ends(&verdict(exits(), expect), Phase::Failed, &Reason::NodeExited, said);
     ends(
         &verdict(exits(), &format!("allowExits: true\n  {expect}")),

@@ -54,7 +54,7 @@ fn an_exit_beside_a_killed_node_is_reported() {
     let run = run(&mut World { up: Box::new(up), ..World::default() }, KILL, EXPECT);
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
     let reasons = run.verdict.reasons.join("\n");
-    assert!(reasons.contains("full-1 exited during the run without a fault"), "{reasons}");
+    assert!(reasons.contains("full-1 exited during the run"), "{reasons}");
     assert!(!reasons.contains("validator-1 exited"), "{reasons}");
 }
 
@@ -125,7 +125,7 @@ fn the_exit_of_a_paused_node_is_not_the_doing_of_its_fault() {
     let up = |node, now| node != 0 || now < 8_000;
     let run = run(&mut World { up: Box::new(up), ..World::default() }, faults, EXPECT);
     let reasons = run.verdict.reasons.join("\n");
-    assert!(reasons.contains("validator-0 exited during the run without a fault"), "{reasons}");
+    assert!(reasons.contains("validator-0 exited during the run"), "{reasons}");
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn a_sidecar_that_exits_fails_the_run_while_its_node_still_shuts_down() {
     assert_eq!(verdict.phase, Phase::Failed);
     assert_eq!(
         verdict.reasons,
-        ["validator-2 exited during the run without a fault (process `signer`), at 3.00s: exited (2); \
+        ["validator-2 exited during the run (process `signer`), at 3.00s: exited (2); \
           it logged: last"]
     );
 }

@@ -100,7 +100,7 @@ fn a_failure_is_a_regression_unless_an_old_run_failed_for_the_same_reason() {
         "v-2 crashed in its shutdown, at 4.5 s: exited (101)",
         "panicked at src/store.rs:17:5:\nno block 9",
     );
-    let midway = exit("v-1 exited during the run without a fault, at 3.0 s: exited (101)", "");
+    let midway = exit("v-1 exited during the run, at 3.0 s: exited (101)", "");
     let without_codes = || run("Failed", None, 100.0);
     for (what, old, new, code) in [
         ("a fork in place of a crash", known(), fork(7), ExitCode::Failed),
