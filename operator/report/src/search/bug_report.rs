@@ -9,7 +9,7 @@ use std::{fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
 use netsplit_engine::{outcome::RunOutcome, software::Ran};
-use netsplit_explore::{Failure, Finding};
+use netsplit_explore::{Failure, Finding, Stage};
 use netsplit_host::shell::quoted;
 use netsplit_plan::experiment::{ExitCause, Reason};
 use netsplit_spec::format_duration;
@@ -27,6 +27,8 @@ use crate::{
 pub(super) const FIRST_LINE: &str = "<!-- netsplit rewrites this file during a search. Edit a copy. -->";
 /// The maximum number of nodes whose logs are quoted.
 const MAX_LOGS: usize = 2;
+const IDS: &str = " The IDs above are abbreviated. If a node reports an ID in another form than 64 hex digits, \
+                   the BLAKE3 hash of that text is shown instead, so look the block up by its height.";
 const OUTDATED: &str = " The programs have changed since then, and later runs are not counted.";
 
 /// What a finding's report says about the testnet, beyond what its run has recorded.
@@ -70,6 +72,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
     let Run { about, outcome } = Run::read(dir)?;
     let (title, expected) = title_and_expectation(&finding.failure);
     let versions: Vec<_> = outcome.software.iter().map(Ran::row).collect();
+    let shows_ids = matches!(finding.failure.symptom.reason, Reason::Fork | Reason::StatesDiffer);
     let blocks = [
         format!("{FIRST_LINE}\n# {title}"),
         format!(
@@ -81,8 +84,9 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
         ),
         format!(
             "This was found by {}, which runs a private network, injects faults, and reads each node's blocks \
-             through its API. A block is *final* once a node reports it as committed.",
-            escaped(&about.version)
+             through its API. A block is *final* once a node reports it as committed.{}",
+            escaped(&about.version),
+            if shows_ids { IDS } else { "" }
         ),
         "## Versions and setup".to_owned(),
         table(&Ran::COLUMNS, &versions).trim_end().to_owned(),
@@ -92,7 +96,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
             "The addresses and folders are examples. [{EXPERIMENT}]({EXPERIMENT}) has the whole configuration."
         ),
         "## What was done".to_owned(),
-        steps::render(&finding.case.experiment, &outcome),
+        steps::render(&finding.case.experiment, &finding.failure, &outcome),
         "## Logs".to_owned(),
         log_excerpts(&finding.failure.detail, &outcome, dir),
         format!(
@@ -164,7 +168,12 @@ fn frequency(finding: &Finding) -> String {
             counted(rate.runs as usize, "start")
         );
     }
-    let remark = if finding.counts() { "" } else { " It did not recur, so it may have been chance." };
+    let remark = match (finding.stage, &finding.original) {
+        (Stage::Dismissed, _) => " It did not recur, so it may have been chance.",
+        (Stage::Confirming | Stage::Done, Some(_)) => "",
+        (Stage::Confirming | Stage::Done, None) if rate.failed > 1 => "",
+        _ => " They have not been reduced to a minimum, so some may be unnecessary.",
+    };
     format!("The steps below {rate}.{remark}")
 }
 

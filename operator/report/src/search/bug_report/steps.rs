@@ -1,6 +1,8 @@
 //! Describes the faults that a run has applied, in terms of signals, packets and system calls.
 
 use netsplit_engine::outcome::{FaultOutcome, PowerLoss, RunOutcome};
+use netsplit_explore::Failure;
+use netsplit_plan::experiment::{ExitCause, Reason, TimelineKind};
 use netsplit_spec::{DiskErrors, Experiment, Fault, FaultKind, format_duration};
 
 use crate::{about::time_of_day, markdown::escaped, power_losses::rule, search::counted};
@@ -9,6 +11,10 @@ use crate::{about::time_of_day, markdown::escaped, power_losses::rule, search::c
 const MAX_STEPS: usize = 10;
 const MAX_LOSSES: usize = 3;
 const MAX_FILES: usize = 5;
+/// A fault that was shorter than planned by more than this was ended by the end of the run.
+const TOLERANCE_MS: u64 = 250;
+/// In the text of an action, these words begin the part that undoes the fault.
+const UNDO: &str = ", then ";
 
 /// One fault as it was applied.
 struct Step {
@@ -16,17 +22,29 @@ struct Step {
     name: String,
     action: String,
     at_ms: u64,
+    /// It is `None` if the fault was still active at the failure.
     lasted_ms: Option<u64>,
     /// The time since the previous fault ended.
     pause_ms: Option<u64>,
 }
 
-pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
+pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOutcome) -> String {
+    let failed_ms = failed_at_ms(failure, outcome);
     let step = |applied: &FaultOutcome| {
         let at_ms = applied.applied_at_ms?;
-        let action = written(experiment, applied)
-            .map_or_else(|| applied.description.clone(), |fault| action(fault, applied));
-        let lasted_ms = applied.healed_at_ms.map(|end_ms| end_ms.saturating_sub(at_ms));
+        let fault = written(experiment, applied);
+        let mut action = fault.map_or_else(|| applied.description.clone(), |fault| action(fault, applied));
+        let mut lasted_ms = applied.healed_at_ms.map(|end_ms| end_ms.saturating_sub(at_ms));
+        // An upgrade is never undone, and takes as long as its nodes need.
+        if let Some(fault) = fault.filter(|fault| !matches!(fault.kind, FaultKind::Upgrade { .. })) {
+            let is_cut_short = |ms: u64| u128::from(ms + TOLERANCE_MS) < fault.lasts.as_millis();
+            let spans_failure =
+                |ms: u64| failed_ms.is_some_and(|failed| (at_ms..at_ms + ms).contains(&failed));
+            if lasted_ms.is_none_or(|ms| is_cut_short(ms) || spans_failure(ms)) {
+                lasted_ms = None;
+                action.truncate(action.find(UNDO).unwrap_or(action.len()));
+            }
+        }
         let pause_ms = outcome.faults.iter().filter_map(|other| at_ms.checked_sub(other.healed_at_ms?)).min();
         let name = applied.name().to_owned();
         Some(Step { name, action, at_ms, lasted_ms, pause_ms })
@@ -43,8 +61,34 @@ pub(super) fn render(experiment: &Experiment, outcome: &RunOutcome) -> String {
         items.splice(..omitted, [format!("The timeline has {} here.", counted(omitted, "more step"))]);
     }
     items.insert(0, "Started a new network, and waited until every node had final blocks.".to_owned());
+    if let Some(at_ms) = failed_ms {
+        items.push(format!("At {}, the failure was seen, which ended the run.", seconds(at_ms)));
+    } else if steps.iter().any(|step| step.lasted_ms.is_none()) {
+        items.push(format!("At {}, the run ended early.", seconds(outcome.verdict.lasted_ms)));
+    }
     let lines = items.iter().enumerate().map(|(place, item)| format!("{}. {}", place + 1, escaped(item)));
     lines.chain(power_losses(&outcome.power_losses)).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns when a fork or an exit was seen. Other failures have no single moment.
+fn failed_at_ms(failure: &Failure, outcome: &RunOutcome) -> Option<u64> {
+    match failure.symptom.reason {
+        Reason::Fork => {
+            outcome.timeline.iter().rfind(|event| event.kind == TimelineKind::Fork).map(|event| event.at_ms)
+        }
+        Reason::NodeExited => {
+            let node = failure.detail.split(' ').next()?;
+            // An earlier exit may have been allowed, for example on a full disk.
+            let mut exits = outcome.exits.iter().filter(|event| event.node == node);
+            let last = exits.rfind(|event| event.exit.crashed || event.exit.cause == ExitCause::ByItself)?;
+            Some(last.at_ms)
+        }
+        _ => None,
+    }
+}
+
+fn seconds(ms: u64) -> String {
+    format!("{:.1} s", ms as f64 / 1_000.0)
 }
 
 /// Finds the experiment's fault from a name such as `FAULT/OCCURRENCE`.
@@ -55,7 +99,6 @@ fn written<'a>(experiment: &'a Experiment, applied: &FaultOutcome) -> Option<&'a
 
 /// Describes consecutive occurrences of the same fault.
 fn item(steps: &[Step], started_ms: u64) -> Option<String> {
-    let seconds = |ms: u64| format!("{:.1} s", ms as f64 / 1_000.0);
     let last = steps.last()?;
     let pause = last.pause_ms.map(|ms| format!(", {} after the previous fault ended", seconds(ms)));
     let time = format!(

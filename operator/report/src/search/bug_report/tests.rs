@@ -1,6 +1,9 @@
 use netsplit_engine::outcome::{FaultOutcome, LostFile, LostKind, PowerLoss, sample};
 use netsplit_explore::{Case, Limits, Search, Trial};
-use netsplit_plan::{Hang, experiment::ExitCode};
+use netsplit_plan::{
+    Hang,
+    experiment::{ExitCode, TimelineKind},
+};
 use netsplit_spec::{Document, Renames};
 
 use super::*;
@@ -142,4 +145,25 @@ fn a_state_without_programs_takes_them_from_the_reports() {
     assert_eq!((change("v-1/node"), change("v-0/node")), (0, 1));
     folder.write_bug_report(&search.findings[0], &Setup::default()).unwrap();
     assert_has(&folder, &[OUTDATED]);
+}
+
+#[test]
+fn a_fault_that_is_active_at_the_failure_is_not_described_as_undone() {
+    for (reason, healed_ms, parts) in [
+        (Reason::Fork, 6_000, ["3. At 5.2 s, the failure was seen", "BLAKE3"]),
+        (Reason::FinalBlocksLost, 5_300, ["the run ended early", "not been reduced"]),
+    ] {
+        let mut outcome = sample::failed();
+        outcome.faults[0].id = "t/fault-0/1".to_owned();
+        outcome.faults[0].healed_at_ms = Some(healed_ms);
+        outcome.timeline[0].kind = TimelineKind::Fork;
+        outcome.timeline[0].at_ms = 5_200;
+        let mut finding = search_after(&[(Trial::of(&outcome.verdict), &[])]).findings.remove(0);
+        finding.failure.symptom.reason = reason;
+        let dir = tempfile::tempdir().unwrap();
+        let folder = folder_with_finding(dir.path(), outcome);
+        folder.write_bug_report(&finding, &Setup::default()).unwrap();
+        assert_has(&folder, &["until the end: simulated", "not synced (fault-0/1)."]);
+        assert_has(&folder, &parts);
+    }
 }
