@@ -53,7 +53,7 @@ pub(super) fn lines(view: &View<'_>) -> Vec<String> {
         };
         lines.push(format!("`{kind}` {result}: {}", unproven.why));
     }
-    let untested = view.kinds.iter().copied().filter(|kind| search.pairs.runs(*kind, *kind) == 0);
+    let untested = view.untested_kinds();
     let others: Vec<String> =
         untested.filter(|kind| !history.unproven.contains_key(kind)).map(|kind| kind.to_string()).collect();
     if !others.is_empty() {

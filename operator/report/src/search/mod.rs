@@ -74,6 +74,10 @@ impl View<'_> {
         lines.join("\n")
     }
 
+    fn untested_kinds(&self) -> impl Iterator<Item = Kind> {
+        self.kinds.iter().copied().filter(|kind| self.search.pairs.runs(*kind, *kind) == 0)
+    }
+
     fn phase(&self) -> Phase {
         match self.search.exit_code() {
             ExitCode::Passed => Phase::Passed,
@@ -112,7 +116,7 @@ impl View<'_> {
     }
 
     /// Returns a JUnit file with one case for each finding and one for the search itself. Without the latter,
-    /// a search that proves nothing would be green.
+    /// a search that proves nothing would be green. Each untested kind of fault is a skipped case.
     fn junit(&self) -> Result<String> {
         let of_finding = |finding: &Finding| Plain {
             name: format!("finding {}: {}", finding.number, finding.failure.title()),
@@ -132,7 +136,17 @@ impl View<'_> {
             _ => Outcome::Invalid,
         };
         let whole = Plain { name: "verdict".to_owned(), outcome, reason: None, detail: self.result() };
-        let cases: Vec<Plain> = self.search.found().map(of_finding).chain([whole]).collect();
+        let skipped = self.untested_kinds().map(|kind| {
+            let unproven = self.search.history.unproven.get(&kind);
+            let why = unproven.map_or("no run with it has passed or failed", |one| one.why.as_str());
+            Plain {
+                name: format!("fault kind {kind}"),
+                outcome: Outcome::NotJudged,
+                reason: None,
+                detail: format!("not tested: {why}"),
+            }
+        });
+        let cases: Vec<Plain> = self.search.found().map(of_finding).chain(skipped).chain([whole]).collect();
         junit::document([junit::plain(self.title, &cases, "", self.search.lasted.as_millis() as u64)])
     }
 }
@@ -182,6 +196,18 @@ fn history(finding: &Finding) -> String {
     format!("seen in {}; {}", counted(finding.seen as usize, "experiment"), finding.progress())
 }
 
-fn counted(count: usize, thing: &str) -> String {
+pub(crate) fn counted(count: usize, thing: &str) -> String {
     format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_untested_kind_is_a_skipped_case() {
+        let search = Search::default();
+        let xml = View { title: "t", search: &search, seed: None, kinds: &[Kind::PowerOff] }.junit().unwrap();
+        assert!(xml.contains("fault kind power-off") && xml.contains("<skipped"), "{xml}");
+    }
 }
