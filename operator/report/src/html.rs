@@ -14,6 +14,7 @@ use super::{
     about::{self, time_of_day},
     chart::{Band, Chart, Line},
     forks, graph, links, power_losses,
+    search::counted,
 };
 
 pub const STYLE: &str = include_str!("style.css");
@@ -28,7 +29,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let note = html! {
         p.note {
             "on " (outcome.testnet) ", "
-            @if !outcome.nodes.is_empty() { (outcome.nodes.len()) " nodes, " }
+            @if !outcome.nodes.is_empty() { (counted(outcome.nodes.len(), "node")) ", " }
             (format!("{:.1}", outcome.verdict.lasted_ms as f64 / 1_000.0)) " s"
             @if let Some(time) = &about.started_at { ", started " time { (time) } }
             br;
@@ -154,7 +155,7 @@ fn faults(outcome: &RunOutcome) -> Markup {
                             (if fault.proven { "proven" } else { "not proven" })
                         }
                         td { b { (fault.id) } br; (fault.description) br; small {
-                            @if fault.nodes.is_empty() { (fault.links) " directed links" } @else if fault.nodes.len() == 1 { "1 node" } @else { (fault.nodes.len()) " nodes" }
+                            @if fault.nodes.is_empty() { (fault.links) " directed links" } @else { (counted(fault.nodes.len(), "node")) }
                             @if let Some(ms) = fault.applied_at_ms { ", from " (time_of_day(outcome.started_ms + ms)) }
                             @if let Some(ms) = fault.healed_at_ms { " to " (time_of_day(outcome.started_ms + ms)) }
                             @if fault.applied_at_ms.is_some() { " UTC" }
@@ -437,5 +438,12 @@ mod tests {
         let page = render(&outcome);
         assert_eq!(page.matches("<figure").count(), 1);
         assert!(!page.contains("<h2>Links</h2>"));
+    }
+
+    #[test]
+    fn one_node_is_singular() {
+        let mut outcome = sample::passed();
+        outcome.nodes.truncate(1);
+        assert!(render(&outcome).contains("1 node, "));
     }
 }
