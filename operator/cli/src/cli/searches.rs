@@ -47,7 +47,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "DIR", default_value = "explore-report")]
     pub report: PathBuf,
     /// Print the first COUNT experiments as YAML, without starting anything. If you omit COUNT, ten are
-    /// printed
+    /// printed. The maximum is 100
     #[arg(long, value_name = "COUNT", num_args = 0..=1, require_equals = true, default_missing_value = "10")]
     #[arg(conflicts_with = "json", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub dry_run: Option<u32>,
