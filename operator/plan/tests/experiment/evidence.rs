@@ -414,7 +414,7 @@ fn a_fault_that_takes_the_stake_of_a_quorum_leaves_another_no_stall_to_prove() {
 fn a_node_that_exits_right_after_its_fault_has_exited_by_itself() {
     let exits = World { up: Box::new(|node, now| node != 4 || now < 10_700), ..World::default() };
     let verdict = verdict(exits, "faults: [{at: 5s, for: 5s, kill: [full-0]}]\n  expect: [agreement]");
-    ends(&verdict, Phase::Failed, &Reason::NodeExited, "without a fault, at 10.7s");
+    ends(&verdict, Phase::Failed, &Reason::NodeExited, "during the run, at 10.7s");
 }
 
 /// The run would end at 7.2 s.
