@@ -72,7 +72,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
     let Run { about, outcome } = Run::read(dir)?;
     let (title, expected) = title_and_expectation(&finding.failure);
     let versions: Vec<_> = outcome.software.iter().map(Ran::row).collect();
-    let shows_ids = matches!(finding.failure.symptom.reason, Reason::Fork | Reason::StatesDiffer);
+    let shows_ids = finding.failure.symptom.reason == Reason::Fork;
     let blocks = [
         format!("{FIRST_LINE}\n# {title}"),
         format!(

@@ -70,10 +70,10 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
     lines.chain(power_losses(&outcome.power_losses)).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns when a fork or an exit was seen. Other failures have no single moment.
+/// Returns when a conflict or an exit was seen. Other failures have no single moment.
 fn failed_at_ms(failure: &Failure, outcome: &RunOutcome) -> Option<u64> {
     match failure.symptom.reason {
-        Reason::Fork => {
+        Reason::Fork | Reason::StatesDiffer => {
             outcome.timeline.iter().rfind(|event| event.kind == TimelineKind::Fork).map(|event| event.at_ms)
         }
         Reason::NodeExited => {
