@@ -305,6 +305,12 @@ impl Judge {
         }
     }
 
+    /// Returns the fault of a `recover` that has passed.
+    pub fn recovered_fault(&self) -> Option<usize> {
+        let Rule::Recover(recover) = &self.rule else { return None };
+        (self.result.as_ref()?.outcome == Outcome::Passed).then_some(recover.fault)
+    }
+
     fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {
         let limit_ms = self.limit_for_nodes_ms()?;
         let Stopped { nodes, text, window, by_ms } = record.laggards.stopped(record, limit_ms)?;

@@ -28,6 +28,9 @@ pub(crate) struct FinalAudit {
     pub began_ms: Option<u64>,
     /// The highest final height at `began_ms`.
     pub final_height: u64,
+    /// Whether the nodes need a block above `final_height`, because the chain had gone silent after it recovered.
+    #[serde(default, skip_serializing_if = "super::is_default")]
+    pub needs_new_block: bool,
     /// How long the run has waited since `began_ms`, excluding any time without an operator.
     waited_ms: u64,
     /// Each node's final height in the newest audit, if it has answered. The list is empty before the first
@@ -69,10 +72,11 @@ impl FinalAudit {
         }
     }
 
-    pub fn begin(&mut self, now_ms: u64, nodes: &Nodes) {
+    pub fn begin(&mut self, now_ms: u64, nodes: &Nodes, needs_new_block: bool) {
         if self.began_ms.is_none() {
             self.began_ms = Some(now_ms);
             self.final_height = nodes.height;
+            self.needs_new_block = needs_new_block;
         }
     }
 

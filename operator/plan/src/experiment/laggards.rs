@@ -1,4 +1,5 @@
 //! At the end of a run, each honest node has to reach the height that was final when the final audit began.
+//! If the whole chain had gone silent after it recovered, each node has to exceed that height.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +61,7 @@ impl Laggards {
         let down_node = record.honest().find(|(_, node)| node.is_known_down()).map(|(index, _)| index);
         let behind = record.honest().filter_map(|(index, node)| {
             let height = record.final_audit.audited_height(index)?;
-            if height >= record.final_audit.final_height || node.is_known_down() || is_eclipsed(&node.name) {
+            if height >= needed_height(record) || node.is_known_down() || is_eclipsed(&node.name) {
                 return None;
             }
             let laggard = match self.0.get(&index) {
@@ -100,12 +101,16 @@ impl Laggards {
         let still_ms = stopped().map(|(_, laggard)| laggard.still_ms).min()?;
         let names =
             stopped().map(|(node, laggard)| format!("{} at {}", record.nodes.name(*node), laggard.height));
-        let text = format!(
-            "{} stopped following the chain: no new block for {}, although block {} is final",
-            listed(names),
-            seconds(still_ms),
-            record.final_audit.final_height
-        );
+        let names = listed(names);
+        let still = seconds(still_ms);
+        let needed = needed_height(record);
+        let text = if record.nodes.height < needed {
+            format!("the chain stopped again after it had recovered: no new block for {still} on {names}")
+        } else {
+            format!(
+                "{names} stopped following the chain: no new block for {still}, although block {needed} is final"
+            )
+        };
         Some(Stopped {
             nodes: stopped().map(|(node, _)| *node).collect(),
             text,
@@ -116,19 +121,18 @@ impl Laggards {
 
     pub fn missing_evidence(&self, record: &Record<'_>) -> Option<Problem> {
         let (node, Laggard { height, .. }) = self.0.first_key_value()?;
-        let behind = || {
-            format!(
-                "{} is at {height}, behind block {}",
-                record.nodes.name(*node),
-                record.final_audit.final_height
-            )
-        };
+        let behind =
+            || format!("{} is at {height}, behind block {}", record.nodes.name(*node), needed_height(record));
         let mut text = self.stuck_nodes(record, 0).map_or_else(behind, |stopped| stopped.text);
         if let Some(down) = self.down_node().map(|node| record.nodes.name(node)) {
             text = format!("{text}; {down} was down, which may be the cause");
         }
         Some(Problem::new(Reason::BlocksNotCompared, text))
     }
+}
+
+fn needed_height(record: &Record<'_>) -> u64 {
+    record.final_audit.final_height + u64::from(record.final_audit.needs_new_block)
 }
 
 /// Returns how long a node may go without a new block before it counts as stopped. The time to finality is

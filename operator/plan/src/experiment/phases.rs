@@ -206,13 +206,21 @@ impl State {
         self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided && !self.awaits_lost_blocks(log.now_ms, from_ms) {
-            self.closing.begin(log.now_ms, &self.nodes);
+            let has_relapsed = self.silent && self.has_recovered_from(healed_ms);
+            self.closing.begin(log.now_ms, &self.nodes, has_relapsed);
             if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
                 self.fail_for_stopped_nodes(log);
                 self.judge(log, true);
                 self.conclude(log);
             }
         }
+    }
+
+    /// Returns whether `recover` has passed for the heal at this time, and all honest nodes are still running.
+    fn has_recovered_from(&self, healed_ms: Option<u64>) -> bool {
+        let mut faults = self.expect.iter().filter_map(Judge::recovered_fault);
+        faults.any(|fault| self.faults[fault].healed_at_ms == healed_ms)
+            && !self.nodes.list.iter().any(|node| node.is_honest() && node.is_known_down())
     }
 
     /// Returns whether the record is as complete as it will get.

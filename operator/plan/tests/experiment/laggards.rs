@@ -36,6 +36,19 @@ fn a_node_that_stops_after_it_has_recovered_is_named() {
 }
 
 #[test]
+fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
+    let silent_until = |until_ms: u64, expect: &str| {
+        let dead = Box::new(move |now| (13_000..until_ms).contains(&now));
+        verdict(World { dead, ..World::default() }, expect, |_| u64::MAX)
+    };
+    let stopped = silent_until(u64::MAX, RECOVER);
+    assert_eq!((stopped.phase, stopped.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
+    assert!(stopped.reasons[0].contains("the chain stopped again"), "{:?}", stopped.reasons);
+    assert_eq!(silent_until(25_000, RECOVER).phase, Phase::Passed);
+    assert_eq!(silent_until(u64::MAX, "agreement: {}").phase, Phase::Passed);
+}
+
+#[test]
 fn the_run_waits_for_a_node_that_advances_or_is_within_the_limit() {
     let slowly = |now: u64| 34 + now / 5_000;
     assert_eq!(verdict(World::default(), RECOVER, slowly).phase, Phase::Passed);
