@@ -28,6 +28,9 @@ const LIGHT_LOAD: u32 = 20;
 /// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
 const FAILING_KINDS_EVERY: u32 = 7;
 const SETTLE: Duration = Duration::from_secs(1);
+/// One in this many runs keeps watching after the recovery, to find a chain that soon stops again.
+const LONG_SETTLE_EVERY: u32 = 11;
+const LONG_SETTLE: Duration = Duration::from_secs(10);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
 
@@ -184,13 +187,10 @@ impl Generator {
             schedule.add(*kind, &mut random);
         }
         let kinds = schedule.kinds();
+        let faults = schedule.faults();
+        let timing = self.with_unseen_starts(timing, &faults);
         let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
-        Drawn {
-            case: self.case(number, schedule.faults(), light, &timing),
-            style: Style::Mix,
-            kinds,
-            left_out,
-        }
+        Drawn { case: self.case(number, faults, light, &timing), style: Style::Mix, kinds, left_out }
     }
 
     /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A
@@ -215,13 +215,26 @@ impl Generator {
         if self.lists_transactions() {
             expectations.push(Expectation::Durability {});
         }
-        let experiment = self.experiment(format!("run-{number}"), faults, expectations);
+        let mut experiment = self.experiment(format!("run-{number}"), faults, expectations);
+        if number.is_multiple_of(LONG_SETTLE_EVERY) {
+            experiment.settle = Some(LONG_SETTLE);
+        }
         let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
         let compares =
             |check: &Expectation| matches!(check, Expectation::Query(query) if query.equal.is_some());
         let checks = self.settings.checks.iter().filter(|check| self.compares_nodes() || !compares(check));
         case.experiment.expect.extend(checks.cloned());
         case
+    }
+
+    /// Extends the limits of a single node. No peer shows what it did in a start that the next fault cut short,
+    /// so `recover` first waits for all the blocks that it could have made in that time.
+    fn with_unseen_starts(&self, timing: Timing, faults: &[Fault]) -> Timing {
+        if self.compares_nodes() || self.settings.recover.is_some() {
+            return timing;
+        }
+        let unseen = timing.start * faults.len().saturating_sub(1) as u32;
+        Timing { recover: timing.recover + unseen.min(timing.recover), ..timing }
     }
 
     fn timing(&self, pace: &Pace) -> Timing {

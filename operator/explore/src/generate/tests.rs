@@ -48,6 +48,23 @@ fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
 }
 
 #[test]
+fn some_runs_keep_watching_after_the_recovery() {
+    let own = generator("", FOUR, &[]).unwrap();
+    let long = own.preview(None).take(30).filter(|drawn| drawn.case.experiment.settle > Some(SECOND * 5));
+    assert_eq!(long.count(), 2);
+}
+
+#[test]
+fn only_a_single_node_gets_time_for_the_starts_that_a_fault_has_cut_short() {
+    for (groups, is_extended) in [("{name: n}", true), (FOUR, false)] {
+        let own = generator("", groups, &[Kind::Kill]).unwrap();
+        let usual = Expectation::Recover { within: own.recover(&Pace::default()), after: None };
+        let drawn = own.preview(None).find(|drawn| drawn.case.experiment.faults.len() > 1).unwrap();
+        assert_eq!(!drawn.case.experiment.expect.contains(&usual), is_extended, "{groups}");
+    }
+}
+
+#[test]
 fn a_plain_split_comes_first_and_then_what_is_untried() {
     let mut own = generator("", FOUR, &[]).unwrap();
     for seed in 0..4 {
