@@ -61,6 +61,13 @@ fn a_chain_without_a_first_block_cannot_start() {
 }
 
 #[test]
+fn a_single_node_that_changes_a_final_state_fails_without_validity() {
+    let state = "state: \"'s' ~ get('/height/0')\"\n    results:";
+    let spec = SPEC.edited("results:", state).edited("count: 3", "count: 1");
+    ends(&spec.edited("agreement: {}", "progress: {within: 10s}"), exit::FAILED, "`block.state` was s");
+}
+
+#[test]
 fn too_many_results_are_unusable() {
     ends(&SPEC.edited("[0, 5]", "[0, 5, 5]"), exit::INVALID, "3 results for 2 transactions");
 }
