@@ -100,11 +100,6 @@ pub(crate) fn kill_after_disk_failure(fault: &Fault) -> Option<Fault> {
     Some(Fault::timed(last_heal(fault), Fault::SHORTEST, FaultKind::Kill { kill: disk.clone() }))
 }
 
-/// Returns the name of the fault with this index.
-pub(crate) fn name_of(n: usize, fault: &Fault) -> String {
-    fault.id(n)
-}
-
 /// Returns whether fault `n` waits for the one that is listed before it.
 pub(crate) fn follows_previous(faults: &[Fault], n: usize) -> bool {
     n > 0 && faults[n].after == Some(faults[n - 1].id(n - 1))

@@ -12,7 +12,7 @@ use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
 use netsplit_spec::{Expectation, Fault};
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, case::name_of, coverage::Tried};
+use crate::{Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried};
 
 /// The number of recent storms that the report lists.
 const MOST_STORMS: usize = 100;
@@ -214,7 +214,7 @@ fn occurrences<'a>(
     run: &'a Measured<'_>,
 ) -> impl Iterator<Item = (&'a Fault, &'a MeasuredFault)> {
     case.experiment.faults.iter().enumerate().flat_map(move |(n, fault)| {
-        let name = name_of(n, fault);
+        let name = fault.id(n);
         let own = run.faults.iter().filter(move |seen| seen.id.split('/').next() == Some(name.as_str()));
         own.map(move |seen| (fault, seen))
     })

@@ -35,7 +35,7 @@ fn search(
         let faults = job.case.experiment.faults.iter().enumerate();
         let faults = faults
             .map(|(n, fault)| MeasuredFault {
-                id: name_of(n, fault),
+                id: fault.id(n),
                 is_applied: true,
                 is_proven: !intercepts(fault),
                 recovery,
