@@ -341,6 +341,11 @@ impl Search {
         let counts = &self.round.counts;
         let least_runs = if self.given.is_some() { RUNS } else { 1 };
         counts.judged() < least_runs
+            || self
+                .history
+                .unproven
+                .iter()
+                .any(|(kind, one)| one.required && self.pairs.runs(*kind, *kind) == 0)
             || [counts, &self.counts].iter().any(|counts| counts.unexcused() > counts.judged())
     }
 

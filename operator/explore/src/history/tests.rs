@@ -87,6 +87,18 @@ fn an_unprovable_default_kind_is_named_and_dropped_and_the_search_passes() {
 }
 
 #[test]
+fn a_named_kind_that_was_never_proven_keeps_the_search_from_passing() {
+    let kinds = [Kind::Halves, Kind::Kill, Kind::Pause, Kind::Clock];
+    let ended = search(FOUR, &kinds, 20, QUICK, |case| unless_intercepting(case, &[Reason::FaultNotProven]));
+    assert!(
+        ended.counts.passed > ended.counts.invalid() && ended.undecided().is_empty(),
+        "{:?}",
+        ended.counts
+    );
+    assert_eq!(ended.exit_code(), ExitCode::Invalid);
+}
+
+#[test]
 fn an_unproven_fault_hides_no_failure() {
     for reasons in [&[Reason::NodeDisturbed][..], &[Reason::DiskNotTracked, Reason::NodeExited]] {
         let ended = search(FOUR, &[], 15, QUICK, |case| unless_intercepting(case, reasons));
