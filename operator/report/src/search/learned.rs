@@ -38,7 +38,7 @@ pub(super) fn lines(view: &View<'_>) -> Vec<String> {
         let tested: Vec<&Storm> = history.storms.iter().filter(|storm| storm.tested).collect();
         let blocks: u64 = tested.iter().flat_map(|storm| &storm.blocks_between_faults).sum();
         lines.push(format!(
-            "storms: {} of the last {} tested the chain, with {} between their faults",
+            "storms: {} of the last {} tested the chain, with at least {} between their faults",
             tested.len(),
             history.storms.len(),
             counted(blocks as usize, "block")
