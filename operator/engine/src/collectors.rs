@@ -81,6 +81,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
         Box::new(CommonBlock),
+        Box::<EarlierBlocks>::default(),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
         Box::new(crate::validators::Validators),
@@ -193,6 +194,44 @@ impl Collector for CommonBlock {
                 if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
                     seen.common_block = followed.block_at(index, height);
                 }
+            }
+        }
+    }
+}
+
+/// Reports the lowest block from before the run on which the nodes differ. The ids and states of a declared
+/// chain need not cover the earlier ones, so the blocks of the run can match despite such a difference.
+#[derive(Default)]
+struct EarlierBlocks {
+    /// The highest final height when the baseline ended.
+    top: Option<u64>,
+    is_done: bool,
+}
+
+impl Collector for EarlierBlocks {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        let plan = &snapshot.session.plan;
+        let applies = plan.declaration.is_some() && !snapshot.valid.expect.is_empty();
+        // Until the baseline is over, a node may still show blocks that the chain has lost.
+        if self.is_done || !applies || !matches!(state.phase(), Phase::Running | Phase::Recovering) {
+            return;
+        }
+        let Some(followed) = snapshot.session.observer() else { return };
+        let heights: Vec<u64> = snapshot.honest().iter().map(|view| view.final_height).collect();
+        let is_first = self.top.is_none();
+        let top = *self.top.get_or_insert_with(|| heights.iter().copied().max().unwrap_or(0));
+        // Nodes that are behind are compared again once they have caught up, unless a crash may replace blocks.
+        self.is_done = observed.loses_recent_blocks || heights.iter().all(|height| *height >= top);
+        if !is_first && !self.is_done {
+            return;
+        }
+        let honest: Vec<usize> =
+            plan.nodes.iter().filter(|node| node.is_honest()).map(|node| node.index).collect();
+        let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity);
+        let Some(height) = followed.lowest_difference(&honest, top, with_states) else { return };
+        for index in honest {
+            if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == plan.nodes[index].name) {
+                seen.common_block = followed.block_at(index, height);
             }
         }
     }

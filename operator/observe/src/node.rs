@@ -198,6 +198,20 @@ impl Node {
         nearest.filter(|block| block.height == height).cloned()
     }
 
+    /// Returns the kept blocks of the node's current chain up to `height`, newest first.
+    pub fn blocks_up_to(&self, height: u64) -> Vec<Final> {
+        let inner = self.inner.lock();
+        let mut blocks: Vec<Final> = Vec::new();
+        for block in
+            inner.blocks.newest_first().filter(|block| block.height <= height.min(inner.view.final_height))
+        {
+            if blocks.last().is_none_or(|newer| block.height < newer.height) {
+                blocks.push(block.clone());
+            }
+        }
+        blocks
+    }
+
     /// Returns the id that the node has last reported at this block's height, if that is a different one.
     pub fn replaced_by(&self, block: &BlockSeen) -> Option<Id> {
         let inner = self.inner.lock();

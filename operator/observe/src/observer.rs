@@ -154,6 +154,22 @@ impl Observer {
         self.shared.nodes.get(index)?.block_at(height).as_ref().map(final_block)
     }
 
+    /// Returns the lowest kept height up to `up_to` at which the nodes with these indices have different
+    /// blocks or, if `with_states` is true, different states.
+    pub fn lowest_difference(&self, nodes: &[usize], up_to: u64, with_states: bool) -> Option<u64> {
+        let mut ids: BTreeMap<u64, Id> = BTreeMap::new();
+        let mut states: BTreeMap<u64, Arc<str>> = BTreeMap::new();
+        let differs = |block: &Final| {
+            let state = block.state_root.as_ref().filter(|_| with_states);
+            *ids.entry(block.height).or_insert(block.id) != block.id
+                || state.is_some_and(|state| {
+                    *states.entry(block.height).or_insert_with(|| Arc::clone(state)) != *state
+                })
+        };
+        let nodes = nodes.iter().filter_map(|index| self.shared.nodes.get(*index));
+        nodes.flat_map(|node| node.blocks_up_to(up_to)).filter(differs).map(|block| block.height).min()
+    }
+
     /// Returns the chain as seen across all nodes, with at most `blocks` of its newest blocks.
     pub fn chain(&self, blocks: usize) -> ChainView {
         self.shared.chain().view(blocks)

@@ -68,6 +68,14 @@ fn a_single_node_that_changes_a_final_state_fails_without_validity() {
 }
 
 #[test]
+fn a_difference_in_a_single_block_from_before_the_run_fails_it() {
+    let differs = "~ ('!' if height == 1 and node.index == 2 else '')";
+    ends(&SPEC.edited(".hash", &format!(".hash {differs}")), exit::FAILED, "fork: at height 1 ");
+    let spec = SPEC.edited("results:", &format!("state: height {differs}\n    results:"));
+    ends(&spec.edited("agreement", "validity"), exit::FAILED, "after height 1 the state");
+}
+
+#[test]
 fn too_many_results_are_unusable() {
     ends(&SPEC.edited("[0, 5]", "[0, 5, 5]"), exit::INVALID, "3 results for 2 transactions");
 }

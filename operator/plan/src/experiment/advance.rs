@@ -67,6 +67,12 @@ impl State {
             gaps: &mut self.gaps,
         };
         let fresh = self.nodes.see(log, observed, &suspensions, trackers);
+        if self.phase.is_after_baseline() {
+            self.agreement.see_earlier(self.nodes.list.iter().enumerate().filter_map(|(index, node)| {
+                let block = observed.node(index, &node.name)?.common_block.as_ref()?;
+                Some((index, block.height, block.id.as_str()))
+            }));
+        }
         self.note_answers(log.now_ms);
         self.see_listeners(log, watched_ms, &observed.listeners);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);

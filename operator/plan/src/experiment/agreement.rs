@@ -88,6 +88,18 @@ impl Agreement {
         }
     }
 
+    /// Compares the nodes' reports for one height, which may be older than the run. They can show a conflict,
+    /// but are no evidence for a pass.
+    pub fn see_earlier<'a>(&mut self, reports: impl Iterator<Item = (usize, u64, &'a str)>) {
+        let mut earlier = Self::default();
+        for (node, height, report) in reports {
+            earlier.see(node, 0, height, report);
+        }
+        if self.conflict.is_none() {
+            self.conflict = earlier.conflict;
+        }
+    }
+
     /// Compares a node's answer to an audit. `streamed` is a different block that the streams have shown at
     /// that height, possibly before this run.
     pub fn audit(&mut self, node: usize, height: u64, report: &str, streamed: Option<&str>) {

@@ -98,8 +98,8 @@ pub struct NodeObserved {
     pub name: String,
     /// Whether its process is running, according to the backend.
     pub up: bool,
-    /// Its block at the highest height that all nodes have reached, even if that was before the run. This is
-    /// needed only for `validity`, and only during the baseline.
+    /// Its block at a height that is to be compared, even if that was before the run. During the baseline,
+    /// this is the highest height that all nodes have reached, and only the states are compared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub common_block: Option<FinalBlock>,
     /// How often the backend or a user has restarted it.

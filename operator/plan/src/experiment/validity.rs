@@ -31,15 +31,10 @@ impl Validity {
     /// conflict, but is no evidence for a pass.
     pub fn see_common<'a>(&mut self, mut blocks: impl Iterator<Item = (usize, &'a FinalBlock)>) {
         let Some(first) = blocks.next() else { return };
-        let mut roots = Agreement::default();
-        for (node, block) in [first].into_iter().chain(blocks).filter(|(_, block)| block.id == first.1.id) {
-            if let Some(root) = &block.state_root {
-                roots.see(node, 0, block.height, root);
-            }
-        }
-        if self.conflict().is_none() && roots.conflict().is_some() {
-            self.roots = roots;
-        }
+        let alike = [first].into_iter().chain(blocks).filter(|(_, block)| block.id == first.1.id);
+        self.roots.see_earlier(
+            alike.filter_map(|(node, block)| Some((node, block.height, block.state_root.as_deref()?))),
+        );
     }
 
     pub fn forget_above(&mut self, height: u64) {
