@@ -67,7 +67,26 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
         items.push(format!("At {}, the run ended early.", seconds(outcome.verdict.lasted_ms)));
     }
     let lines = items.iter().enumerate().map(|(place, item)| format!("{}. {}", place + 1, escaped(item)));
-    lines.chain(power_losses(&outcome.power_losses)).collect::<Vec<_>>().join("\n")
+    lines
+        .chain(forced_kills(outcome))
+        .chain(power_losses(&outcome.power_losses))
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+/// Names the processes whose shutdown has ended as a crash, which the steps alone do not show.
+fn forced_kills(outcome: &RunOutcome) -> Option<String> {
+    let kills = outcome.exits.iter().filter(|event| event.exit.cause == ExitCause::GraceExpired);
+    let kills: Vec<String> = kills
+        .take(MAX_STEPS)
+        .map(|event| format!("{}/{} at {}", event.node, event.exit.process, seconds(event.at_ms)))
+        .collect();
+    (!kills.is_empty()).then(|| {
+        format!(
+            "\nThese processes did not exit within the grace period, and got SIGKILL: {}.",
+            escaped(&kills.join(", "))
+        )
+    })
 }
 
 /// Returns when a conflict or an exit was seen. Other failures have no single moment.

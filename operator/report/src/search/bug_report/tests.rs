@@ -167,3 +167,17 @@ fn a_fault_that_is_active_at_the_failure_is_not_described_as_undone() {
         assert_has(&folder, &parts);
     }
 }
+
+#[test]
+fn a_kill_after_the_grace_period_is_named() {
+    let mut outcome = sample::failed();
+    let exit = serde_json::json!({
+        "atMs": 5_500, "node": "v-0", "process": "beacon", "status": "killed (9)", "cause": "graceExpired", "lines": [],
+    });
+    outcome.exits.push(serde_json::from_value(exit).unwrap());
+    let finding = search_after(&[(Trial::of(&outcome.verdict), &[])]).findings.remove(0);
+    let dir = tempfile::tempdir().unwrap();
+    let folder = folder_with_finding(dir.path(), outcome);
+    folder.write_bug_report(&finding, &Setup::default()).unwrap();
+    assert_has(&folder, &["got SIGKILL: v-0/beacon at 5.5 s."]);
+}
