@@ -98,6 +98,18 @@ fn rests_on_lagged_block(past: &Past<'_>, fault: usize) -> bool {
 pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
         .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
+        .and(stopped_again(past, fault))
+}
+
+/// A chain that has stopped for good has not recovered. After the last heal, the run has to notice that if the
+/// silence was longer than the limit of `recover` when `settle` ended.
+fn stopped_again(past: &Past<'_>, fault: usize) -> Finding {
+    let has_stopped = past.has_stopped_permanently();
+    let is_evident = past.history.healed_ms[fault] == Some(past.healed_ms)
+        && past.silences().last().is_some_and(|last| last.start + past.world.recover_ms() < past.settled_ms);
+    Finding::default()
+        .may_fail(Reason::NotRecovered, has_stopped)
+        .require(Demand::NoPass, has_stopped && is_evident)
 }
 
 /// Returns the finding for `converge`. A node of the model shares a new block with the others exactly when it
