@@ -5,7 +5,7 @@
 #   planted     six defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
 #   published   etcd-3.5.2, etcd-3.4.16 and lodestar, whose known bugs must be found
-#   current     etcd, cometbft, wasmd, btcd, geth and geth-crashes, whose findings you have to judge yourself
+#   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
 #
 # NAME is one of these groups, or one of their searches. The default is all groups but `current`.
 # SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
@@ -58,7 +58,7 @@ hunt() {
             done ;;
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.4.16 lodestar; do hunt $name; done ;;
-        current) for name in etcd cometbft wasmd btcd geth geth-crashes; do hunt $name; done ;;
+        current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 15m 3 e2e/chains/flawed.yaml ;;
         etcd-debian)
             scripts/setup.sh chains
@@ -90,18 +90,14 @@ hunt() {
         btcd)
             NETSPLIT_BTCD=$(scripts/btcd.sh)/btcd
             search_current "$1" 1 ;;
-        geth | geth-crashes)
+        geth)
             NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
             NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
             # A killed Lodestar 1.5.1 starts from an old state, and needs a peer. This field makes each run keep one.
             { "$netsplit" chain show ethereum; printf '  losesRecentBlocks: true\n---\n'; cat $hunts/geth.yaml; } >"$reports/$1.yaml"
             # A run that does not recover from a crash or a restart takes so long that it would crowd out the other kinds.
-            if [ "$1" = geth ]; then
-                hunts=$reports FOR=${FOR:-60m} search_current "$1" 1 --load 10 \
-                    --kinds halves,one-way,flap,loss,latency,pause,slow-disk,pause-process
-            else
-                search "$1" '"NotRecovered" in reasons' 30m 1 "$reports/$1.yaml" --load 10 --kinds kill
-            fi ;;
+            hunts=$reports FOR=${FOR:-60m} search_current "$1" 1 --load 10 \
+                --kinds halves,one-way,flap,loss,latency,pause,slow-disk,pause-process ;;
         *) echo "there is no search $1: the first lines of $0 list them" >&2; exit 2 ;;
     esac
 }
