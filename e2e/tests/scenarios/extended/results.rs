@@ -52,7 +52,7 @@ fn another_result_in_a_single_block_fails_the_run() {
 
 #[test]
 fn a_chain_without_a_first_block_cannot_start() {
-    let spec = SPEC.edited(".hash", ".hash if height > 3 or node.index > 0 else none");
+    let spec = SPEC.edited(".hash", ".hash if height > 3 else none").edited("count: 3", "count: 1");
     ends(
         &spec,
         exit::INVALID,
@@ -71,7 +71,8 @@ fn a_single_node_that_changes_a_final_state_fails_without_validity() {
 fn a_difference_in_a_single_block_from_before_the_run_fails_it() {
     let differs = "~ ('!' if height == 1 and node.index == 2 else '')";
     ends(&SPEC.edited(".hash", &format!(".hash {differs}")), exit::FAILED, "fork: at height 1 ");
-    let spec = SPEC.edited("results:", &format!("state: height {differs}\n    results:"));
+    let spec =
+        SPEC.edited("results:", &format!("state: get('/block/' ~ height).hash {differs}\n    results:"));
     ends(&spec.edited("agreement", "validity"), exit::FAILED, "after height 1 the state");
 }
 
