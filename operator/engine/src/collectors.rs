@@ -6,7 +6,7 @@ use netsplit_backend::Evidence;
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State, limits::GAP_MS,
+    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -17,6 +17,7 @@ use crate::{
     cost::Meter,
     cpu_waits::CpuWaits,
     download::ActiveDownload,
+    earlier_blocks::EarlierBlocks,
     earlier_shutdowns::EarlierShutdowns,
     faults::Fault,
     forks::{FINALS, Tree, branch},
@@ -80,7 +81,6 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(Load),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
-        Box::new(CommonBlock),
         Box::<EarlierBlocks>::default(),
         Box::new(OtherFaults),
         Box::new(HonestPeers),
@@ -177,64 +177,6 @@ fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
             && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
     };
     session.faults.watch().borrow().iter().any(suspends)
-}
-
-/// Reports the newest block that all nodes have, during the baseline. A node that computed another state
-/// before the run usually stays at that block, so no block of the run would show the difference.
-struct CommonBlock;
-
-impl Collector for CommonBlock {
-    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
-        if state.phase() == Phase::Baseline
-            && snapshot.valid.expect.contains(&ValidExpectation::Validity)
-            && let Some(followed) = snapshot.session.observer().filter(|it| !it.has_lost_its_chain())
-            && let Some(height) = snapshot.honest().iter().map(|view| view.final_height).min()
-        {
-            for (index, view) in snapshot.views.iter().enumerate().filter(|(_, view)| view.following) {
-                if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == view.name) {
-                    seen.common_block = followed.block_at(index, height);
-                }
-            }
-        }
-    }
-}
-
-/// Reports the lowest block from before the run on which the nodes differ. The ids and states of a declared
-/// chain need not cover the earlier ones, so the blocks of the run can match despite such a difference.
-#[derive(Default)]
-struct EarlierBlocks {
-    /// The highest final height when the baseline ended.
-    top: Option<u64>,
-    is_done: bool,
-}
-
-impl Collector for EarlierBlocks {
-    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
-        let plan = &snapshot.session.plan;
-        let applies = plan.declaration.is_some() && !snapshot.valid.expect.is_empty();
-        // Until the baseline is over, a node may still show blocks that the chain has lost.
-        if self.is_done || !applies || !matches!(state.phase(), Phase::Running | Phase::Recovering) {
-            return;
-        }
-        let Some(followed) = snapshot.session.observer() else { return };
-        let heights: Vec<u64> = snapshot.honest().iter().map(|view| view.final_height).collect();
-        let is_first = self.top.is_none();
-        let top = *self.top.get_or_insert_with(|| heights.iter().copied().max().unwrap_or(0));
-        // Nodes that are behind are compared again once they have caught up, unless a crash may replace blocks.
-        self.is_done = observed.loses_recent_blocks || heights.iter().all(|height| *height >= top);
-        if !is_first && !self.is_done {
-            return;
-        }
-        let honest: Vec<usize> =
-            plan.nodes.iter().filter(|node| node.is_honest()).map(|node| node.index).collect();
-        let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity);
-        let Some(height) = followed.lowest_difference(&honest, top, with_states) else { return };
-        for index in honest {
-            if let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == plan.nodes[index].name) {
-                seen.common_block = followed.block_at(index, height);
-            }
-        }
-    }
 }
 
 struct OtherFaults;

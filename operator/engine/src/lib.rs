@@ -38,6 +38,7 @@ mod collectors;
 pub mod cost;
 mod cpu_waits;
 mod download;
+mod earlier_blocks;
 mod earlier_shutdowns;
 pub mod exits;
 pub mod experiment;

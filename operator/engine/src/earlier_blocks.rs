@@ -1,0 +1,85 @@
+//! Chooses the block from before the run that the nodes are compared on.
+
+use netsplit_observe::Observer;
+use netsplit_plan::experiment::{Observed, Phase, State};
+use netsplit_spec::ValidExpectation;
+
+use crate::collectors::{Collector, Snapshot};
+
+#[derive(Default)]
+pub(crate) struct EarlierBlocks {
+    /// The highest final height when the baseline ended.
+    top: Option<u64>,
+    is_done: bool,
+}
+
+impl Collector for EarlierBlocks {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        let Some(followed) = snapshot.session.observer() else { return };
+        let is_baseline = state.phase() == Phase::Baseline;
+        let height = match state.phase() {
+            // Until the baseline is over, a node may still show older blocks that the chain has lost.
+            Phase::Baseline if !followed.has_lost_its_chain() => newest_common_height(snapshot),
+            Phase::Running | Phase::Recovering => {
+                self.lowest_difference(snapshot, followed, observed.loses_recent_blocks)
+            }
+            _ => None,
+        };
+        let Some(height) = height else { return };
+        for (view, node) in snapshot.views.iter().zip(&snapshot.session.plan.nodes) {
+            if node.is_honest()
+                && (view.following || !is_baseline)
+                && let Some(seen) = observed.nodes.iter_mut().find(|seen| seen.name == node.name)
+            {
+                seen.common_block = followed.block_at(node.index, height);
+            }
+        }
+    }
+}
+
+impl EarlierBlocks {
+    /// Returns the lowest height from before the run at which the nodes differ. The ids and states of a declared
+    /// chain need not cover the earlier ones, so the blocks of the run can match despite such a difference.
+    ///
+    /// This reads all kept blocks, so it is done only after the baseline, and again when the nodes that were
+    /// behind have caught up.
+    fn lowest_difference(
+        &mut self,
+        snapshot: &Snapshot<'_>,
+        followed: &Observer,
+        loses_recent_blocks: bool,
+    ) -> Option<u64> {
+        let plan = &snapshot.session.plan;
+        let is_first = self.top.is_none();
+        // One node's lost blocks must not be compared with their replacements on another node.
+        self.is_done |= !is_first && loses_recent_blocks && may_have_crashed(snapshot);
+        if self.is_done || plan.declaration.is_none() || snapshot.valid.expect.is_empty() {
+            return None;
+        }
+        let heights: Vec<u64> = snapshot.honest().iter().map(|view| view.final_height).collect();
+        let top = *self.top.get_or_insert_with(|| heights.iter().copied().max().unwrap_or(0));
+        self.is_done = heights.iter().all(|height| *height >= top);
+        if !is_first && !self.is_done {
+            return None;
+        }
+        let honest: Vec<usize> =
+            plan.nodes.iter().filter(|node| node.is_honest()).map(|node| node.index).collect();
+        followed.lowest_difference(&honest, top, compares_states(snapshot))
+    }
+}
+
+/// Returns the highest height that all nodes have reached, if states are compared. A node that computed another
+/// state before the run usually stays at that block, so no block of the run would show the difference.
+fn newest_common_height(snapshot: &Snapshot<'_>) -> Option<u64> {
+    snapshot.honest().iter().map(|view| view.final_height).min().filter(|_| compares_states(snapshot))
+}
+
+fn compares_states(snapshot: &Snapshot<'_>) -> bool {
+    snapshot.valid.expect.contains(&ValidExpectation::Validity)
+}
+
+/// Returns whether a node may have crashed. The faults count too, because a snapshot may miss a short one.
+fn may_have_crashed(snapshot: &Snapshot<'_>) -> bool {
+    snapshot.views.iter().any(|view| !view.following)
+        || snapshot.session.faults.watch().borrow().iter().any(|fault| fault.effect.process().is_some())
+}
