@@ -285,9 +285,9 @@ impl Collector for Audit {
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         if state.wants_audit() {
             // Only a `validity` expectation indicates that the chain's states can be compared. A single
-            // node can never meet it, so its states are always compared with its own earlier answers.
+            // honest node can never meet it, so its states are always compared with its own earlier answers.
             let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity)
-                || snapshot.session.clients.len() == 1;
+                || snapshot.session.plan.nodes.iter().filter(|node| node.is_honest()).count() == 1;
             observed.audit =
                 self.0.get_or_insert_with(|| Auditor::start(snapshot.session, with_states)).answers();
         } else {
