@@ -205,7 +205,7 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
 /// Returns why the node's files and options do not prove an upgrade, or `None` if they do.
 fn sameness(node: &str, before: &Runs, runs: &Runs) -> Option<String> {
     if before.is_same(runs) {
-        return Some(format!("it had no effect: {node} ran {} before, too", describe(runs)));
+        return Some(format!("it had no effect: {node} ran {} before, too", describe(before)));
     }
     // A different path is meant to be a different version, so new options must not hide that the build was
     // not replaced.
@@ -319,6 +319,8 @@ mod tests {
             seen(runs("old", id)),
             (true, false, "it had no effect: a-0 ran node (old) before, too".to_owned())
         );
+        let renamed = Runs { program: "/new".to_owned(), ..runs("old", id) };
+        assert_eq!(seen(renamed).2, "it had no effect: a-0 ran node (old) before, too");
         assert!(seen(Runs { options: "--fast".to_owned(), ..runs("old", id) }).1);
         let copy = Runs { options: "--fast".to_owned(), program: "/new".to_owned(), ..runs("old", id) };
         assert_eq!(seen(copy).2, "a-0 has no new version: /new is the same as /bin/node");
