@@ -61,7 +61,7 @@ impl Laggards {
         let down_node = record.honest().find(|(_, node)| node.is_known_down()).map(|(index, _)| index);
         let behind = record.honest().filter_map(|(index, node)| {
             let height = record.final_audit.audited_height(index)?;
-            if height >= needed_height(record) || node.is_known_down() || is_eclipsed(&node.name) {
+            if height >= height_to_reach(record) || node.is_known_down() || is_eclipsed(&node.name) {
                 return None;
             }
             let laggard = match self.0.get(&index) {
@@ -103,7 +103,7 @@ impl Laggards {
             stopped().map(|(node, laggard)| format!("{} at {}", record.nodes.name(*node), laggard.height));
         let names = listed(names);
         let still = seconds(still_ms);
-        let needed = needed_height(record);
+        let needed = height_to_reach(record);
         let text = if record.nodes.height < needed {
             format!("the chain stopped again after it had recovered: no new block for {still} on {names}")
         } else {
@@ -121,8 +121,9 @@ impl Laggards {
 
     pub fn missing_evidence(&self, record: &Record<'_>) -> Option<Problem> {
         let (node, Laggard { height, .. }) = self.0.first_key_value()?;
-        let behind =
-            || format!("{} is at {height}, behind block {}", record.nodes.name(*node), needed_height(record));
+        let behind = || {
+            format!("{} is at {height}, behind block {}", record.nodes.name(*node), height_to_reach(record))
+        };
         let mut text = self.stuck_nodes(record, 0).map_or_else(behind, |stopped| stopped.text);
         if let Some(down) = self.down_node().map(|node| record.nodes.name(node)) {
             text = format!("{text}; {down} was down, which may be the cause");
@@ -131,7 +132,7 @@ impl Laggards {
     }
 }
 
-fn needed_height(record: &Record<'_>) -> u64 {
+fn height_to_reach(record: &Record<'_>) -> u64 {
     record.final_audit.final_height + u64::from(record.final_audit.needs_new_block)
 }
 
