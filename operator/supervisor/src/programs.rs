@@ -1,10 +1,13 @@
 //! Finds the programs that nodes run, and checks that they can start.
 
 use std::{
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     fs::File,
     io::{ErrorKind, Read as _},
-    os::unix::process::{CommandExt as _, ExitStatusExt as _},
+    os::unix::{
+        ffi::OsStrExt as _,
+        process::{CommandExt as _, ExitStatusExt as _},
+    },
     path::{Path, PathBuf},
     process::{ChildStderr, Command, ExitStatus, Stdio},
     time::{Duration, Instant},
@@ -74,6 +77,26 @@ fn may_run(file: &Path) -> bool {
     file.is_file() && access(file, AccessFlags::X_OK).is_ok()
 }
 
+/// Checks that the interpreter of a script exists. Nothing is run, because any program may be given.
+pub(crate) fn check_interpreter(file: &Path) -> Result<()> {
+    // A binary may be executable without being readable.
+    if access(file, AccessFlags::R_OK).is_err() {
+        return Ok(());
+    }
+    let start = first_bytes(file)?;
+    let Some(rest) = start.strip_prefix(b"#!") else { return Ok(()) };
+    let line = rest.split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let word = line.split(|byte| b" \t".contains(byte)).find(|word| !word.is_empty()).unwrap_or_default();
+    let interpreter = Path::new(OsStr::from_bytes(word));
+    ensure!(
+        interpreter.is_relative() || may_run(interpreter),
+        "{} needs the interpreter {}, which is missing: install it, or correct the script's first line",
+        file.display(),
+        word.escape_ascii()
+    );
+    Ok(())
+}
+
 /// Checks that a program starts. A wrong CPU architecture, a missing library or a missing interpreter causes
 /// an immediate failure. The program's output and any other exit code are ignored.
 fn try_start(file: &Path) -> Result<()> {
@@ -118,10 +141,14 @@ fn read_available(mut errors: ChildStderr) -> Result<String> {
 }
 
 fn is_text(file: &Path) -> Result<bool> {
+    Ok(!first_bytes(file)?.contains(&0))
+}
+
+fn first_bytes(file: &Path) -> Result<Vec<u8>> {
     let mut start = Vec::new();
     let read = File::open(file).and_then(|file| file.take(512).read_to_end(&mut start));
     read.with_context(|| format!("cannot read {}", file.display()))?;
-    Ok(!start.contains(&0))
+    Ok(start)
 }
 
 /// Returns whether the status means that the program could not run. Shells and the dynamic loader exit with
@@ -174,6 +201,20 @@ mod tests {
         }
         assert_eq!(find_given(&program(), None, &config).unwrap(), found);
         assert_eq!(find_given(&program(), given(), &config).unwrap(), named);
+    }
+
+    #[test]
+    fn a_missing_interpreter_is_named() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let check = |text: &str| {
+            std::fs::write(&file, text).unwrap();
+            check_interpreter(file.path()).map_err(|error| error.to_string())
+        };
+        for text in ["#! /bin/sh -e\n", "#!\n/no/such", "#!./own", "echo"] {
+            assert_eq!(check(text), Ok(()));
+        }
+        assert!(check("#!/no/such -e\n").unwrap_err().contains("the interpreter /no/such, which"));
+        assert!(check("#!/bin/sh\r\n").unwrap_err().contains(r"/bin/sh\r"));
     }
 
     #[test]

@@ -25,7 +25,8 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
             |name: &String| upgrade.iter().all(|node| is_own_file(&plan, &plan.nodes[*node], name));
         if let Some(name) = to.program.as_mut().filter(|name| !is_given(name)) {
             let program = Program::named(name, experiment.folder.as_deref(), "Experiment");
-            let found = programs::find(&program, &config);
+            let found = programs::find(&program, &config)
+                .and_then(|file| programs::check_interpreter(&file).map(|()| file));
             let found = found.with_context(|| cannot_upgrade(experiment, &fault.id, name))?;
             found.to_str().with_context(|| format!("{} is not UTF-8", found.display()))?.clone_into(name);
         }
