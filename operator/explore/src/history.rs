@@ -85,12 +85,11 @@ pub(crate) struct Untested {
 }
 
 /// How much an Invalid run counts against a pass.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Weight {
     /// The search has chosen an experiment that does not suit the chain, so the run does not count.
     Unsuitable,
     /// The reason code decides.
-    #[default]
     Ordinary,
     /// The experiment is undecided until a second try has a verdict.
     Suspicious,

@@ -1,6 +1,7 @@
 //! Divides the available time between new experiments and the existing findings. The whole state can be
 //! stored, so that a search can continue after its process has exited.
 
+mod counts;
 mod programs;
 
 use std::{
@@ -12,7 +13,7 @@ use netsplit_plan::experiment::{ExitCode, Reason};
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-pub use self::programs::Programs;
+pub use self::{counts::Counts, programs::Programs};
 use crate::{
     Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
     concurrency::Concurrency,
@@ -82,44 +83,6 @@ pub enum Event {
     Jobs(usize),
 }
 
-/// The number of runs by verdict, excluding those for repeats and shrinking.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counts {
-    pub passed: u32,
-    pub failed: u32,
-    /// The number of Invalid runs, by reason code.
-    pub invalid: BTreeMap<String, u32>,
-    /// The number of Invalid runs whose experiment did not suit the chain. They do not count against a pass.
-    #[serde(default)]
-    pub unsuitable: u32,
-}
-
-impl Counts {
-    pub fn invalid(&self) -> u32 {
-        self.invalid.values().sum()
-    }
-
-    pub fn runs(&self) -> u32 {
-        self.passed + self.failed + self.invalid()
-    }
-
-    fn judged(&self) -> u32 {
-        self.passed + self.failed
-    }
-
-    fn unexcused(&self) -> u32 {
-        self.invalid().saturating_sub(self.unsuitable)
-    }
-
-    fn count(&mut self, trial: &Trial) {
-        match trial {
-            Trial::Passed => self.passed += 1,
-            Trial::Failed(_) => self.failed += 1,
-            Trial::Invalid(reason) => *self.invalid.entry(reason.to_string()).or_default() += 1,
-        }
-    }
-}
-
 /// The state of `netsplit explore` or `netsplit shrink`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Search {
@@ -164,9 +127,7 @@ struct Round {
 struct Live {
     running: Vec<Purpose>,
     concurrency: Concurrency,
-    /// What [`Search::learn`] has concluded about the run that is recorded next.
-    weight: Weight,
-    /// The programs of the run that is recorded next.
+    /// The programs that were seen last. New findings belong to them.
     programs: Programs,
 }
 
@@ -255,26 +216,41 @@ impl Search {
         self.hangs.weigh(trial, hangs)
     }
 
-    /// Learns from a run, just before [`Self::record`]. If the run has tested nothing, this makes `trial`
-    /// Invalid and returns the cause.
-    pub fn learn(
+    /// Works like [`Self::record`], but first learns from the run. If the run has tested nothing, this makes
+    /// `trial` Invalid and also returns the cause.
+    pub fn record_measured(
         &mut self,
         generator: &Generator,
-        job: &Job,
+        job: Job,
         trial: &mut Trial,
         run: &Measured<'_>,
-    ) -> Option<String> {
-        let Untested { reason, why, weight } = self.history.learn(generator, job, trial, run, &self.pairs)?;
-        self.live.weight = weight;
+        testnet: &Testnet,
+    ) -> (Vec<Event>, Option<String>) {
+        let Some(Untested { reason, why, weight }) =
+            self.history.learn(generator, &job, trial, run, &self.pairs)
+        else {
+            return (self.record(job, trial, run.lasted, testnet), None);
+        };
         let is_unsuitable = weight == Weight::Unsuitable;
         self.counts.unsuitable += u32::from(is_unsuitable);
         self.round.counts.unsuitable += u32::from(is_unsuitable);
         *trial = Trial::Invalid(reason);
-        Some(why)
+        (self.record_with_weight(job, trial, weight, run.lasted, testnet), Some(why))
     }
 
     /// Records the end of a run. Do not call this for a run that was interrupted.
     pub fn record(&mut self, job: Job, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
+        self.record_with_weight(job, trial, Weight::Ordinary, lasted, testnet)
+    }
+
+    fn record_with_weight(
+        &mut self,
+        job: Job,
+        trial: &Trial,
+        weight: Weight,
+        lasted: Duration,
+        testnet: &Testnet,
+    ) -> Vec<Event> {
         if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
             self.live.running.swap_remove(place);
         }
@@ -322,7 +298,7 @@ impl Search {
             }
         }
         if job.purpose != Purpose::Probe {
-            self.doubts.record(&job, trial, std::mem::take(&mut self.live.weight), &mut self.storm_load);
+            self.doubts.record(&job, trial, weight, &mut self.storm_load);
             events.extend(
                 self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),
             );

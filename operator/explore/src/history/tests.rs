@@ -42,14 +42,9 @@ fn search(
             })
             .collect();
         let mut trial = Trial::of(&verdict);
-        search.learn(
-            &generator,
-            &job,
-            &mut trial,
-            &Measured { verdict: &verdict, lasted, pace: None, faults },
-        );
+        let run = Measured { verdict: &verdict, lasted, pace: None, faults };
         search.pass(lasted);
-        search.record(job, &trial, lasted, &testnet);
+        search.record_measured(&generator, job, &mut trial, &run, &testnet);
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
     }
     search

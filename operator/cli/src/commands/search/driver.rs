@@ -150,13 +150,10 @@ impl Driver<'_> {
         for hang in &outcome.hangs {
             eprintln!("        {}", hang.detail);
         }
-        for note in self.learn(search, &job, &mut trial, &measured(&outcome, lasted)) {
-            eprintln!("        {note}");
-        }
         for number in outdated {
             eprintln!("        finding {number} was found with other programs: it gets no more runs");
         }
-        let events = search.record(job, &trial, lasted, &self.testnet);
+        let events = self.record(search, job, &mut trial, &measured(&outcome, lasted));
         anyhow::ensure!(
             has_report,
             "the search has stopped, because a report cannot be written to {}",
@@ -184,20 +181,21 @@ impl Driver<'_> {
         Ok(())
     }
 
-    /// Lets the search learn from a run, and returns notes for the user.
-    fn learn(&self, search: &mut Search, job: &Job, trial: &mut Trial, run: &Measured<'_>) -> Vec<String> {
-        let Some(generator) = self.generator else { return Vec::new() };
+    /// Records a run, and tells the user what the search has learned from it.
+    fn record(&self, search: &mut Search, job: Job, trial: &mut Trial, run: &Measured<'_>) -> Vec<Event> {
+        let Some(generator) = self.generator else {
+            return search.record(job, trial, run.lasted, &self.testnet);
+        };
         let before = generator.recover(&search.history.pace);
-        let untested = search.learn(generator, job, trial, run);
-        let mut notes = Vec::from_iter(untested.map(|why| format!("not counted as tested, because {why}")));
+        let (events, untested) = search.record_measured(generator, job, trial, run, &self.testnet);
+        if let Some(why) = untested {
+            eprintln!("        not counted as tested, because {why}");
+        }
         let limit = generator.recover(&search.history.pace);
         if limit != before {
-            notes.push(format!(
-                "limit for recovery, adjusted to the chain's pace: {}",
-                format_duration(limit)
-            ));
+            eprintln!("        limit for recovery, adjusted to the chain's pace: {}", format_duration(limit));
         }
-        notes
+        events
     }
 
     /// Updates the saved files for an event, and returns a description of the event.
