@@ -10,6 +10,8 @@ use crate::collectors::{Collector, Snapshot};
 pub(crate) struct EarlierBlocks {
     /// The highest final height when the baseline ended.
     top: Option<u64>,
+    /// The number of nodes that had reached `top` at the last comparison.
+    caught_up: usize,
     is_done: bool,
 }
 
@@ -41,8 +43,8 @@ impl EarlierBlocks {
     /// Returns the lowest height from before the run at which the nodes differ. The ids and states of a declared
     /// chain need not cover the earlier ones, so the blocks of the run can match despite such a difference.
     ///
-    /// This reads all kept blocks, so it is done only after the baseline, and again when the nodes that were
-    /// behind have caught up.
+    /// This reads all kept blocks, so it is done only after the baseline, and again when a node that was
+    /// behind has caught up.
     fn lowest_difference(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -56,14 +58,17 @@ impl EarlierBlocks {
         if self.is_done || plan.declaration.is_none() || snapshot.valid.expect.is_empty() {
             return None;
         }
-        let heights: Vec<u64> = snapshot.honest().iter().map(|view| view.final_height).collect();
-        let top = *self.top.get_or_insert_with(|| heights.iter().copied().max().unwrap_or(0));
-        self.is_done = heights.iter().all(|height| *height >= top);
-        if !is_first && !self.is_done {
-            return None;
-        }
+        // This includes the nodes that the first fault has just taken down.
         let honest: Vec<usize> =
             plan.nodes.iter().filter(|node| node.is_honest()).map(|node| node.index).collect();
+        let heights =
+            || honest.iter().filter_map(|index| snapshot.views.get(*index)).map(|view| view.final_height);
+        let top = *self.top.get_or_insert_with(|| heights().max().unwrap_or(0));
+        let caught_up = heights().filter(|height| *height >= top).count();
+        if caught_up <= self.caught_up {
+            return None;
+        }
+        self.caught_up = caught_up;
         followed.lowest_difference(&honest, top, compares_states(snapshot))
     }
 }
