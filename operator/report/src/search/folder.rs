@@ -110,8 +110,11 @@ impl Folder {
             serde_json::from_value(state.search).map_err(|error| refusal(error.to_string()))?;
         // Earlier releases recorded the programs only in a finding's report, which the user may have removed.
         for finding in search.findings.iter_mut().filter(|finding| finding.programs.is_empty()) {
-            if let Ok(run) = bug_report::Run::read(&self.dir.join(of_finding(finding.number)).join(REPORT)) {
-                finding.programs = super::programs(&run.outcome);
+            let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+            match bug_report::Run::read(&self.dir.join(of_finding(finding.number)).join(REPORT)) {
+                Ok(run) => finding.programs = super::programs(&run.outcome),
+                Err(error) if error.downcast_ref().is_some_and(is_missing) => {}
+                Err(error) => return Err(refusal(format!("{error:#}"))),
             }
         }
         Ok(Earlier::Same(search))

@@ -145,6 +145,12 @@ fn a_state_without_programs_takes_them_from_the_reports() {
     assert_eq!((change("v-1/node"), change("v-0/node")), (0, 1));
     folder.write_bug_report(&search.findings[0], &Setup::default()).unwrap();
     assert_has(&folder, &[OUTDATED]);
+
+    let report = dir.path().join("findings/1/report/report.json");
+    fs::write(&report, "{").unwrap();
+    assert!(folder.earlier().is_err_and(|refusal| refusal.0.contains("report.json")));
+    fs::remove_file(report).unwrap();
+    assert!(matches!(folder.earlier(), Ok(Earlier::Same(_))));
 }
 
 #[test]
