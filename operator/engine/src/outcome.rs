@@ -7,6 +7,8 @@ mod power_losses;
 mod processes;
 mod recoveries;
 
+use std::collections::BTreeMap;
+
 use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
 pub use netsplit_plan::experiment::{LostFile, LostKind, MeasuredPace, PowerLoss, Recovery};
 use netsplit_spec::Links;
@@ -121,7 +123,7 @@ pub struct NodeOutcome {
     pub processes: Vec<ProcessOutcome>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLog {
     pub node: String,
@@ -132,6 +134,9 @@ pub struct NodeLog {
     pub file: Option<String>,
     /// A few lines of the log: the errors, and the last lines if the node has exited.
     pub lines: Vec<String>,
+    /// The same selection from the output of each process, if the node has sidecars. It is not stored.
+    #[serde(skip)]
+    pub lines_by_process: BTreeMap<String, Vec<String>>,
 }
 
 /// A time series of the run, with a bounded number of points.

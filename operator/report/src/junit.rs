@@ -236,7 +236,7 @@ mod tests {
         let mut outcome = sample::failed();
         outcome.verdict.expectations[0].text = "recover within 10s".to_owned();
         let lines = vec!["ERROR no votes".to_owned()];
-        outcome.logs = vec![NodeLog { node: "a".to_owned(), state: String::new(), file: None, lines }];
+        outcome.logs = vec![NodeLog { node: "a".to_owned(), lines, ..NodeLog::default() }];
         let text = render(&outcome);
         let case = text.split("<testcase ").nth(2).and_then(|rest| rest.split("</testcase>").next()).unwrap();
         for part in [
@@ -275,8 +275,8 @@ mod tests {
         outcome.logs = vec![NodeLog {
             node: "a".to_owned(),
             state: "exited (1)".to_owned(),
-            file: None,
             lines: vec!["no <votes>".to_owned()],
+            ..NodeLog::default()
         }];
         outcome.verdict.reasons.push("it said \u{1b}[31mno".to_owned());
         outcome.verdict.expectations.clear();

@@ -4,9 +4,13 @@ mod excerpt;
 
 use std::collections::BTreeMap;
 
-use netsplit_engine::{log_text::split_tag, outcome::NodeLog};
+use netsplit_engine::{
+    log_text::split_tag,
+    outcome::{NodeLog, RunOutcome},
+};
 use netsplit_explore::{MAX_PANIC_LINES, panic_text, without_backtrace};
-use netsplit_plan::experiment::{ExitEvent, ProcessExit};
+use netsplit_plan::experiment::{ExitCause, ExitEvent, ProcessExit};
+use netsplit_spec::MAIN_PROCESS;
 use serde_json::Value;
 
 pub(crate) use self::excerpt::excerpt;
@@ -87,13 +91,41 @@ pub fn summarize(logs: &[Log], kept: bool) -> Vec<NodeLog> {
     let one = |log: &Log| {
         // If the state is not known, the last lines say little.
         let has_ended = !matches!(log.state.as_str(), "" | "running" | "paused" | "starting");
-        let mut lines = relevant(&String::from_utf8_lossy(&log.bytes), has_ended);
+        let text = String::from_utf8_lossy(&log.bytes);
+        let mut lines = relevant(&text, has_ended);
+        let lines_by_process = relevant_by_process(&text, has_ended);
         lines.truncate(room);
         room -= lines.len();
         let file = kept.then(|| format!("{FOLDER}/{}", file_name(&log.node)));
-        NodeLog { node: log.node.clone(), state: log.state.clone(), file, lines }
+        NodeLog { node: log.node.clone(), state: log.state.clone(), file, lines, lines_by_process }
     };
     logs.iter().map(one).collect()
+}
+
+/// Returns the lines that may say why a node has crashed. They exclude what its other processes have logged,
+/// such as errors about the lost connection.
+pub fn crash_lines<'a>(outcome: &'a RunOutcome, node: &str) -> Option<&'a [String]> {
+    let log = outcome.logs.iter().find(|log| log.node == node)?;
+    let mut exits = outcome.exits.iter().filter(|event| event.node == node).map(|event| &event.exit);
+    let crash =
+        exits.rfind(|exit| exit.crashed || (exit.cause == ExitCause::ByItself && exit.child_of.is_none()));
+    let own =
+        crash.and_then(|exit| log.lines_by_process.get(exit.child_of.as_ref().unwrap_or(&exit.process)));
+    Some(own.unwrap_or(&log.lines))
+}
+
+fn relevant_by_process(log: &str, has_ended: bool) -> BTreeMap<String, Vec<String>> {
+    let mut outputs: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (process, line) in log.lines().map(split_tag) {
+        outputs.entry(process.unwrap_or(MAIN_PROCESS)).or_default().push(line);
+    }
+    if outputs.len() < 2 {
+        return BTreeMap::new();
+    }
+    outputs
+        .into_iter()
+        .map(|(name, lines)| (name.to_owned(), relevant(&lines.join("\n"), has_ended)))
+        .collect()
 }
 
 /// Returns the name of a node's log file in [`FOLDER`].
@@ -250,6 +282,21 @@ mod tests {
         log.restore_last_lines(&[("a", "no key"), ("a", "ERROR no peer"), ("b", "no disk")].map(exit));
         let heading = "netsplit: only the last lines remain of process `signer`, exited (7)";
         assert_eq!(String::from_utf8(log.bytes).unwrap(), format!("{heading}:\nbye\nno key\n{kept}"));
+    }
+
+    #[test]
+    fn a_crash_is_described_only_by_the_lines_of_its_process() {
+        let bytes = "FATAL no store\n[sidecar app] ERROR connection lost\n".into();
+        let logs = summarize(&[Log { node: "a".to_owned(), state: "exited (1)".to_owned(), bytes }], false);
+        for (process, line) in [("node", "FATAL no store"), ("app", "ERROR connection lost")] {
+            let event = serde_json::json!({
+                "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "cause": "byItself", "lines": [],
+            });
+            let exits = vec![serde_json::from_value(event).unwrap()];
+            let outcome =
+                RunOutcome { logs: logs.clone(), exits, ..netsplit_engine::outcome::sample::failed() };
+            assert_eq!(crash_lines(&outcome, "a").unwrap(), [line]);
+        }
     }
 
     #[test]

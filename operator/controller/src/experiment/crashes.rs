@@ -60,7 +60,7 @@ async fn details(outcome: &RunOutcome, node: &str, api: &Api<Pod>, pods: watch::
     // A crash in a requested shutdown does not end the container.
     let is_in_shutdown = recorded.is_some_and(|exit| exit.cause != ExitCause::ByItself);
     let ended = if is_in_shutdown { None } else { termination(pods.clone(), &pod, outcome.started_ms).await };
-    let mut log = NodeLog { node: node.to_owned(), state: String::new(), file: None, lines: Vec::new() };
+    let mut log = NodeLog { node: node.to_owned(), ..NodeLog::default() };
     if let Some(exit) = recorded {
         log.state.clone_from(&exit.status);
         let panic = exit.panic.iter().filter(|panic| !exit.lines.contains(panic));

@@ -13,7 +13,10 @@ use netsplit_explore::{
     Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
 };
 use netsplit_plan::experiment::{ExitCode, Phase, Reason};
-use netsplit_report::search::{Folder, View, programs};
+use netsplit_report::{
+    logs::crash_lines,
+    search::{Folder, View, programs},
+};
 use netsplit_spec::{Experiment, Testnet, format_duration};
 
 use super::setup;
@@ -129,8 +132,7 @@ impl Driver<'_> {
         if is_interrupted && outcome.verdict.phase != Phase::Failed {
             return Ok(());
         }
-        let lines_of = |node: &str| Some(&outcome.logs.iter().find(|log| log.node == node)?.lines[..]);
-        let trial = Trial::of(&outcome.verdict).with_crash_messages(lines_of);
+        let trial = Trial::of(&outcome.verdict).with_crash_messages(|node| crash_lines(&outcome, node));
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
         let mut trial = search.weigh_hangs(trial, &outcome.hangs);
