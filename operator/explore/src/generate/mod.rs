@@ -12,7 +12,7 @@ mod upgrades;
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
-use netsplit_spec::{Expectation, Experiment, Fault, Feature, Interpose, Origin, Testnet};
+use netsplit_spec::{Expectation, Experiment, Fault, Feature, Interpose, Milestone, Origin, Testnet};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
@@ -177,7 +177,9 @@ impl Generator {
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
             let load = self.settings.storm_load.or(borne.filter(|rate| Some(*rate) > own)).or(light);
-            let case = self.case(number, storm::draw(actions, kind, &mut random), load, &timing);
+            let faults = storm::draw(actions, kind, &mut random);
+            let timing = self.with_unseen_starts(timing, &faults);
+            let case = self.case(number, faults, load, &timing);
             return Drawn { case, style: Style::Storm, kinds: [kind].into(), left_out: BTreeSet::new() };
         }
         let mut chosen = choice::mix(&usable, &history.tried, &mut random);
@@ -227,13 +229,18 @@ impl Generator {
         case
     }
 
-    /// Extends the limits of a single node. No peer shows what it did in a start that the next fault cut short,
-    /// so `recover` first waits for all the blocks that it could have made in that time.
+    /// Extends the limits by each start of a majority of the nodes that a fault may cut short. No peer shows what
+    /// they did in it, so `recover` first waits for all the blocks that they could have made in that time.
     fn with_unseen_starts(&self, timing: Timing, faults: &[Fault]) -> Timing {
-        if self.compares_nodes() || self.settings.recover.is_some() {
+        if self.settings.recover.is_some() {
             return timing;
         }
-        let unseen = timing.start * faults.len().saturating_sub(1) as u32;
+        let hits_majority = |fault: &&Fault| {
+            2 * fault.kind.of_nodes().map_or(1, |(_, nodes)| nodes.len()) > self.limits.honest.len()
+        };
+        let since_progress = faults.iter().rposition(|fault| fault.awaits == Some(Milestone::Progress));
+        let starts = faults[since_progress.unwrap_or(0)..].iter().filter(hits_majority).count();
+        let unseen = timing.start * starts.saturating_sub(1) as u32;
         Timing { recover: timing.recover + unseen.min(timing.recover), ..timing }
     }
 

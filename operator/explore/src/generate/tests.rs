@@ -55,13 +55,19 @@ fn some_runs_keep_watching_after_the_recovery() {
 }
 
 #[test]
-fn only_a_single_node_gets_time_for_the_starts_that_a_fault_has_cut_short() {
-    for (groups, is_extended) in [("{name: n}", true), (FOUR, false)] {
-        let own = generator("", groups, &[Kind::Kill]).unwrap();
-        let usual = Expectation::Recover { within: own.recover(&Pace::default()), after: None };
-        let drawn = own.preview(None).find(|drawn| drawn.case.experiment.faults.len() > 1).unwrap();
-        assert_eq!(!drawn.case.experiment.expect.contains(&usual), is_extended, "{groups}");
-    }
+fn a_majority_gets_time_for_the_starts_that_a_fault_may_cut_short() {
+    let own = generator("", FOUR, &[Kind::Kill]).unwrap();
+    let timing = || own.timing(&Pace::default());
+    let extension = |nodes: &str, awaits: &str| {
+        let faults = format!(
+            "{{name: a, at: 5s, for: 1s, kill: [{nodes}]}}, {{after: a, awaits: {awaits}, for: 1s, kill: [{nodes}]}}"
+        );
+        let (_, experiment) = documents("", FOUR, &faults);
+        own.with_unseen_starts(timing(), &experiment.faults).recover.saturating_sub(timing().recover)
+    };
+    assert_eq!(extension("n-0, n-1, n-2", "answer"), timing().start);
+    assert_eq!(extension("n-0, n-1, n-2", "progress"), Duration::ZERO);
+    assert_eq!(extension("n-0, n-1", "answer"), Duration::ZERO);
 }
 
 #[test]
