@@ -305,10 +305,13 @@ impl Judge {
         }
     }
 
-    /// Returns the fault of a `recover` that has passed.
+    /// Returns the fault of a `recover` that has passed, or whose new blocks may only have been replays. If the
+    /// chain then stops for good, it has failed in either case.
     pub fn recovered_fault(&self) -> Option<usize> {
         let Rule::Recover(recover) = &self.rule else { return None };
-        (self.result.as_ref()?.outcome == Outcome::Passed).then_some(recover.fault)
+        let result = self.result.as_ref()?;
+        let is_in_doubt = result.reason == Some(Reason::NodeNotWatched) && recover.may_have_seen_replay();
+        (result.outcome == Outcome::Passed || is_in_doubt).then_some(recover.fault)
     }
 
     fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {

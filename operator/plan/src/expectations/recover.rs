@@ -95,6 +95,10 @@ impl Recover {
         }
     }
 
+    pub fn may_have_seen_replay(&self) -> bool {
+        self.lagged.is_some_and(|block| block.suspended_node.is_some() && Some(block.height) > self.target)
+    }
+
     pub fn forget_above(&mut self, height: u64) {
         self.target = self.target.min(Some(height));
         self.lagged = self.lagged.filter(|block| block.height <= height);

@@ -102,13 +102,17 @@ impl State {
                 log.note_at(at_ms, TimelineKind::FinalityResumed, text);
             }
         }
-        let quiet_ms = self.record(log.now_ms, false).fresh_ms() + REPORT_GRACE_MS / 2;
         let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(u64::MAX));
-        if !self.silent && silent_ms > quiet_ms {
+        if !self.silent && silent_ms > self.longest_quiet_ms(log.now_ms) {
             self.silent = true;
             let text =
                 format!("no block finalized after height {} for {}", self.nodes.height, seconds(silent_ms));
             log.note(TimelineKind::FinalityStopped, text);
         }
+    }
+
+    /// Returns the time without a final block after which finality counts as stopped.
+    pub(super) fn longest_quiet_ms(&self, now_ms: u64) -> u64 {
+        self.record(now_ms, false).fresh_ms() + REPORT_GRACE_MS / 2
     }
 }

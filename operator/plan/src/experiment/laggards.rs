@@ -105,7 +105,7 @@ impl Laggards {
         let still = seconds(still_ms);
         let needed = height_to_reach(record);
         let text = if record.nodes.height < needed {
-            format!("the chain stopped again after it had recovered: no new block for {still} on {names}")
+            format!("the chain stopped again after the heal: no new block for {still} on {names}")
         } else {
             format!(
                 "{names} stopped following the chain: no new block for {still}, although block {needed} is final"

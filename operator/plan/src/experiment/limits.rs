@@ -31,6 +31,8 @@ pub const BASELINE_AUDIT_MS: u64 = 5_000;
 /// The maximum age of each node's last block at the end of the baseline. An age of 4 block times is always
 /// allowed.
 pub const FRESH_MS: u64 = 2_000;
+/// The shortest silence at the end of a run after which a chain that has recovered must show another block.
+pub const UNUSUAL_SILENCE_MS: u64 = 500;
 /// Each limit that counts block times of silence also allows this many usual pauses of the chain.
 pub const SILENT_PAUSES: u64 = 2;
 /// A run waits at least this many usual pauses for a step of finality.

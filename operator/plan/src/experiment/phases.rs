@@ -5,7 +5,7 @@ use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
 use super::halt::Halt;
-use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS};
+use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS, UNUSUAL_SILENCE_MS};
 use super::log::{Log, seconds};
 use super::nodes::NodeState;
 use super::observed::{Observed, OtherFault};
@@ -206,7 +206,7 @@ impl State {
         self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided && !self.awaits_lost_blocks(log.now_ms, from_ms) {
-            let has_relapsed = self.silent && self.has_recovered_from(healed_ms);
+            let has_relapsed = self.has_relapsed(log.now_ms);
             self.closing.begin(log.now_ms, &self.nodes, has_relapsed);
             if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
                 self.fail_for_stopped_nodes(log);
@@ -216,10 +216,20 @@ impl State {
         }
     }
 
-    /// Returns whether `recover` has passed for the heal at this time, and all honest nodes are still running.
-    fn has_recovered_from(&self, healed_ms: Option<u64>) -> bool {
+    /// Returns whether finality seems to have stopped after `recover` saw blocks, although all honest nodes are running and
+    /// no later fault can be the cause.
+    fn has_relapsed(&self, now_ms: u64) -> bool {
+        // The default `settle` ends before the timeline notes a stop. A healthy chain only has to show its next
+        // block, so a much shorter silence is reason enough to wait.
+        let unusual_ms = self.record(now_ms, false).silence_ms(4).max(UNUSUAL_SILENCE_MS);
+        let Some(advanced_ms) = self.nodes.advanced_at_ms.filter(|at_ms| now_ms > at_ms + unusual_ms) else {
+            return false;
+        };
+        let stopped_ms = advanced_ms + self.longest_quiet_ms(now_ms);
+        let suspects = self.faults.iter().filter(|fault| fault.applied_at_ms <= Some(stopped_ms));
+        let healed_ms = suspects.filter_map(|fault| fault.healed_at_ms).max();
         let mut faults = self.expect.iter().filter_map(Judge::recovered_fault);
-        faults.any(|fault| self.faults[fault].healed_at_ms == healed_ms)
+        faults.any(|fault| self.faults[fault].healed_at_ms >= healed_ms)
             && !self.nodes.list.iter().any(|node| node.is_honest() && node.is_known_down())
     }
 

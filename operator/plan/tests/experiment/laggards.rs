@@ -49,6 +49,24 @@ fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
 }
 
 #[test]
+fn a_chain_that_stops_shortly_before_the_end_has_not_recovered() {
+    let world = World { dead: Box::new(|now| now >= 18_000), ..World::default() };
+    assert_eq!(verdict(world, RECOVER, |_| u64::MAX).reason_codes, [Reason::NotRecovered]);
+}
+
+#[test]
+fn a_later_fault_excuses_a_stopped_chain_only_if_it_may_be_the_cause() {
+    let phases = [13_000, 19_500].map(|from_ms| {
+        let valid = experiment(
+            "settle: 5s\n  faults: [{name: a, at: 5s, for: 5s, kill: [full-0]}, {at: 20s, for: 2s, pause: [full-1]}]\n  \
+             expect: [{recover: {within: 5s, after: a}}]",
+        );
+        World { dead: Box::new(move |now| now >= from_ms), ..World::default() }.run(&valid, &|_| false).verdict.phase
+    });
+    assert_eq!(phases, [Phase::Failed, Phase::Passed]);
+}
+
+#[test]
 fn the_run_waits_for_a_node_that_advances_or_is_within_the_limit() {
     let slowly = |now: u64| 34 + now / 5_000;
     assert_eq!(verdict(World::default(), RECOVER, slowly).phase, Phase::Passed);

@@ -272,6 +272,13 @@ fn a_restarted_node_proves_no_recovery_by_blocks_that_it_may_have_stored_after_i
 }
 
 #[test]
+fn a_chain_that_stops_for_good_after_blocks_that_may_be_replayed_has_not_recovered() {
+    let world = World { dead: Box::new(|now| now >= 20_600), ..untimed() };
+    let verdict = verdict(closing_api(5_000, polled(60, world)), KILL, "recover: {within: 5s}");
+    assert_eq!(verdict, (Phase::Failed, vec![Reason::NotRecovered]));
+}
+
+#[test]
 fn a_block_that_may_be_replayed_does_not_split_a_pause_that_exceeds_the_limit() {
     let progress = |dead_until_ms: u64| {
         let world = World { dead: Box::new(move |now| (20_600..dead_until_ms).contains(&now)), ..untimed() };
