@@ -79,11 +79,14 @@ pub async fn wait_for_first_final(
     start_timeout: StartTimeout,
     is_quiet: bool,
 ) -> Result<State> {
+    /// How long after its last occurrence a problem may still explain a timeout.
+    const PROBLEM_LASTS: Duration = Duration::from_secs(8);
     let spinner = if is_quiet { ProgressBar::hidden() } else { spinner() };
     let began = tokio::time::Instant::now();
     let mut deadline = start_timeout.begin(began);
     let mut last = String::from("no state was received");
     let mut problem = String::new();
+    let mut problem_at = began;
     let mut printed = String::new();
     // Without a terminal, there is no progress line to show the countdown.
     let mut announces_genesis = spinner.is_hidden() && !is_quiet;
@@ -117,9 +120,13 @@ pub async fn wait_for_first_final(
             eprintln!("{} waits: the genesis is in {:.0} s", state.name, left.as_secs_f64());
         }
         deadline.update(&state, tokio::time::Instant::now());
-        problem.clone_from(&state.problem);
-        if problem != printed && tokio::time::Instant::now() >= quiet_until {
-            printed.clone_from(&problem);
+        // A call that keeps timing out is a problem only between its attempts.
+        if !state.problem.is_empty() || problem_at.elapsed() > PROBLEM_LASTS {
+            problem.clone_from(&state.problem);
+            problem_at = tokio::time::Instant::now();
+        }
+        if state.problem != printed && tokio::time::Instant::now() >= quiet_until {
+            printed.clone_from(&state.problem);
             if !printed.is_empty() && !is_quiet {
                 quiet_until = tokio::time::Instant::now() + BETWEEN_PROBLEMS;
                 spinner.suspend(|| eprintln!("{} waits: {printed}", state.name));
