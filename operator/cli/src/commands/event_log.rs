@@ -11,7 +11,7 @@ use netsplit_plan::{
     experiment::{Phase, Reason, TimelineEvent, TimelineKind, Verdict},
 };
 use netsplit_proto::control::{self, ExperimentEvent, Fault, Node, Testnet as State};
-use netsplit_spec::Experiment;
+use netsplit_spec::{Experiment, MAIN_PROCESS};
 use serde_json::Value;
 
 #[derive(Debug)]
@@ -124,17 +124,33 @@ pub fn add_hangs(outcome: &mut RunOutcome, testnet: &State) {
     }
 }
 
-/// Returns what the nodes' own processes run. Nodes that run the same software share an entry.
+/// Returns what the nodes' processes run. Nodes that run the same software share an entry.
 fn software(testnet: &State) -> Vec<Ran> {
     let mut all: Vec<Ran> = Vec::new();
     for node in testnet.nodes.iter().filter(|node| !node.program.is_empty()) {
-        let Node { name, version, program, image, digest, .. } = node.clone();
-        match all
-            .iter_mut()
-            .find(|ran| ran.program == program && ran.digest == digest && ran.version == version)
-        {
-            Some(ran) => ran.nodes.push(name),
-            None => all.push(Ran { nodes: vec![name], version, program, image, digest, ..Ran::default() }),
+        let Node { name, version, program, image, digest, processes, .. } = node.clone();
+        let own = Ran { version, program, image, digest, ..Ran::default() };
+        let sidecars = processes.into_iter().filter(|it| it.name != MAIN_PROCESS && !it.program.is_empty());
+        let of_sidecars =
+            sidecars.map(|control::Process { name, version, program, image, digest, .. }| Ran {
+                sidecar: Some(name),
+                version,
+                program,
+                image,
+                digest,
+                ..Ran::default()
+            });
+        for new in [own].into_iter().chain(of_sidecars) {
+            let is_same = |ran: &&mut Ran| {
+                ran.sidecar == new.sidecar
+                    && ran.program == new.program
+                    && ran.digest == new.digest
+                    && ran.version == new.version
+            };
+            match all.iter_mut().find(is_same) {
+                Some(ran) => ran.nodes.push(name.clone()),
+                None => all.push(Ran { nodes: vec![name.clone()], ..new }),
+            }
         }
     }
     all
@@ -143,6 +159,23 @@ fn software(testnet: &State) -> Vec<Ran> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_software_includes_the_sidecars() {
+        let process = |name: &str| control::Process {
+            name: name.to_owned(),
+            program: "/a".to_owned(),
+            ..control::Process::default()
+        };
+        let node = Node {
+            program: "/a".to_owned(),
+            processes: ["app", "node"].map(process).into(),
+            ..Node::default()
+        };
+        let all = software(&State { nodes: vec![node.clone(), node], ..State::default() });
+        let listed: Vec<_> = all.iter().map(|ran| (ran.sidecar.as_deref(), ran.nodes.len())).collect();
+        assert_eq!(listed, [(None, 2), (Some("app"), 2)]);
+    }
 
     #[test]
     fn a_run_that_broke_off_has_a_verdict_with_its_events() {
