@@ -1,6 +1,6 @@
 //! Chooses the block from before the run that the nodes are compared on.
 
-use netsplit_observe::Observer;
+use netsplit_observe::{NodeView, Observer};
 use netsplit_plan::experiment::{Observed, Phase, State};
 use netsplit_spec::ValidExpectation;
 
@@ -58,18 +58,19 @@ impl EarlierBlocks {
         if self.is_done || plan.declaration.is_none() || snapshot.valid.expect.is_empty() {
             return None;
         }
-        // This includes the nodes that the first fault has just taken down.
         let honest: Vec<usize> =
             plan.nodes.iter().filter(|node| node.is_honest()).map(|node| node.index).collect();
-        let heights =
-            || honest.iter().filter_map(|index| snapshot.views.get(*index)).map(|view| view.final_height);
+        let top = self.due_height(&snapshot.views, &honest)?;
+        followed.lowest_difference(&honest, top, compares_states(snapshot))
+    }
+
+    /// Returns the height up to which these nodes have to be compared now. Nodes that the first fault has just
+    /// taken down count like the others.
+    fn due_height(&mut self, views: &[NodeView], nodes: &[usize]) -> Option<u64> {
+        let heights = || nodes.iter().filter_map(|index| views.get(*index)).map(|view| view.final_height);
         let top = *self.top.get_or_insert_with(|| heights().max().unwrap_or(0));
         let caught_up = heights().filter(|height| *height >= top).count();
-        if caught_up <= self.caught_up {
-            return None;
-        }
-        self.caught_up = caught_up;
-        followed.lowest_difference(&honest, top, compares_states(snapshot))
+        (std::mem::replace(&mut self.caught_up, caught_up) < caught_up).then_some(top)
     }
 }
 
@@ -87,4 +88,23 @@ fn compares_states(snapshot: &Snapshot<'_>) -> bool {
 fn may_have_crashed(snapshot: &Snapshot<'_>) -> bool {
     snapshot.views.iter().any(|view| !view.following)
         || snapshot.session.faults.watch().borrow().iter().any(|fault| fault.effect.process().is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stopped_nodes_are_compared_and_then_each_node_that_catches_up() {
+        let mut earlier = EarlierBlocks::default();
+        let due = [[9, 5, 5], [10, 8, 5], [11, 9, 5], [12, 12, 5], [13, 13, 13]].map(|heights| {
+            let views = heights.map(|final_height| NodeView {
+                final_height,
+                following: false,
+                ..NodeView::default()
+            });
+            earlier.due_height(&views, &[0, 1, 2])
+        });
+        assert_eq!(due, [Some(9), None, Some(9), None, Some(9)]);
+    }
 }

@@ -73,8 +73,6 @@ fn a_difference_in_a_single_block_from_before_the_run_fails_it() {
     ends(&SPEC.edited(".hash", &format!(".hash {differs}")), exit::FAILED, "fork: at height 1 ");
     let spec =
         SPEC.edited("results:", &format!("state: get('/block/' ~ height).hash {differs}\n    results:"));
-    // No node is being followed when the baseline has ended.
-    let spec = spec.edited("settle: 1s", "settle: 1s, faults: [{at: 1s, for: 2s, kill: [n]}]");
     ends(&spec.edited("agreement", "validity"), exit::FAILED, "after height 1 the state");
 }
 
