@@ -50,7 +50,7 @@ fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
 
 #[test]
 fn a_chain_that_stops_shortly_before_the_end_has_not_recovered() {
-    let world = World { dead: Box::new(|now| now >= 18_000), ..World::default() };
+    let world = World { dead: Box::new(|now| now >= 18_100), ..World::default() };
     assert_eq!(verdict(world, RECOVER, |_| u64::MAX).reason_codes, [Reason::NotRecovered]);
 }
 
