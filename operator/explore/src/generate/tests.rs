@@ -55,6 +55,14 @@ fn some_runs_keep_watching_after_the_recovery() {
 }
 
 #[test]
+fn a_drawn_experiment_of_a_single_node_has_time_for_its_starts() {
+    let own = generator("", "{name: n}", &[Kind::Kill]).unwrap();
+    let usual = Expectation::Recover { within: own.recover(&Pace::default()), after: None };
+    let drawn = own.preview(None).find(|drawn| drawn.case.experiment.faults.len() > 1).unwrap();
+    assert!(!drawn.case.experiment.expect.contains(&usual));
+}
+
+#[test]
 fn a_majority_gets_time_for_the_starts_that_a_fault_may_cut_short() {
     let own = generator("", FOUR, &[Kind::Kill]).unwrap();
     let timing = || own.timing(&Pace::default());
