@@ -36,6 +36,7 @@ pub(crate) fn problem(node: &str, cause: &Cause) -> Problem {
         | CauseKind::UndoLogFull
         | CauseKind::SharedFile
         | CauseKind::UndoFailed
+        | CauseKind::DiskBypassed
         | CauseKind::TooManyCalls => Reason::DiskNotTracked,
         CauseKind::ClockNotShifted => Reason::ClockNotShifted,
         CauseKind::RefusedCall | CauseKind::InterruptedCall => Reason::NodeDisturbed,

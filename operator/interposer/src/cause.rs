@@ -12,6 +12,7 @@ pub enum CauseKind {
     UndoFailed,
     ClockNotShifted,
     TooManyCalls,
+    DiskBypassed,
     RefusedCall,
     InterruptedCall,
     ListenerStopped,
@@ -19,7 +20,7 @@ pub enum CauseKind {
 }
 
 impl CauseKind {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::UnseenSyncs,
         Self::UnattachedProcess,
         Self::UntrackedFile,
@@ -28,6 +29,7 @@ impl CauseKind {
         Self::UndoFailed,
         Self::ClockNotShifted,
         Self::TooManyCalls,
+        Self::DiskBypassed,
         Self::RefusedCall,
         Self::InterruptedCall,
         Self::ListenerStopped,
@@ -55,6 +57,9 @@ impl CauseKind {
             Self::UndoFailed => ("undo-failed", "netsplit could not restore a file after the power loss"),
             Self::ClockNotShifted => ("clock-not-shifted", "netsplit could not shift the clock of a process"),
             Self::TooManyCalls => ("too-many-calls", "more calls were waiting than netsplit can delay"),
+            Self::DiskBypassed => {
+                ("disk-bypassed", "the node wrote a file that the disk fault does not reach")
+            }
             Self::RefusedCall => ("refused-call", "the node failed after netsplit had refused a system call"),
             Self::InterruptedCall => {
                 ("interrupted-call", "the node failed with EINTR, which netsplit may have caused")

@@ -82,6 +82,7 @@ fn concerns(kind: CauseKind, effect: &Effect<String>) -> bool {
         CauseKind::ListenerStopped | CauseKind::ListenerDied => true,
         CauseKind::ClockNotShifted => effect.clock().is_some(),
         CauseKind::UnseenSyncs | CauseKind::TooManyCalls => effect.clock().is_none(),
+        CauseKind::DiskBypassed => effect.clock().is_none() && !effect.is_power_off(),
         CauseKind::UntrackedFile
         | CauseKind::UnattachedProcess
         | CauseKind::UndoLogFull

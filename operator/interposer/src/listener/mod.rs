@@ -148,7 +148,6 @@ impl Node {
         call::enable_fast_wake_up(&filter)?;
         self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
         if self.filters.iter().all(|filter| filter.role == Role::Command) {
-            self.disk.iter_mut().for_each(|disk| disk.tracker.outside.note_restart());
             self.clock.iter().for_each(Clock::forget_programs);
         }
         self.filters.push(Filter { fd: Arc::new(filter), role });

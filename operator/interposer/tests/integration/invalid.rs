@@ -46,17 +46,6 @@ fn a_large_mapping_is_untracked() {
 }
 
 #[test]
-fn data_that_the_node_syncs_outside_of_its_folder_is_untracked() {
-    let lab = Lab::new();
-    for harmless in ["put ../log, fsync ..", "put ../cache, fsync", "put ../t, fsync, write, unlink ../t"] {
-        assert_eq!(lab.cut(&mut lab.script(harmless), None).causes, [], "{harmless}");
-    }
-    let status = lab.cut(&mut lab.script("symlink .. data, put data/f, fsync, write"), None);
-    assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
-    assert_eq!(status.counts.writes, 0);
-}
-
-#[test]
 fn a_full_undo_log_keeps_the_change() {
     for (script, left) in [("put f", "new"), ("unlink f", "gone")] {
         let lab = Lab::with(|config| {
@@ -198,44 +187,51 @@ fn the_clock_of_a_sidecar_is_shifted_but_proves_nothing() {
 }
 
 #[test]
-fn a_file_outside_that_the_node_keeps_writing_is_untracked_without_any_sync() {
-    let lab = Lab::new();
-    let mut guest = lab.start("sh", &[]);
-    guest.ask("echo >../pid; echo >../blocks; sleep 1.1; echo >>../blocks; echo 0");
-    assert!(lab.cut(&mut guest, None).causes[0].detail.contains("blocks"));
-    assert_eq!(lab.cut(&mut lab.script("unlink ../blocks, put ../pid"), None).causes, []);
-}
-
-#[test]
-fn a_mapped_file_outside_is_untracked() {
-    let lab = Lab::new();
-    assert_eq!(kinds(&lab.cut(&mut lab.script("put ../f, store"), None).causes), [CauseKind::UntrackedFile]);
-}
-
-#[test]
-fn data_in_memory_is_untracked_but_shared_memory_is_not() {
-    let lab = Lab::new();
-    let folder = memory_folder();
-    for (calls, causes) in [("store", vec![]), ("fsync, write", vec![CauseKind::UntrackedFile])] {
-        let script = format!("put {}/f, {calls}", folder.path().display());
-        assert_eq!(kinds(&lab.cut(&mut lab.script(&script), None).causes), causes, "{calls}");
+fn a_file_that_is_written_outside_of_the_folder_is_untracked() {
+    let memory = memory_folder();
+    for script in [
+        "put ../f",
+        "put ../f, fsync",
+        "symlink .. data, put data/f",
+        "put ../f.lock, rename ../f.lock ../f",
+        "put ../t, rename ../t f",
+        "put ../t, link ../t ../f, unlink ../t",
+        &format!("open {}/f, truncate 100000, store", memory.path().display()),
+    ] {
+        let lab = Lab::new();
+        let status = lab.cut(&mut lab.script(script), None);
+        assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile], "{script}");
+        assert_eq!(status.counts.writes, 0);
     }
+}
+
+#[test]
+fn a_file_outside_that_holds_no_data_is_harmless() {
+    let lab = Lab::new();
+    for script in [
+        "put ../node.pid, fsync ..",
+        "put ../empty, truncate 0",
+        "put ../t, fsync, write, unlink ../t",
+        "put ../t, fsync, rename ../t f",
+    ] {
+        assert_eq!(lab.cut(&mut lab.script(script), None).causes, [], "{script}");
+    }
+}
+
+#[test]
+fn a_disk_fault_is_bypassed_by_a_file_that_changes_outside_while_it_lasts() {
+    let lab = Lab::new();
+    let mut guest = lab.script("put ../t, rename ../t ../earlier");
+    let set =
+        |full| lab.request(Request::Disk { fault: DiskFault { full, ..DiskFault::default() }, lease: LEASE });
+    assert_eq!(set(true).causes, []);
+    guest.run("put ../t, rename ../t ../db");
+    assert_eq!(kinds(&set(true).causes), [CauseKind::DiskBypassed]);
+    assert_eq!([set(false).causes, set(true).causes], [[], []]);
 }
 
 mod extended {
     use super::*;
-
-    #[test]
-    fn files_outside_that_the_node_keeps_adding_or_replacing_are_untracked() {
-        for (names, causes) in [("a b", 0), ("a b c", 1), ("a a", 1)] {
-            let lab = Lab::new();
-            let mut guest = lab.start("sh", &[]);
-            let writes: Vec<_> =
-                names.split(' ').map(|name| format!("echo >../t; mv ../t ../{name}")).collect();
-            guest.ask(&format!("{}; echo 0", writes.join("; sleep 1.1; ")));
-            assert_eq!(lab.cut(&mut guest, None).causes.len(), causes, "{names}");
-        }
-    }
 
     #[test]
     fn a_process_that_enters_a_container_invalidates_the_loss_of_earlier_changes() {

@@ -121,6 +121,18 @@ fn a_failing_disk_is_proven_by_new_errors_and_is_over_once_its_node_runs() {
 }
 
 #[test]
+fn failed_calls_do_not_make_up_for_a_file_that_a_disk_fault_does_not_reach() {
+    let nodes = node(|evidence| {
+        evidence.status.fault.fail_writes = true;
+        evidence.status.counts.io_errors = 9;
+        evidence.status.causes = vec![Cause::new(CauseKind::DiskBypassed, "/srv/db")];
+    });
+    let mut fault = prepared(&FaultKind::FailingDisk { disk: names(), errors: DiskErrors::All });
+    proves(&mut fault, setting_of(&evidence_of(&nodes, "a-0").unwrap().status), &nodes);
+    assert_eq!(reasons(&fault), [Reason::DiskNotTracked]);
+}
+
+#[test]
 fn a_shifted_clock_is_proven_by_a_reading_with_its_offset() {
     let sent = Setting { offset_ms: 2_000, ..Setting::default() };
     let read = |set_ms, offset_ms| {

@@ -37,6 +37,8 @@ pub struct Disk {
     held: Vec<(Call, Duration)>,
     refused: BTreeSet<String>,
     next_sweep: Duration,
+    /// The time since which some disk fault has been in force, if one is.
+    faulty_since: Duration,
 }
 
 impl Disk {
@@ -48,12 +50,14 @@ impl Disk {
             held: Vec::new(),
             refused: BTreeSet::new(),
             next_sweep: now(),
+            faulty_since: now(),
         })
     }
 
     pub fn set_fault(&mut self, fault: DiskFault, lease: Duration) {
         if fault != DiskFault::default() && self.faults.active(now()) == DiskFault::default() {
             self.tracker.causes.retain(|cause| cause.kind != CauseKind::TooManyCalls);
+            self.faulty_since = now();
         }
         self.faults.set(fault, now() + lease);
     }
@@ -95,6 +99,12 @@ impl Disk {
         status.counts = self.faults.counts;
         status.refused.clone_from(&self.refused);
         status.causes.extend_from_slice(&self.tracker.causes);
+        if status.fault != DiskFault::default()
+            && let Some(path) = self.tracker.outside.changed_since(self.faulty_since, now())
+        {
+            let detail = format!("{}: write it in the node's folder", path.display());
+            status.causes.push(Cause::new(CauseKind::DiskBypassed, detail));
+        }
     }
 
     fn handle(&mut self, call: Call, may_hold: bool) -> io::Result<()> {

@@ -1,111 +1,136 @@
-//! Finds data that the node keeps outside of its folder, for which a power loss would be no more than a kill.
+//! Finds the files that the node writes outside of its folder, where no power loss or disk fault reaches them.
 //!
-//! Programs also write temporary files and caches there. A file counts once the node changes it after a sync
-//! or keeps writing or replacing it, and only for as long as it exists. Files that are written once count if the
-//! node keeps adding more of them. A writable shared mapping always counts, because its changes cannot be seen.
+//! The way in which a file is written does not show whether it holds the node's data. Every file therefore counts
+//! for as long as it exists, unless it is empty or its name is known to be harmless.
 
 use std::{
-    collections::BTreeMap,
-    fs,
+    collections::{BTreeMap, btree_map::Entry},
+    fs::{self, File},
+    io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
-    time::{Duration, SystemTime},
+    time::Duration,
 };
 
 use super::{
     decode::Change,
-    files::{Name, Target, id_of},
+    files::{Folder, Target, id_of},
 };
-use crate::model::{FileId, MAX_FILES};
+use crate::{
+    fd_path::{link_to, open_path},
+    model::{FileId, MAX_FILES, WRITE_BACK_AGE},
+};
 
-/// The time that it may take to write a file once.
-const WRITING_TIME: Duration = Duration::from_secs(1);
-/// The length of a series of new files that counts. Its files are more than [`WRITING_TIME`] apart. A shorter one
-/// may be a process id from the start, and a temporary file that is still in use.
-const SERIES: usize = 3;
+/// A younger file may be a temporary one that the node is about to delete.
+const TEMPORARY_AGE: Duration = Duration::from_secs(1);
 /// The files in these folders are interfaces of the kernel, except for those in [`SHARED_MEMORY`].
 const INTERFACES: [&str; 3] = ["/proc", "/sys", "/dev"];
 const SHARED_MEMORY: &str = "/dev/shm";
-/// Each Java process maps a file with its performance counters here.
-const JAVA_COUNTERS: &str = "/tmp/hsperfdata_";
+/// Java's performance counters, POSIX semaphores, and the shared memory of PostgreSQL.
+const HARMLESS_PREFIXES: [&str; 3] = ["/tmp/hsperfdata_", "/dev/shm/sem.", "/dev/shm/PostgreSQL."];
+/// The caches of compiled code of Python and Node.js.
+const HARMLESS_FOLDERS: [&str; 2] = ["__pycache__", "node-compile-cache"];
+/// Process ids, locks, and native libraries that a program has unpacked.
+const HARMLESS_EXTENSIONS: [&str; 3] = ["pid", "lock", "so"];
 
-/// The time of creation distinguishes the files that get one inode number in turn.
-type Identity = (FileId, Option<SystemTime>);
-
-#[derive(Default)]
 struct Written {
-    path: PathBuf,
+    /// Follows the file when it or one of its folders is renamed.
+    handle: File,
+    first_path: PathBuf,
+    first_at: Duration,
+    /// The time of the latest change. Stores into a mapping cannot be seen, so a mapped file has the maximum.
+    changed_at: Duration,
     is_synced: bool,
-    is_mapped: bool,
-    /// The first change since the node's latest start.
-    first_at: Option<Duration>,
-    /// The latest change that counts.
-    changed_at: Option<Duration>,
+}
+
+impl Written {
+    /// Returns the file's present path, if it may hold data.
+    fn data_path(&self) -> Option<PathBuf> {
+        if self.handle.metadata().is_ok_and(|file| file.nlink() == 0 || file.len() == 0) {
+            return None;
+        }
+        let path = fs::read_link(link_to(&self.handle)).unwrap_or_else(|_| self.first_path.clone());
+        let is_harmless = |extension: &&str| path.extension().is_some_and(|own| own == *extension);
+        (!HARMLESS_EXTENSIONS.iter().any(is_harmless)).then_some(path)
+    }
 }
 
 #[derive(Default)]
-pub struct OutsideFiles(BTreeMap<Identity, Written>);
+pub struct OutsideFiles {
+    files: BTreeMap<FileId, Written>,
+    /// The latest change that did not fit into `files`.
+    overflow: Option<(Duration, PathBuf)>,
+}
 
 impl OutsideFiles {
-    pub fn record(&mut self, file: &Target, change: &Change, now: Duration) {
-        if !may_store_data(&file.path, change) {
-            return;
+    pub fn record(&mut self, file: &Target, change: &Change, now: Duration) -> io::Result<()> {
+        if matches!(change, Change::Sync) || !is_place_for_data(&file.path) {
+            return Ok(());
         }
-        let known = self.0.entry(identity_of(&file.metadata)).or_default();
-        known.path.clone_from(&file.path);
-        let is_late = now > *known.first_at.get_or_insert(now) + WRITING_TIME;
-        if !matches!(change, Change::Sync) && (known.is_synced || is_late) {
-            known.changed_at = Some(now);
-        }
-        known.is_mapped |= matches!(change, Change::Map);
-        known.is_synced |= matches!(change, Change::Sync | Change::SyncedWrite(_));
-        if self.0.len() > MAX_FILES
-            && let Some((&stalest, _)) =
-                self.0.iter().min_by_key(|(_, known)| (known.is_mapped, known.changed_at, known.first_at))
-        {
-            self.0.remove(&stalest);
+        let is_full = self.files.len() >= MAX_FILES;
+        let known = match self.files.entry(id_of(&file.metadata)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(_) if is_full => {
+                self.overflow = Some((now, file.path.clone()));
+                return Ok(());
+            }
+            Entry::Vacant(entry) => entry.insert(Written {
+                handle: open_path(&file.link)?,
+                first_path: file.path.clone(),
+                first_at: now,
+                changed_at: now,
+                is_synced: false,
+            }),
+        };
+        known.changed_at =
+            if matches!(change, Change::Map) { Duration::MAX } else { now.max(known.changed_at) };
+        known.is_synced = false;
+        Ok(())
+    }
+
+    pub fn note_sync(&mut self, id: FileId) {
+        if let Some(file) = self.files.get_mut(&id) {
+            file.is_synced = file.changed_at != Duration::MAX;
         }
     }
 
-    /// Follows a file to its new name, where it continues the history of the file that it replaces.
-    pub fn rename(&mut self, from: &Name, to: &Name, now: Duration) {
-        let mut take = |name: &Name| self.0.remove_entry(&identity_of(name.metadata.as_ref()?));
-        let Some((identity, mut moved)) = take(from).filter(|_| !to.is_inside) else { return };
-        if let Some(first_at) = take(to).and_then(|(_, replaced)| replaced.first_at) {
-            moved.first_at = Some(first_at);
-            moved.changed_at = (now > first_at + WRITING_TIME).then_some(now).or(moved.changed_at);
-        }
-        moved.path.clone_from(&to.path);
-        self.0.insert(identity, moved);
-    }
-
-    /// Lets the node write a file once at each start, as it does with its process id.
-    pub fn note_restart(&mut self) {
-        self.0.values_mut().for_each(|known| known.first_at = None);
-    }
-
-    /// Returns a file with the node's data that may have changed after this time.
-    pub fn changed_after(&self, time: Duration) -> Option<&Path> {
-        let recent = self.0.iter().filter(|(identity, file)| {
-            (file.is_mapped || file.changed_at.max(file.first_at) > Some(time))
-                && file.path.metadata().is_ok_and(|present| identity_of(&present) == **identity)
+    /// Releases deleted files, and those that Linux has written back. It never writes back shared memory.
+    pub fn sweep(&mut self, now: Duration) {
+        let expired = now.saturating_sub(WRITE_BACK_AGE);
+        self.overflow.take_if(|(at, _)| *at <= expired);
+        self.files.retain(|_, file| {
+            (file.changed_at > expired || file.first_path.starts_with(SHARED_MEMORY))
+                && !file.handle.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
         });
-        let mut files: Vec<&Written> = recent.map(|(_, file)| file).collect();
-        let changed = files.iter().copied().find(|file| file.is_mapped || file.changed_at > Some(time));
-        files.sort_by_key(|file| file.first_at);
-        files.dedup_by(|later, earlier| later.first_at <= earlier.first_at.map(|at| at + WRITING_TIME));
-        changed.or(files.get(SERIES - 1).copied()).map(|file| file.path.as_path())
+    }
+
+    /// Returns a file that a real power loss could damage, by the path under which it was written or is kept
+    /// outside. This includes a file that was moved into the folder without a sync. Call it after a sweep.
+    pub fn at_risk(&self, folder: &Folder) -> Option<PathBuf> {
+        let outside_path = |file: &Written| match file.data_path()? {
+            path if folder.contains(&path) => (!file.is_synced).then(|| file.first_path.clone()),
+            path => Some(path),
+        };
+        self.files.values().find_map(outside_path).or_else(|| self.overflow_since(Duration::ZERO))
+    }
+
+    /// Returns a file that the running node has changed since `time`, and that it seems to keep.
+    pub fn changed_since(&self, time: Duration, now: Duration) -> Option<PathBuf> {
+        let kept_path = |file: &Written| {
+            file.data_path().filter(|path| *path != file.first_path || now > file.first_at + TEMPORARY_AGE)
+        };
+        let mut changed = self.files.values().filter(|file| file.changed_at >= time);
+        changed.find_map(kept_path).or_else(|| self.overflow_since(time))
+    }
+
+    fn overflow_since(&self, time: Duration) -> Option<PathBuf> {
+        self.overflow.as_ref().filter(|(at, _)| *at >= time).map(|(_, path)| path.clone())
     }
 }
 
-fn may_store_data(path: &Path, change: &Change) -> bool {
-    if path.starts_with(SHARED_MEMORY) {
-        // Processes that only share memory size such a file and map it.
-        return matches!(change, Change::Write(_) | Change::SyncedWrite(_) | Change::Sync);
-    }
-    !INTERFACES.iter().any(|folder| path.starts_with(folder))
-        && !path.to_string_lossy().starts_with(JAVA_COUNTERS)
-}
-
-fn identity_of(metadata: &fs::Metadata) -> Identity {
-    (id_of(metadata), metadata.created().ok())
+fn is_place_for_data(path: &Path) -> bool {
+    let text = path.to_string_lossy();
+    (path.starts_with(SHARED_MEMORY) || !INTERFACES.iter().any(|folder| path.starts_with(folder)))
+        && !HARMLESS_PREFIXES.iter().any(|prefix| text.starts_with(prefix))
+        && !HARMLESS_FOLDERS.iter().any(|folder| path.iter().any(|part| part == *folder))
 }

@@ -170,10 +170,7 @@ impl Tracker {
             Operation::SyncAll { .. } => self.sync_all(),
             Operation::Create(name) => self.change_name(call, None, &name, name.metadata.is_none()),
             Operation::Remove(name) => self.change_name(call, None, &name, name.metadata.is_some()),
-            Operation::Rename(from, to) => {
-                self.outside.rename(&from, &to, now());
-                self.change_name(call, Some(&from), &to, from.metadata.is_some())
-            }
+            Operation::Rename(from, to) => self.change_name(call, Some(&from), &to, from.metadata.is_some()),
             Operation::Irreversible { names, .. } if names.iter().any(|name| name.is_inside) => {
                 self.add_in_flight(call, None, names.into_iter().map(|name| name.path).collect());
                 self.commit_journal()
@@ -196,6 +193,7 @@ impl Tracker {
         self.model.discard(is_deleted);
         self.model.sync_until(expired);
         self.gaps.retain(|(at, _)| *at > expired);
+        self.outside.sweep(now());
         if let Err(error) = self.peers.release(|_, file| is_deleted(file)) {
             Cause::new(CauseKind::UntrackedFile, format!("a deleted file: {error}")).add_to(&mut self.causes);
         }
@@ -210,7 +208,7 @@ impl Tracker {
         self.end_idle();
         self.sweep();
         causes.extend(self.gaps.drain(..).map(|(_, cause)| cause).chain(self.abandoned.take()));
-        if let Some(path) = self.outside.changed_after(now().saturating_sub(WRITE_BACK_AGE)) {
+        if let Some(path) = self.outside.at_risk(&self.folder) {
             let detail = format!("{}: it is outside of the node's folder; move it there", path.display());
             Cause::new(CauseKind::UntrackedFile, detail).add_to(causes);
         }
@@ -256,6 +254,7 @@ impl Tracker {
     fn sync(&mut self, file: &Target) -> io::Result<()> {
         let id = id_of(&file.metadata);
         self.model.sync(id, Some(&file.path));
+        self.outside.note_sync(id);
         if file.metadata.is_file() && file.metadata.nlink() > 1 {
             // The file may have been created under its other name.
             self.model.commit_journal();
@@ -276,7 +275,7 @@ impl Tracker {
         if is_ours {
             self.claim(id, &file.link, &file.path)?;
         } else if is_named_file && call.role != Role::Command {
-            self.outside.record(file, &change, now());
+            self.outside.record(file, &change, now())?;
         }
         match change {
             Change::Sync => self.sync(file)?,
