@@ -108,6 +108,9 @@ impl State {
         if waited_ms < self.baseline_ms {
             return;
         }
+        if self.last_step_ms < began_ms + self.baseline_ms {
+            self.await_trailing_nodes();
+        }
         let record = self.record(now_ms, false);
         let fresh_ms = record.fresh_ms();
         let stalled = self.nodes.list.iter().zip(&self.baseline_heights).find(|(node, height)| {
@@ -141,6 +144,16 @@ impl State {
             let problem =
                 self.no_progress_problem(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
             self.end_invalid(now_ms, vec![problem]);
+        }
+    }
+
+    /// Makes the baseline wait for one more block from each node that has missed more than the newest one. Such a
+    /// node may have just begun to hang, and a fault would then either cure it or be blamed for it.
+    fn await_trailing_nodes(&mut self) {
+        for (node, height) in self.nodes.list.iter().zip(&mut self.baseline_heights) {
+            if node.height + 1 < self.nodes.height {
+                *height = node.height;
+            }
         }
     }
 

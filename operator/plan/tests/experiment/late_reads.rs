@@ -341,6 +341,14 @@ fn blocks_from_before_the_run_are_no_progress_in_the_baseline() {
 }
 
 #[test]
+fn the_baseline_does_not_end_with_a_node_that_has_just_stopped() {
+    let edit = |now: u64, observed: &mut Observed| observed.nodes[2].new_blocks.retain(|_| now < 1_000);
+    let mut world = World { edit: Box::new(edit), ..World::default() };
+    let verdict = world.run(&experiment("baseline: 2s\n  expect: [agreement]"), &|_| false).verdict;
+    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
+}
+
+#[test]
 fn a_stall_is_not_proven_by_the_silence_of_an_api_whose_sidecar_may_be_catching_up() {
     let stall = |(process, closed_until_ms): (&'static str, u64)| {
         let inner = polled(60, untimed()).edit;
