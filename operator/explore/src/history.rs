@@ -46,7 +46,7 @@ pub struct Storm {
     pub load: Option<u32>,
     /// The number of blocks that the chain made between each fault and the next.
     pub blocks_between_faults: Vec<u64>,
-    /// Whether the storm has failed, or has passed after its nodes made progress between the faults.
+    /// Whether the storm has a verdict, and its nodes made progress between the faults.
     pub tested: bool,
 }
 
@@ -159,7 +159,7 @@ impl History {
             kind: *kinds.first()?,
             load: case.load,
             blocks_between_faults: between.iter().filter_map(|one| one.blocks).collect(),
-            tested: trial.is_judged() && !is_idle,
+            tested: trial.is_judged() && has_progress,
         });
         if self.storms.len() > MOST_STORMS {
             self.storms.pop_front();

@@ -125,6 +125,14 @@ fn a_storm_counts_only_if_its_nodes_had_blocks_between_its_faults() {
 }
 
 #[test]
+fn a_storm_that_fails_before_any_block_is_a_finding_but_not_tested() {
+    let ended = search(FOUR, &[Kind::Kill], 4, Recovery { blocks: Some(0), ..QUICK }, |case| {
+        verdict(if case.waits() > 0 { Phase::Failed } else { Phase::Passed })
+    });
+    assert_eq!((ended.history.storms[0].tested, ended.exit_code()), (false, ExitCode::Failed));
+}
+
+#[test]
 fn a_limit_from_before_the_first_restart_does_not_fail_a_node_that_starts_slowly() {
     const TOOK_MS: u64 = 25_000;
     let result = |expectation: &Expectation| {
