@@ -213,7 +213,9 @@ impl Search {
     /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
     /// [`Self::record`].
     pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[netsplit_plan::Hang]) -> Trial {
-        self.hangs.weigh(trial, hangs)
+        let trial = self.hangs.weigh(trial, hangs);
+        self.history.has_undecided_hang = self.hangs.undecided().is_some();
+        trial
     }
 
     /// Works like [`Self::record`], but first learns from the run. If the run has tested nothing, this makes

@@ -9,7 +9,10 @@ use netsplit_explore::{
     Case, Event, Failure, Family, Generator, Job, Kind, Limits, Purpose, Refusal, Search, Settings, Stage,
     Style, Symptom, Trial,
 };
-use netsplit_plan::experiment::{ExitCode, Reason};
+use netsplit_plan::{
+    Hang,
+    experiment::{ExitCode, Reason},
+};
 use netsplit_spec::{Document, FaultKind, Testnet};
 
 const BFT: &str = "consensus: {bft: {blockTime: 100ms}}, \
@@ -453,4 +456,24 @@ fn a_kind_that_always_fails_is_rarely_drawn_again() {
         fails_if(job.case.families().contains(&Family::Pause), Reason::Fork)
     });
     assert!((2..search.counts.runs() / 10).contains(&search.counts.failed), "{:?}", search.counts);
+}
+
+#[test]
+fn the_first_run_and_those_after_an_undecided_hang_leave_the_nodes_time_to_hang() {
+    let settings = Settings { storm_load: Some(100), ..Settings::default() };
+    let generator = Generator::new(&testnet(BFT), settings).unwrap();
+    let hang = [Hang { node: "v-2".to_owned(), silent: true, starved: Some(false), detail: String::new() }];
+    let mut search = Search::default();
+    let baselines = [false, true, false, true, false].map(|hangs| {
+        let job = search.next(Some(&generator), HOUR).unwrap();
+        let baseline = job.case.experiment.baseline();
+        let trial = if hangs {
+            search.weigh_hangs(Trial::Invalid(Reason::NoProgressInBaseline), &hang)
+        } else {
+            search.weigh_hangs(Trial::Passed, &[])
+        };
+        search.record(job, &trial, baseline, &testnet(BFT));
+        baseline.as_secs()
+    });
+    assert_eq!(baselines, [5, 1, 5, 5, 1]);
 }

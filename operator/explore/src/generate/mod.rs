@@ -31,6 +31,8 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// One in this many runs keeps watching after the recovery, to find a chain that soon stops again.
 const LONG_SETTLE_EVERY: u32 = 11;
 const LONG_SETTLE: Duration = Duration::from_secs(10);
+/// The time without a fault in a run that looks for a node that hangs by itself. An earlier kill could cure it.
+const LONG_BASELINE: Duration = Duration::from_secs(5);
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
 
@@ -166,7 +168,10 @@ impl Generator {
     pub(crate) fn draw(&self, number: u32, borne: Option<u32>, history: &History, failing: &[Kind]) -> Drawn {
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
-        let timing = self.timing(&history.pace);
+        let mut timing = self.timing(&history.pace);
+        if self.compares_nodes() && (number == 1 || history.has_undecided_hang) {
+            timing.baseline = timing.baseline.max(LONG_BASELINE);
+        }
         let actions = Actions { limits: &self.limits, timing: &timing };
         let mut usable: Vec<Kind> =
             self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
