@@ -109,9 +109,8 @@ pub fn crash_lines<'a>(outcome: &'a RunOutcome, node: &str) -> Option<&'a [Strin
     let mut exits = outcome.exits.iter().filter(|event| event.node == node).map(|event| &event.exit);
     let crash =
         exits.rfind(|exit| exit.crashed || (exit.cause == ExitCause::ByItself && exit.child_of.is_none()));
-    let own =
-        crash.and_then(|exit| log.lines_by_process.get(exit.child_of.as_ref().unwrap_or(&exit.process)));
-    Some(own.unwrap_or(&log.lines))
+    let Some(exit) = crash.filter(|_| !log.lines_by_process.is_empty()) else { return Some(&log.lines) };
+    log.lines_by_process.get(exit.child_of.as_ref().unwrap_or(&exit.process)).map(Vec::as_slice)
 }
 
 fn relevant_by_process(log: &str, has_ended: bool) -> BTreeMap<String, Vec<String>> {
@@ -119,7 +118,7 @@ fn relevant_by_process(log: &str, has_ended: bool) -> BTreeMap<String, Vec<Strin
     for (process, line) in log.lines().map(split_tag) {
         outputs.entry(process.unwrap_or(MAIN_PROCESS)).or_default().push(line);
     }
-    if outputs.len() < 2 {
+    if outputs.keys().all(|process| *process == MAIN_PROCESS) {
         return BTreeMap::new();
     }
     outputs
@@ -288,14 +287,14 @@ mod tests {
     fn a_crash_is_described_only_by_the_lines_of_its_process() {
         let bytes = "FATAL no store\n[sidecar app] ERROR connection lost\n".into();
         let logs = summarize(&[Log { node: "a".to_owned(), state: "exited (1)".to_owned(), bytes }], false);
-        for (process, line) in [("node", "FATAL no store"), ("app", "ERROR connection lost")] {
+        for (process, line) in [("node", "FATAL no store"), ("app", "ERROR connection lost"), ("quiet", "")] {
             let event = serde_json::json!({
                 "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "cause": "byItself", "lines": [],
             });
             let exits = vec![serde_json::from_value(event).unwrap()];
             let outcome =
                 RunOutcome { logs: logs.clone(), exits, ..netsplit_engine::outcome::sample::failed() };
-            assert_eq!(crash_lines(&outcome, "a").unwrap(), [line]);
+            assert_eq!(crash_lines(&outcome, "a").unwrap_or_default().concat(), line);
         }
     }
 
