@@ -72,9 +72,9 @@ fn summary(testnet: &Testnet, plan: &TestnetPlan) -> String {
     )];
     let links = testnet.links.as_ref().map(|base| base.links).filter(|links| !links.is_empty());
     sentences.extend(links.map(|links| format!("Its links have {links}.")));
-    sentences.extend(
-        plan.load.map(|load| format!("Clients send {} transactions per second.", load.transfers_per_second)),
-    );
+    sentences.extend(plan.load.map(|load| {
+        format!("Once it has started, clients send {} transactions per second.", load.transfers_per_second)
+    }));
     sentences.join(" ")
 }
 
