@@ -24,8 +24,8 @@ spec:
     --listen={{ node.bind | at(18444) }} --rpclisten={{ node.bind | at(18443) }}
     --rpccert=rpc.cert --rpckey=rpc.key --rpcuser=t --rpcpass=t --rpcmaxclients=100
     --trickleinterval=100ms --miningaddr=mfcGAzvis9JQAb6avB6WBGiGrgWzLxuGaC --uacomment={{ node.name }}
-  # Two btcd nodes that connect during their first sync can stall for 90 s. A node that can sync from another implementation
-  # does that first: until then, `getblockhash` fails and netsplit tries again.
+  # A node that can sync from another implementation does that first: until then, `getblockhash` fails and netsplit
+  # tries again.
   connect: >-
     (peer.ip | at(peer.ports.peer[0])) in (rpc('getpeerinfo') | map(attribute='addr') | list)
     or [peer.chain == node.chain and node.dials | rejectattr('chain', 'eq', node.chain) | list
