@@ -224,10 +224,11 @@ fn a_disk_fault_is_bypassed_by_a_file_that_changes_outside_while_it_lasts() {
     let mut guest = lab.script("put ../t, rename ../t ../earlier");
     let set =
         |full| lab.request(Request::Disk { fault: DiskFault { full, ..DiskFault::default() }, lease: LEASE });
-    assert_eq!(set(true).causes, []);
-    guest.run("put ../t, rename ../t ../db");
-    assert_eq!(kinds(&set(true).causes), [CauseKind::DiskBypassed]);
-    assert_eq!([set(false).causes, set(true).causes], [[], []]);
+    for script in ["put ../t, unlink ../t", "put ../late", "put ../db.lock, rename ../db.lock ../db"] {
+        assert_eq!([set(true).causes, set(true).causes], [[], []]);
+        guest.run(script);
+        assert_eq!(kinds(&set(false).causes), [CauseKind::DiskBypassed], "{script}");
+    }
 }
 
 mod extended {

@@ -55,8 +55,11 @@ impl Disk {
     }
 
     pub fn set_fault(&mut self, fault: DiskFault, lease: Duration) {
+        self.note_bypass();
         if fault != DiskFault::default() && self.faults.active(now()) == DiskFault::default() {
-            self.tracker.causes.retain(|cause| cause.kind != CauseKind::TooManyCalls);
+            self.tracker
+                .causes
+                .retain(|cause| !matches!(cause.kind, CauseKind::TooManyCalls | CauseKind::DiskBypassed));
             self.faulty_since = now();
         }
         self.faults.set(fault, now() + lease);
@@ -79,6 +82,7 @@ impl Disk {
         }
         if self.next_sweep <= now {
             self.next_sweep = now + SWEEP_INTERVAL;
+            self.note_bypass();
             self.tracker.sweep();
         }
         let releases = self.held.iter().map(|(_, since)| self.faults.release_time(*since));
@@ -99,11 +103,14 @@ impl Disk {
         status.counts = self.faults.counts;
         status.refused.clone_from(&self.refused);
         status.causes.extend_from_slice(&self.tracker.causes);
-        if status.fault != DiskFault::default()
-            && let Some(path) = self.tracker.outside.changed_since(self.faulty_since, now())
+    }
+
+    /// Notes a write that the present fault has not reached. The cause lasts until the next fault begins.
+    fn note_bypass(&mut self) {
+        if self.faults.active(now()) != DiskFault::default()
+            && let Some(path) = self.tracker.outside.changed_since(self.faulty_since)
         {
-            let detail = format!("{}: write it in the node's folder", path.display());
-            status.causes.push(Cause::new(CauseKind::DiskBypassed, detail));
+            Cause::new(CauseKind::DiskBypassed, outside::describe(path)).add_to(&mut self.tracker.causes);
         }
     }
 

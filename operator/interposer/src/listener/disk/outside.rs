@@ -1,7 +1,7 @@
 //! Finds the files that the node writes outside of its folder, where no power loss or disk fault reaches them.
 //!
-//! The way in which a file is written does not show whether it holds the node's data. Every file therefore counts
-//! for as long as it exists, unless it is empty or its name is known to be harmless.
+//! The way in which a file is written does not show whether it holds the node's data. Every file therefore counts,
+//! unless it is empty or its name is known to be harmless.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -21,8 +21,6 @@ use crate::{
     model::{FileId, MAX_FILES, WRITE_BACK_AGE},
 };
 
-/// A younger file may be a temporary one that the node is about to delete.
-const TEMPORARY_AGE: Duration = Duration::from_secs(1);
 /// The files in these folders are interfaces of the kernel, except for those in [`SHARED_MEMORY`].
 const INTERFACES: [&str; 3] = ["/proc", "/sys", "/dev"];
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -37,7 +35,6 @@ struct Written {
     /// Follows the file when it or one of its folders is renamed.
     handle: File,
     first_path: PathBuf,
-    first_at: Duration,
     /// The time of the latest change. Stores into a mapping cannot be seen, so a mapped file has the maximum.
     changed_at: Duration,
     is_synced: bool,
@@ -50,14 +47,15 @@ impl Written {
             return None;
         }
         let path = fs::read_link(link_to(&self.handle)).unwrap_or_else(|_| self.first_path.clone());
-        let is_harmless = |extension: &&str| path.extension().is_some_and(|own| own == *extension);
-        (!HARMLESS_EXTENSIONS.iter().any(is_harmless)).then_some(path)
+        (!has_harmless_extension(&path)).then_some(path)
     }
 }
 
 #[derive(Default)]
 pub struct OutsideFiles {
     files: BTreeMap<FileId, Written>,
+    /// The latest write, even if its file is gone. A node may keep its data in a series of short-lived files.
+    last_write: Option<(Duration, PathBuf)>,
     /// The latest change that did not fit into `files`.
     overflow: Option<(Duration, PathBuf)>,
 }
@@ -66,6 +64,10 @@ impl OutsideFiles {
     pub fn record(&mut self, file: &Target, change: &Change, now: Duration) -> io::Result<()> {
         if matches!(change, Change::Sync) || !is_place_for_data(&file.path) {
             return Ok(());
+        }
+        if matches!(change, Change::Write(_) | Change::SyncedWrite(_)) && !has_harmless_extension(&file.path)
+        {
+            self.last_write = Some((now, file.path.clone()));
         }
         let is_full = self.files.len() >= MAX_FILES;
         let known = match self.files.entry(id_of(&file.metadata)) {
@@ -77,7 +79,6 @@ impl OutsideFiles {
             Entry::Vacant(entry) => entry.insert(Written {
                 handle: open_path(&file.link)?,
                 first_path: file.path.clone(),
-                first_at: now,
                 changed_at: now,
                 is_synced: false,
             }),
@@ -111,21 +112,30 @@ impl OutsideFiles {
             path if folder.contains(&path) => (!file.is_synced).then(|| file.first_path.clone()),
             path => Some(path),
         };
-        self.files.values().find_map(outside_path).or_else(|| self.overflow_since(Duration::ZERO))
+        self.files
+            .values()
+            .find_map(outside_path)
+            .or_else(|| self.overflow.as_ref().map(|(_, path)| path.clone()))
     }
 
-    /// Returns a file that the running node has changed since `time`, and that it seems to keep.
-    pub fn changed_since(&self, time: Duration, now: Duration) -> Option<PathBuf> {
-        let kept_path = |file: &Written| {
-            file.data_path().filter(|path| *path != file.first_path || now > file.first_at + TEMPORARY_AGE)
-        };
-        let mut changed = self.files.values().filter(|file| file.changed_at >= time);
-        changed.find_map(kept_path).or_else(|| self.overflow_since(time))
+    /// Returns a file that the node may have changed since `time`, by the path under which it was written.
+    pub fn changed_since(&self, time: Duration) -> Option<&PathBuf> {
+        let kept = self.files.values().find(|file| file.changed_at >= time && file.data_path().is_some());
+        let last = self.last_write.as_ref().filter(|(at, _)| *at >= time).map(|(_, path)| path);
+        kept.map(|file| &file.first_path).or(last)
     }
+}
 
-    fn overflow_since(&self, time: Duration) -> Option<PathBuf> {
-        self.overflow.as_ref().filter(|(at, _)| *at >= time).map(|(_, path)| path.clone())
-    }
+/// Describes a file outside of the folder, with the remedy.
+pub fn describe(path: &Path) -> String {
+    format!(
+        "{}: it is outside of the node's folder; move it there, or set TMPDIR to `.` if it is a temporary file",
+        path.display()
+    )
+}
+
+fn has_harmless_extension(path: &Path) -> bool {
+    path.extension().is_some_and(|own| HARMLESS_EXTENSIONS.iter().any(|harmless| own == *harmless))
 }
 
 fn is_place_for_data(path: &Path) -> bool {

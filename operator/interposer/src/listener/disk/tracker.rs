@@ -18,7 +18,7 @@ use super::{
     abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
     files::{Folder, Name, Target, id_of},
-    outside::OutsideFiles,
+    outside::{self, OutsideFiles},
     peers::{Peers, Scope},
     unattached::{Snapshot, Visitors},
     undo::{self, Kept, Stash},
@@ -209,8 +209,7 @@ impl Tracker {
         self.sweep();
         causes.extend(self.gaps.drain(..).map(|(_, cause)| cause).chain(self.abandoned.take()));
         if let Some(path) = self.outside.at_risk(&self.folder) {
-            let detail = format!("{}: it is outside of the node's folder; move it there", path.display());
-            Cause::new(CauseKind::UntrackedFile, detail).add_to(causes);
+            Cause::new(CauseKind::UntrackedFile, outside::describe(&path)).add_to(causes);
         }
         if let Err(error) = self.adopt_syncs_of_peers() {
             Cause::new(CauseKind::UnseenSyncs, format!("another container: {error}"))
