@@ -193,6 +193,14 @@ impl Generator {
         for kind in &chosen {
             schedule.add(*kind, &mut random);
         }
+        // In a short window, the kinds that come first would otherwise crowd an untried one out of every run.
+        let is_untried = |kind: &Kind| history.tried.mixed.runs(*kind, *kind) == 0;
+        if !schedule.kinds().iter().any(is_untried)
+            && let Some(kind) = chosen.iter().copied().find(is_untried)
+        {
+            schedule = Schedule::new(actions);
+            schedule.add(kind, &mut random);
+        }
         let kinds = schedule.kinds();
         let faults = schedule.faults();
         let timing = self.with_unseen_starts(timing, &faults);

@@ -99,6 +99,16 @@ fn a_plain_split_comes_first_and_then_what_is_untried() {
 }
 
 #[test]
+fn an_untried_kind_runs_alone_if_it_does_not_fit_beside_another() {
+    let mut own = generator("finality: {depth: 6}", FOUR, &[Kind::SlowDisk, Kind::Clock]).unwrap();
+    for seed in 0..20 {
+        own.settings.seed = seed;
+        let kinds: BTreeSet<Kind> = own.preview(None).take(2).flat_map(|drawn| drawn.kinds).collect();
+        assert_eq!(kinds.len(), 2, "seed {seed}");
+    }
+}
+
+#[test]
 fn most_kills_of_a_storm_await_progress_and_some_hit_the_other_moments() {
     let mut hits = faults(&generator("", FOUR, &[Kind::Kill, Kind::Restart]).unwrap());
     hits.retain(|fault| fault.after.is_some());
