@@ -57,6 +57,7 @@ pub struct Trial<'a>(&'a Vm);
 impl Machine for Trial<'_> {
     fn enter(&self, run: &mut Run<'_>, callers: &[Address], call: &Call) -> Result<Option<Value>, Failure> {
         let _turn = self.0.trial.lock().unwrap_or_else(PoisonError::into_inner);
+        recent::clear(run);
         Calls::new(&self.0.cache, Purpose::Trial).enter(run, callers, call)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Compiling takes far longer than starting an instance, but the contents of a node's cache must not affect
 //! fuel. The state therefore lists the code that the current block has used most recently, and a call of any
-//! other code pays for compiling it. A trial runs as the first transaction of a new block, so this rule never
+//! other code pays for compiling it. A trial begins with an empty list, so this rule never
 //! makes it burn less than the real transaction.
 
 use borsh::{BorshDeserialize, BorshSerialize};
@@ -21,6 +21,12 @@ struct Recent {
 impl Record for Recent {
     const PREFIX: u8 = b'R';
     type Key = ();
+}
+
+/// Empties the list for a trial. The node may commit the block at the trial's height while the trial runs, and
+/// the trial would then read the list of that block.
+pub(crate) fn clear(run: &mut Run<'_>) {
+    Recent { height: run.block.height, codes: Vec::new() }.write(&mut run.state, &());
 }
 
 /// Records a use of `code`, and returns whether it was among the recently used code.

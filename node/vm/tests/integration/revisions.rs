@@ -134,6 +134,15 @@ fn a_block_pays_for_compiling_a_code_unless_it_is_among_the_last_four() {
 }
 
 #[test]
+fn a_trial_pays_for_compiling_even_if_a_block_of_its_height_has_used_the_code() {
+    let mut chain = Chain::new(Revision::NEWEST);
+    let get = call(chain.deploy(&contract(1, "", "")), "get", None);
+    let trial = chain.perform(&chain.vm.trial(), &get, MAX_FUEL).unwrap().receipt;
+    chain.block.height += 1;
+    assert_eq!(trial.fuel, chain.send(&get).fuel);
+}
+
+#[test]
 fn a_failed_start_is_told_in_words_that_are_the_same_on_every_node() {
     for (fields, why) in [
         ("(table 1 funcref) (elem (i32.const 1) $get)", "its elements do not fit its table"),
