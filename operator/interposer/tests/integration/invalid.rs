@@ -189,18 +189,20 @@ fn the_clock_of_a_sidecar_is_shifted_but_proves_nothing() {
 #[test]
 fn a_file_that_is_written_outside_of_the_folder_is_untracked() {
     let memory = memory_folder();
-    for script in [
-        "put ../f",
-        "put ../f, fsync",
-        "symlink .. data, put data/f",
-        "put ../f.lock, rename ../f.lock ../f",
-        "put ../t, rename ../t f",
-        "put ../t, link ../t ../f, unlink ../t",
-        &format!("open {}/f, truncate 100000, store", memory.path().display()),
+    for (script, name) in [
+        ("put ../f", "/f: "),
+        ("put ../f, fsync", "/f: "),
+        ("symlink .. data, put data/f", "/f: "),
+        ("put ../f.lock, rename ../f.lock ../f", "/f: "),
+        ("put ../t, rename ../t f", "/t: "),
+        ("put ../t, link ../t ../f, unlink ../t", "/t (deleted): "),
+        ("put ../f.lock, store", "/f.lock: "),
+        (&format!("open {}/f, truncate 100000, store", memory.path().display()), "/f: "),
     ] {
         let lab = Lab::new();
         let status = lab.cut(&mut lab.script(script), None);
         assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile], "{script}");
+        assert!(status.causes[0].detail.contains(name), "{script}: {:?}", status.causes);
         assert_eq!(status.counts.writes, 0);
     }
 }
@@ -213,6 +215,7 @@ fn a_file_outside_that_holds_no_data_is_harmless() {
         "put ../empty, truncate 0",
         "put ../t, fsync, write, unlink ../t",
         "put ../t, fsync, rename ../t f",
+        "put ../t, rename ../t f, syncfs",
     ] {
         assert_eq!(lab.cut(&mut lab.script(script), None).causes, [], "{script}");
     }
@@ -233,6 +236,25 @@ fn a_disk_fault_is_bypassed_by_a_file_that_changes_outside_while_it_lasts() {
 
 mod extended {
     use super::*;
+
+    #[test]
+    fn a_harmless_name_counts_if_it_is_written_again_without_a_restart() {
+        for write in ["echo >../a.pid", "echo >../t; mv ../t ../a.lock", "echo >../__pycache__/a"] {
+            let lab = Lab::new();
+            let causes_after = |script: String| {
+                let mut guest = lab.start("sh", &[]);
+                guest.ask(&format!("mkdir -p ../__pycache__; {script}; echo 0"));
+                kinds(&lab.cut(&mut guest, None).causes)
+            };
+            assert_eq!(causes_after(format!("{write}; sleep 1.1")), [], "{write}");
+            assert_eq!(causes_after(write.to_owned()), [], "{write}");
+            assert_eq!(
+                causes_after(format!("{write}; sleep 1.1; {write}")),
+                [CauseKind::UntrackedFile],
+                "{write}"
+            );
+        }
+    }
 
     #[test]
     fn a_process_that_enters_a_container_invalidates_the_loss_of_earlier_changes() {

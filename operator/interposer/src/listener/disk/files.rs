@@ -122,6 +122,10 @@ pub fn id_of(metadata: &Metadata) -> FileId {
     FileId { device: metadata.dev(), inode: metadata.ino() }
 }
 
+pub fn is_deleted(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+}
+
 /// Returns the kernel's `struct statfs` for the file, with `f_bfree` and `f_bavail` set to zero.
 #[allow(unsafe_code, reason = "nix does not expose the bytes of the structure")]
 pub fn statfs_without_space(path: &Path) -> io::Result<[u8; size_of::<libc::statfs>()]> {

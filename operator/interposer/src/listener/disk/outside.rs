@@ -1,12 +1,13 @@
 //! Finds the files that the node writes outside of its folder, where no power loss or disk fault reaches them.
 //!
 //! The way in which a file is written does not show whether it holds the node's data. Every file therefore counts,
-//! unless it is empty or its name is known to be harmless.
+//! unless it is empty or it has a harmless name and is written only once.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     fs::{self, File},
     io,
+    ops::RangeBounds,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Duration,
@@ -14,11 +15,11 @@ use std::{
 
 use super::{
     decode::Change,
-    files::{Folder, Target, id_of},
+    files::{Folder, Target, id_of, is_deleted},
 };
 use crate::{
     fd_path::{link_to, open_path},
-    model::{FileId, MAX_FILES, WRITE_BACK_AGE},
+    model::{FileId, MAX_FILES},
 };
 
 /// The files in these folders are interfaces of the kernel, except for those in [`SHARED_MEMORY`].
@@ -30,6 +31,8 @@ const HARMLESS_PREFIXES: [&str; 3] = ["/tmp/hsperfdata_", "/dev/shm/sem.", "/dev
 const HARMLESS_FOLDERS: [&str; 2] = ["__pycache__", "node-compile-cache"];
 /// Process ids, locks, and native libraries that a program has unpacked.
 const HARMLESS_EXTENSIONS: [&str; 3] = ["pid", "lock", "so"];
+/// The time that it may take to write a file once.
+const WRITING_TIME: Duration = Duration::from_secs(1);
 
 struct Written {
     /// Follows the file when it or one of its folders is renamed.
@@ -41,13 +44,17 @@ struct Written {
 }
 
 impl Written {
+    fn is_mapped(&self) -> bool {
+        self.changed_at == Duration::MAX
+    }
+
     /// Returns the file's present path, if it may hold data.
     fn data_path(&self) -> Option<PathBuf> {
         if self.handle.metadata().is_ok_and(|file| file.nlink() == 0 || file.len() == 0) {
             return None;
         }
         let path = fs::read_link(link_to(&self.handle)).unwrap_or_else(|_| self.first_path.clone());
-        (!has_harmless_extension(&path)).then_some(path)
+        (self.is_mapped() || !has_harmless_name(&path)).then_some(path)
     }
 }
 
@@ -56,8 +63,11 @@ pub struct OutsideFiles {
     files: BTreeMap<FileId, Written>,
     /// The latest write, even if its file is gone. A node may keep its data in a series of short-lived files.
     last_write: Option<(Duration, PathBuf)>,
-    /// The latest change that did not fit into `files`.
-    overflow: Option<(Duration, PathBuf)>,
+    /// The latest change that counts although `files` does not show it, because that was full or the file's name
+    /// is harmless.
+    unlisted: Option<(Duration, PathBuf)>,
+    /// When each harmless name was first written since the latest start of a process.
+    first_writes: BTreeMap<PathBuf, Duration>,
 }
 
 impl OutsideFiles {
@@ -65,15 +75,21 @@ impl OutsideFiles {
         if matches!(change, Change::Sync) || !is_place_for_data(&file.path) {
             return Ok(());
         }
-        if matches!(change, Change::Write(_) | Change::SyncedWrite(_)) && !has_harmless_extension(&file.path)
-        {
-            self.last_write = Some((now, file.path.clone()));
+        if matches!(change, Change::Write(_) | Change::SyncedWrite(_)) {
+            self.note_new_contents(&file.path, now);
+            if !has_harmless_name(&file.path) {
+                self.last_write = Some((now, file.path.clone()));
+            }
+        }
+        // A cache can have more files than fit into `files`.
+        if is_in_cache(&file.path) && !matches!(change, Change::Map) {
+            return Ok(());
         }
         let is_full = self.files.len() >= MAX_FILES;
         let known = match self.files.entry(id_of(&file.metadata)) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(_) if is_full => {
-                self.overflow = Some((now, file.path.clone()));
+                self.unlisted = Some((now, file.path.clone()));
                 return Ok(());
             }
             Entry::Vacant(entry) => entry.insert(Written {
@@ -89,19 +105,37 @@ impl OutsideFiles {
         Ok(())
     }
 
-    pub fn note_sync(&mut self, id: FileId) {
-        if let Some(file) = self.files.get_mut(&id) {
-            file.is_synced = file.changed_at != Duration::MAX;
+    /// Counts a file with a harmless name if the node keeps writing or replacing it.
+    pub fn note_new_contents(&mut self, path: &Path, now: Duration) {
+        if !has_harmless_name(path) {
+            return;
+        }
+        if now > *self.first_writes.entry(path.to_owned()).or_insert(now) + WRITING_TIME {
+            self.unlisted = Some((now, path.to_owned()));
+        }
+        if self.first_writes.len() > MAX_FILES {
+            self.first_writes.clear();
         }
     }
 
-    /// Releases deleted files, and those that Linux has written back. It never writes back shared memory.
-    pub fn sweep(&mut self, now: Duration) {
-        let expired = now.saturating_sub(WRITE_BACK_AGE);
-        self.overflow.take_if(|(at, _)| *at <= expired);
+    /// Lets a new process write each harmless name once more, as it does with its process id.
+    pub fn note_start(&mut self) {
+        self.first_writes.clear();
+    }
+
+    pub fn note_sync(&mut self, ids: impl RangeBounds<FileId>) {
+        for (_, file) in self.files.range_mut(ids) {
+            file.is_synced = !file.is_mapped();
+        }
+    }
+
+    /// Releases deleted files, and those that are unchanged since `expired`, which Linux has written back. It never
+    /// writes back shared memory.
+    pub fn sweep(&mut self, expired: Duration) {
+        self.unlisted.take_if(|(at, _)| *at <= expired);
         self.files.retain(|_, file| {
             (file.changed_at > expired || file.first_path.starts_with(SHARED_MEMORY))
-                && !file.handle.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+                && !is_deleted(&file.handle)
         });
     }
 
@@ -115,13 +149,14 @@ impl OutsideFiles {
         self.files
             .values()
             .find_map(outside_path)
-            .or_else(|| self.overflow.as_ref().map(|(_, path)| path.clone()))
+            .or_else(|| self.unlisted.as_ref().map(|(_, path)| path.clone()))
     }
 
     /// Returns a file that the node may have changed since `time`, by the path under which it was written.
     pub fn changed_since(&self, time: Duration) -> Option<&PathBuf> {
         let kept = self.files.values().find(|file| file.changed_at >= time && file.data_path().is_some());
-        let last = self.last_write.as_ref().filter(|(at, _)| *at >= time).map(|(_, path)| path);
+        let last =
+            self.last_write.iter().chain(&self.unlisted).find(|(at, _)| *at >= time).map(|(_, path)| path);
         kept.map(|file| &file.first_path).or(last)
     }
 }
@@ -134,13 +169,17 @@ pub fn describe(path: &Path) -> String {
     )
 }
 
-fn has_harmless_extension(path: &Path) -> bool {
-    path.extension().is_some_and(|own| HARMLESS_EXTENSIONS.iter().any(|harmless| own == *harmless))
+fn is_in_cache(path: &Path) -> bool {
+    HARMLESS_FOLDERS.iter().any(|folder| path.iter().any(|part| part == *folder))
+}
+
+fn has_harmless_name(path: &Path) -> bool {
+    is_in_cache(path)
+        || path.extension().is_some_and(|own| HARMLESS_EXTENSIONS.iter().any(|harmless| own == *harmless))
 }
 
 fn is_place_for_data(path: &Path) -> bool {
     let text = path.to_string_lossy();
     (path.starts_with(SHARED_MEMORY) || !INTERFACES.iter().any(|folder| path.starts_with(folder)))
         && !HARMLESS_PREFIXES.iter().any(|prefix| text.starts_with(prefix))
-        && !HARMLESS_FOLDERS.iter().any(|folder| path.iter().any(|part| part == *folder))
 }

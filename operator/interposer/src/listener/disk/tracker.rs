@@ -17,7 +17,7 @@ use std::{
 use super::{
     abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
-    files::{Folder, Name, Target, id_of},
+    files::{Folder, Name, Target, id_of, is_deleted},
     outside::{self, OutsideFiles},
     peers::{Peers, Scope},
     unattached::{Snapshot, Visitors},
@@ -170,7 +170,12 @@ impl Tracker {
             Operation::SyncAll { .. } => self.sync_all(),
             Operation::Create(name) => self.change_name(call, None, &name, name.metadata.is_none()),
             Operation::Remove(name) => self.change_name(call, None, &name, name.metadata.is_some()),
-            Operation::Rename(from, to) => self.change_name(call, Some(&from), &to, from.metadata.is_some()),
+            Operation::Rename(from, to) => {
+                if !to.is_inside && call.role != Role::Command {
+                    self.outside.note_new_contents(&to.path, now());
+                }
+                self.change_name(call, Some(&from), &to, from.metadata.is_some())
+            }
             Operation::Irreversible { names, .. } if names.iter().any(|name| name.is_inside) => {
                 self.add_in_flight(call, None, names.into_iter().map(|name| name.path).collect());
                 self.commit_journal()
@@ -187,13 +192,12 @@ impl Tracker {
     /// Releases deleted files, and what Linux would have written back by now.
     pub fn sweep(&mut self) {
         let expired = now().saturating_sub(WRITE_BACK_AGE);
-        let is_deleted = |file: &File| file.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
         self.in_flight.retain(|other| !other.call.has_returned());
         self.mapped.retain(|_, file| !is_deleted(file));
         self.model.discard(is_deleted);
         self.model.sync_until(expired);
         self.gaps.retain(|(at, _)| *at > expired);
-        self.outside.sweep(now());
+        self.outside.sweep(expired);
         if let Err(error) = self.peers.release(|_, file| is_deleted(file)) {
             Cause::new(CauseKind::UntrackedFile, format!("a deleted file: {error}")).add_to(&mut self.causes);
         }
@@ -245,6 +249,7 @@ impl Tracker {
     fn sync_all(&mut self) -> io::Result<()> {
         self.model.sync_until(Duration::MAX);
         self.gaps.clear();
+        self.outside.note_sync(..);
         self.copy_all_mapped();
         self.peers.publish_sync(Scope::Everything)
     }
@@ -253,7 +258,7 @@ impl Tracker {
     fn sync(&mut self, file: &Target) -> io::Result<()> {
         let id = id_of(&file.metadata);
         self.model.sync(id, Some(&file.path));
-        self.outside.note_sync(id);
+        self.outside.note_sync(id..=id);
         if file.metadata.is_file() && file.metadata.nlink() > 1 {
             // The file may have been created under its other name.
             self.model.commit_journal();
