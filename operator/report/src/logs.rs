@@ -287,14 +287,16 @@ mod tests {
     fn a_crash_is_described_only_by_the_lines_of_its_process() {
         let bytes = "FATAL no store\n[sidecar app] ERROR connection lost\n".into();
         let logs = summarize(&[Log { node: "a".to_owned(), state: "exited (1)".to_owned(), bytes }], false);
-        for (process, line) in [("node", "FATAL no store"), ("app", "ERROR connection lost"), ("quiet", "")] {
+        for (process, line) in
+            [("node", Some("FATAL no store")), ("app", Some("ERROR connection lost")), ("quiet", None)]
+        {
             let event = serde_json::json!({
                 "atMs": 0, "node": "a", "process": process, "status": "exited (1)", "cause": "byItself", "lines": [],
             });
             let exits = vec![serde_json::from_value(event).unwrap()];
             let outcome =
                 RunOutcome { logs: logs.clone(), exits, ..netsplit_engine::outcome::sample::failed() };
-            assert_eq!(crash_lines(&outcome, "a").unwrap_or_default().concat(), line);
+            assert_eq!(crash_lines(&outcome, "a").unwrap_or_default(), line.as_slice());
         }
     }
 
