@@ -49,6 +49,11 @@ pub(crate) struct Tried {
 }
 
 impl Tried {
+    /// Returns whether no mixed run has had this kind.
+    pub fn lacks(&self, kind: Kind) -> bool {
+        self.mixed.runs(kind, kind) == 0
+    }
+
     pub fn add(&mut self, drawn: &Drawn) {
         if drawn.style == Style::Storm {
             for kind in &drawn.kinds {

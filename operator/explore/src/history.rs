@@ -74,9 +74,6 @@ pub struct History {
     /// The experiments that have to run again without an unproven fault, even if the time is over.
     #[serde(default)]
     pub(crate) follow_ups: Vec<Job>,
-    /// Whether a node has hung without a fault, and further runs have to show whether that recurs.
-    #[serde(default)]
-    pub(crate) has_undecided_hang: bool,
 }
 
 /// Why a run counts as Invalid, whatever its own verdict.

@@ -18,6 +18,7 @@ use crate::{
     Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
     concurrency::Concurrency,
     finding::RUNS,
+    generate::Known,
     hangs::Hangs,
     history::{Untested, Weight},
     retry_queue::RetryQueue,
@@ -213,9 +214,7 @@ impl Search {
     /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
     /// [`Self::record`].
     pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[netsplit_plan::Hang]) -> Trial {
-        let trial = self.hangs.weigh(trial, hangs);
-        self.history.has_undecided_hang = self.hangs.undecided().is_some();
-        trial
+        self.hangs.weigh(trial, hangs)
     }
 
     /// Works like [`Self::record`], but first learns from the run. If the run has tested nothing, this makes
@@ -365,10 +364,14 @@ impl Search {
         let reliable = self
             .found()
             .filter(|one| !one.is_outdated && one.rate.failed == one.rate.runs && one.rate.runs > 1);
-        let failing: Vec<Kind> = reliable.filter_map(|finding| finding.case.sole_kind()).collect();
+        let known = Known {
+            borne_load: self.borne_load(),
+            failing: reliable.filter_map(|finding| finding.case.sole_kind()).collect(),
+            has_undecided_hang: self.hangs.undecided().is_some(),
+        };
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) = numbers
-            .map(|number| (number, generator.draw(number, self.borne_load(), &self.history, &failing)))
+            .map(|number| (number, generator.draw(number, &self.history, &known)))
             .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
         self.drawn = number;
         self.history.tried.add(&drawn);

@@ -44,8 +44,7 @@ pub(super) fn storm(number: u32, kinds: &[Kind], has_depth: bool, tried: &Tried)
 /// Returns the kinds for the faults of a mixed run. They are only a few, because if every run used all kinds, a
 /// kind that masks a defect would mask it in every run.
 pub(super) fn mix(kinds: &[Kind], tried: &Tried, random: &mut ChaCha8Rng) -> Vec<Kind> {
-    let is_untried = |one: Kind, other: Kind| tried.mixed.runs(one, other) == 0;
-    if kinds.contains(&Kind::Halves) && is_untried(Kind::Halves, Kind::Halves) {
+    if kinds.contains(&Kind::Halves) && tried.lacks(Kind::Halves) {
         return vec![Kind::Halves];
     }
     // Six kinds drop packets. With equal weights, most pairs would consist of two of those.
@@ -65,8 +64,9 @@ pub(super) fn mix(kinds: &[Kind], tried: &Tried, random: &mut ChaCha8Rng) -> Vec
         weighted.shuffle(random);
         let novelty = |kind: Kind| {
             let partners = if chosen.is_empty() { kinds } else { chosen.as_slice() };
-            let has_new_pair = seeks_pairs && partners.iter().any(|other| is_untried(kind, *other));
-            if chosen.contains(&kind) { (false, false) } else { (is_untried(kind, kind), has_new_pair) }
+            let has_new_pair =
+                seeks_pairs && partners.iter().any(|other| tried.mixed.runs(kind, *other) == 0);
+            if chosen.contains(&kind) { (false, false) } else { (tried.lacks(kind), has_new_pair) }
         };
         let best = weighted.iter().copied().min_by_key(|kind| Reverse(novelty(*kind)));
         chosen.extend(best);

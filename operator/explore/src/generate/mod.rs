@@ -32,7 +32,7 @@ const SETTLE: Duration = Duration::from_secs(1);
 const LONG_SETTLE_EVERY: u32 = 11;
 const LONG_SETTLE: Duration = Duration::from_secs(10);
 /// The time without a fault in a run that looks for a node that hangs by itself. An earlier kill could cure it.
-const LONG_BASELINE: Duration = Duration::from_secs(5);
+const LONG_BASELINE: Duration = Experiment::DEFAULT_BASELINE;
 /// How long a run measures a load.
 const PROBE: Duration = Duration::from_secs(3);
 
@@ -75,6 +75,17 @@ pub struct Drawn {
     pub kinds: BTreeSet<Kind>,
     /// The kinds that were chosen too, but did not fit into the experiment.
     pub(crate) left_out: BTreeSet<Kind>,
+}
+
+/// What the verdicts of earlier runs have shown about the chain.
+#[derive(Debug, Default)]
+pub(crate) struct Known {
+    /// The highest load that the chain has sustained.
+    pub borne_load: Option<u32>,
+    /// The kinds of which a single fault fails reliably.
+    pub failing: Vec<Kind>,
+    /// Whether a node has hung without a fault, and further runs have to show whether that recurs.
+    pub has_undecided_hang: bool,
 }
 
 /// Makes the experiments for one testnet.
@@ -152,7 +163,7 @@ impl Generator {
     pub fn preview(&self, borne: Option<u32>) -> impl Iterator<Item = Drawn> {
         let mut history = History::default();
         (1..=u32::MAX).map(move |number| {
-            let drawn = self.draw(number, borne, &history, &[]);
+            let drawn = self.draw(number, &history, &Known { borne_load: borne, ..Known::default() });
             history.tried.add(&drawn);
             drawn
         })
@@ -163,13 +174,13 @@ impl Generator {
         self.takes_load() && self.settings.storm_load.is_none()
     }
 
-    /// Generates the experiment with this number. `borne` is the highest load that the chain is known to
-    /// sustain, and `failing` lists the kinds of which a single fault is known to fail reliably.
-    pub(crate) fn draw(&self, number: u32, borne: Option<u32>, history: &History, failing: &[Kind]) -> Drawn {
+    /// Generates the experiment with this number.
+    pub(crate) fn draw(&self, number: u32, history: &History, known: &Known) -> Drawn {
+        let Known { borne_load, failing, has_undecided_hang } = known;
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
         let mut timing = self.timing(&history.pace);
-        if self.compares_nodes() && (number == 1 || history.has_undecided_hang) {
+        if self.compares_nodes() && (number == 1 || *has_undecided_hang) {
             timing.baseline = timing.baseline.max(LONG_BASELINE);
         }
         let actions = Actions { limits: &self.limits, timing: &timing };
@@ -181,7 +192,7 @@ impl Generator {
         let light = (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD);
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
-            let load = self.settings.storm_load.or(borne.filter(|rate| Some(*rate) > own)).or(light);
+            let load = self.settings.storm_load.or(borne_load.filter(|rate| Some(*rate) > own)).or(light);
             let faults = storm::draw(actions, kind, &mut random);
             let timing = self.with_unseen_starts(timing, &faults);
             let case = self.case(number, faults, load, &timing);
@@ -194,7 +205,7 @@ impl Generator {
             schedule.add(*kind, &mut random);
         }
         // In a short window, the kinds that come first would otherwise crowd an untried one out of every run.
-        let is_untried = |kind: &Kind| history.tried.mixed.runs(*kind, *kind) == 0;
+        let is_untried = |kind: &Kind| history.tried.lacks(*kind);
         if !schedule.kinds().iter().any(is_untried)
             && let Some(kind) = chosen.iter().copied().find(is_untried)
         {
