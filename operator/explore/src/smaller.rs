@@ -3,13 +3,13 @@
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_spec::{Fault, FaultKind, Rest, Testnet};
+use netsplit_spec::{Expectation, Experiment, Fault, FaultKind, Rest, Testnet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Kind,
     case::{Case, follows_previous, last_heal, lists_of},
-    generate::{TIME_TO_NOTICE, time_to_measure},
+    generate::{SETTLE, TIME_TO_NOTICE, time_to_measure},
 };
 
 /// The gap between two faults is not shortened below this.
@@ -22,6 +22,7 @@ const SHORT_LIST: usize = 8;
 /// any step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Pass {
+    Settle,
     HalfOfFaults,
     OneFault,
     Repeats,
@@ -32,10 +33,11 @@ pub(crate) enum Pass {
 }
 
 impl Pass {
-    pub const FIRST: Self = Self::HalfOfFaults;
+    pub const FIRST: Self = Self::Settle;
 
     pub fn next(self) -> Option<Self> {
         match self {
+            Self::Settle => Some(Self::HalfOfFaults),
             Self::HalfOfFaults => Some(Self::OneFault),
             Self::OneFault => Some(Self::Repeats),
             Self::Repeats => Some(Self::Load),
@@ -55,7 +57,7 @@ impl Pass {
                 let half = faults.len() / 2;
                 vec![without(faults, half..faults.len()), without(faults, 0..half)]
             }
-            Self::HalfOfFaults | Self::Load => Vec::new(),
+            Self::Settle | Self::HalfOfFaults | Self::Load => Vec::new(),
             Self::OneFault => (0..faults.len()).map(|n| without(faults, n..n + 1)).collect(),
             Self::Repeats => each_changed(faults, fewer_repeats),
             Self::Nodes if is_storm(faults) => all_with_fewer_nodes(faults),
@@ -63,8 +65,11 @@ impl Pass {
             Self::Lengths => (0..faults.len()).filter_map(|n| shorter(faults, n, testnet)).collect(),
             Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
         };
-        let unloaded =
-            (self == Self::Load && case.load.is_some()).then(|| Case { load: None, ..case.clone() });
+        let with_same_faults = match self {
+            Self::Settle => with_short_settle(&case),
+            Self::Load => case.load.map(|_| Case { load: None, ..case.clone() }),
+            _ => None,
+        };
         let without_kill = case.disk_failures_without_kill();
         let with_faults = move |faults| {
             let mut candidate = case.clone();
@@ -74,12 +79,28 @@ impl Pass {
         lists
             .into_iter()
             .map(with_faults)
-            .chain(unloaded)
+            .chain(with_same_faults)
             .filter(move |candidate| candidate.disk_failures_without_kill() <= without_kill)
             .map(|candidate| candidate.with_fitting_expectations(testnet))
             // Without an expectation nothing is judged, and an exit fails no run.
             .filter(|candidate| !candidate.experiment.expect.is_empty() && candidate.is_valid(testnet))
     }
+}
+
+/// Shortens a long `settle`, unless a correct chain may need that time to meet an expectation.
+fn with_short_settle(case: &Case) -> Option<Case> {
+    let holds_in_any_run = |one: &Expectation| {
+        matches!(
+            one,
+            Expectation::Recover { .. }
+                | Expectation::Agreement {}
+                | Expectation::Validity {}
+                | Expectation::Durability {}
+        )
+    };
+    let own = &case.experiment;
+    (own.settle() > Experiment::DEFAULT_SETTLE && own.expect.iter().all(holds_in_any_run))
+        .then(|| Case { experiment: Experiment { settle: Some(SETTLE), ..own.clone() }, load: case.load })
 }
 
 /// Returns the same case with each fault's name and random picks written out, because those depend on the

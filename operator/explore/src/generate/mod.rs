@@ -27,8 +27,9 @@ use crate::{Case, History, Kind, Pace};
 const LIGHT_LOAD: u32 = 20;
 /// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
 const FAILING_KINDS_EVERY: u32 = 7;
-const SETTLE: Duration = Duration::from_secs(1);
-/// One in this many runs keeps watching after the recovery, to find a chain that soon stops again.
+pub(crate) const SETTLE: Duration = Duration::from_secs(1);
+/// One in this many runs keeps watching after the recovery, to find a chain that soon stops again. So does the
+/// first run with each kind.
 const LONG_SETTLE_EVERY: u32 = 11;
 const LONG_SETTLE: Duration = Duration::from_secs(10);
 /// The time without a fault in a run that looks for a node that hangs by itself. An earlier kill could cure it.
@@ -216,7 +217,11 @@ impl Generator {
         let faults = schedule.faults();
         let timing = self.with_unseen_starts(timing, &faults);
         let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
-        Drawn { case: self.case(number, faults, light, &timing), style: Style::Mix, kinds, left_out }
+        let mut case = self.case(number, faults, light, &timing);
+        if kinds.iter().any(is_untried) {
+            case.experiment.settle = Some(LONG_SETTLE);
+        }
+        Drawn { case, style: Style::Mix, kinds, left_out }
     }
 
     /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A

@@ -49,9 +49,25 @@ fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
 
 #[test]
 fn some_runs_keep_watching_after_the_recovery() {
+    let own = generator("", FOUR, &[Kind::Halves, Kind::Kill]).unwrap();
+    let all = own.preview(None).take(30).map(|drawn| drawn.case.experiment);
+    let long: Vec<String> = all.filter(|one| one.settle > Some(SECOND * 5)).map(|one| one.name).collect();
+    assert_eq!(long, ["run-1", "run-2", "run-11", "run-22"]);
+}
+
+#[test]
+fn shrinking_first_shortens_the_settle_time_unless_an_expectation_may_need_it() {
     let own = generator("", FOUR, &[]).unwrap();
-    let long = own.preview(None).take(30).filter(|drawn| drawn.case.experiment.settle > Some(SECOND * 5));
-    assert_eq!(long.count(), 2);
+    let mut case = own.preview(None).next().unwrap().case;
+    let settles = |case: &Case| -> Vec<Duration> {
+        crate::smaller::Pass::FIRST
+            .candidates(case, &own.testnet)
+            .map(|one| one.experiment.settle())
+            .collect()
+    };
+    assert_eq!(settles(&case), [SECOND]);
+    case.experiment.expect.push(Expectation::Throughput { at_least: 1 });
+    assert!(settles(&case).is_empty());
 }
 
 #[test]
