@@ -59,9 +59,6 @@ pub struct Unproven {
     pub why: String,
     /// Whether the search has stopped drawing this kind.
     pub dropped: bool,
-    /// Whether the search cannot pass until a run with this kind has a verdict.
-    #[serde(default)]
-    pub required: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -195,7 +192,6 @@ impl History {
         let is_optional = generator.can_do_without_unprovable_kinds();
         let unproven = self.unproven.entry(kind).or_default();
         unproven.runs += 1;
-        unproven.required = !is_optional;
         unproven.why.clone_from(why);
         unproven.dropped = is_optional && unproven.runs >= UNPROVEN_TO_DROP + tested.runs(kind, kind);
         let result = if unproven.dropped { ", and is no longer drawn" } else { "" };

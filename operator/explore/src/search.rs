@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{counts::Counts, programs::Programs};
 use crate::{
-    Case, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
+    Case, Drawn, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
     concurrency::Concurrency,
     finding::RUNS,
     generate::Known,
@@ -109,6 +109,9 @@ pub struct Search {
     doubts: RetryQueue,
     #[serde(default)]
     hangs: Hangs,
+    /// The kinds that need a judged run before the search can pass.
+    #[serde(default)]
+    required: Vec<Kind>,
     #[serde(skip)]
     live: Live,
 }
@@ -181,8 +184,14 @@ impl Search {
         self.doubts.undecided().into_iter().chain(self.hangs.undecided()).collect()
     }
 
+    /// Returns the kinds that the search cannot do without, and that no judged run has had.
+    pub fn missing_kinds(&self) -> impl Iterator<Item = Kind> {
+        self.required.iter().copied().filter(|kind| self.pairs.runs(*kind, *kind) == 0)
+    }
+
     /// Returns the exit code of the search. A search without findings still does not pass if it was stopped
-    /// early, if most of its runs were Invalid, or if an experiment is [undecided](Self::undecided).
+    /// early, if most of its runs were Invalid, if a kind is [missing](Self::missing_kinds), or if an experiment
+    /// is [undecided](Self::undecided).
     pub fn exit_code(&self) -> ExitCode {
         if self.found().next().is_some() || self.unlisted > 0 {
             ExitCode::Failed
@@ -318,11 +327,7 @@ impl Search {
         let counts = &self.round.counts;
         let least_runs = if self.given.is_some() { RUNS } else { 1 };
         counts.judged() < least_runs
-            || self
-                .history
-                .unproven
-                .iter()
-                .any(|(kind, one)| one.required && self.pairs.runs(*kind, *kind) == 0)
+            || self.missing_kinds().next().is_some()
             || [counts, &self.counts].iter().any(|counts| counts.unexcused() > counts.judged())
     }
 
@@ -351,6 +356,9 @@ impl Search {
     }
 
     fn generated(&mut self, generator: &Generator, left: Duration) -> Option<Job> {
+        if !generator.can_do_without_unprovable_kinds() {
+            self.required = generator.kinds().to_vec();
+        }
         let counts = &self.round.counts;
         if counts.unexcused() >= INVALID_RUNS_TO_GIVE_UP && counts.judged() == 0 {
             return None;
@@ -370,12 +378,20 @@ impl Search {
             has_undecided_hang: self.hangs.undecided().is_some(),
         };
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
-        let (number, drawn) = numbers
-            .map(|number| (number, generator.draw(number, &self.history, &known)))
-            .find(|(_, drawn)| self.has_time(&drawn.case, left))?;
+        let (number, drawn) =
+            numbers
+                .map(|number| (number, generator.draw(number, &self.history, &known)))
+                .find(|(_, drawn)| self.has_time(&drawn.case, left) || self.needs_to_pass(drawn))?;
         self.drawn = number;
         self.history.tried.add(&drawn);
         Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
+    }
+
+    /// Returns whether this is the first try of a missing kind, in a search that may still pass.
+    fn needs_to_pass(&self, drawn: &Drawn) -> bool {
+        drawn.style == Style::Mix
+            && self.found().next().is_none()
+            && self.missing_kinds().any(|kind| drawn.kinds.contains(&kind) && self.history.tried.lacks(kind))
     }
 
     /// Returns whether there is enough time left for this case. Each round gets at least one suitable run.

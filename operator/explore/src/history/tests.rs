@@ -94,6 +94,20 @@ fn a_named_kind_that_was_never_proven_keeps_the_search_from_passing() {
 }
 
 #[test]
+fn each_named_kind_gets_one_try_even_if_the_time_is_over() {
+    let kinds = [Kind::Halves, Kind::Pause];
+    let ended = |first: Phase, later: Phase| {
+        let ended = search(FOUR, &kinds, 1, QUICK, |case| {
+            verdict(if case.experiment.name == "run-1" { first } else { later })
+        });
+        (ended.counts.runs(), ended.missing_kinds().count(), ended.exit_code())
+    };
+    assert_eq!(ended(Phase::Passed, Phase::Passed), (2, 0, ExitCode::Passed));
+    assert_eq!(ended(Phase::Passed, Phase::Invalid), (2, 1, ExitCode::Invalid));
+    assert_eq!(ended(Phase::Failed, Phase::Passed), (1, 1, ExitCode::Failed));
+}
+
+#[test]
 fn an_unproven_fault_hides_no_failure() {
     for reasons in [&[Reason::NodeDisturbed][..], &[Reason::DiskNotTracked, Reason::NodeExited]] {
         let ended = search(FOUR, &[], 15, QUICK, |case| unless_intercepting(case, reasons));

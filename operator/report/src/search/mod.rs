@@ -48,6 +48,7 @@ impl View<'_> {
             "findings": search.found().map(finding_json).collect::<Vec<_>>(),
             "dismissed": dismissed.map(finding_json).collect::<Vec<_>>(),
             "undecided": search.undecided(),
+            "missingKinds": search.missing_kinds().collect::<Vec<_>>(),
             "unlisted": search.unlisted,
             "kinds": self.kinds,
             "pairs": search.pairs,
@@ -101,6 +102,8 @@ impl View<'_> {
                 folder::invalid_of(&reason)
             )
         });
+        let missing = self.search.missing_kinds().filter(|_| self.phase() == Phase::Invalid);
+        let missing = missing.map(|kind| format!("; no run with `{kind}` has passed or failed"));
         let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);
         format!(
             "{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
@@ -111,7 +114,7 @@ impl View<'_> {
             counts.failed,
             counts.invalid(),
             unlisted.map(|count| format!("; {count} more failures are not listed")).unwrap_or_default(),
-            undecided.collect::<String>()
+            undecided.chain(missing).collect::<String>()
         )
     }
 

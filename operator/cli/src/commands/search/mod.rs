@@ -40,7 +40,7 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
     search.history.unproven.retain(|_, unproven| unproven.runs > 0);
     for (kind, why) in unavailable {
         eprintln!("`{kind}` is not tested: {why}");
-        search.history.unproven.insert(kind, Unproven { runs: 0, why, dropped: true, required: false });
+        search.history.unproven.insert(kind, Unproven { runs: 0, why, dropped: true });
     }
     let usable = generator.kinds().iter().filter(|kind| !search.history.has_dropped(**kind));
     let kinds: Vec<&str> = usable.map(|kind| kind.as_str()).collect();
