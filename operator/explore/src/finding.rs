@@ -143,7 +143,9 @@ impl Finding {
         match (self.stage, &self.original) {
             (Stage::Dismissed, _) => "it did not recur, so it does not count".to_owned(),
             _ if self.is_outdated => "found with other programs, so no longer repeated or shrunk".to_owned(),
-            _ if self.failure.is_hang() => "it needs no fault".to_owned(),
+            _ if self.failure.is_hang() => {
+                "it needs no fault; the totals count the first hang as invalid".to_owned()
+            }
             (Stage::Done, None) if self.rate.failed == 1 => "too rare to be shrunk".to_owned(),
             (Stage::Done, None) if self.needs_its_faults() => {
                 "not shrunk: any chain would miss this expectation with weaker faults".to_owned()

@@ -136,15 +136,16 @@ impl Driver<'_> {
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
         let mut trial = search.weigh_hangs(trial, &outcome.hangs);
-        let why = match &trial {
-            Trial::Passed => String::new(),
-            Trial::Failed(failures) => {
-                failures.first().map(|first| format!(": {}", first.title())).unwrap_or_default()
-            }
-            Trial::Invalid(reason) => format!(": {reason}"),
+        let (phase, why) = match &trial {
+            Trial::Passed => (Phase::Passed, String::new()),
+            Trial::Failed(failures) => (
+                Phase::Failed,
+                failures.first().map(|first| format!(": {}", first.title())).unwrap_or_default(),
+            ),
+            Trial::Invalid(reason) => (Phase::Invalid, format!(": {reason}")),
         };
         let seconds = search.round_lasted().as_secs();
-        eprintln!("{:>3}:{:02}  {}{why}  {}", seconds / 60, seconds % 60, outcome.verdict.phase, label(&job));
+        eprintln!("{:>3}:{:02}  {phase}{why}  {}", seconds / 60, seconds % 60, label(&job));
         let is_hang = |text: &str| outcome.hangs.iter().any(|hang| hang.detail == text);
         if let Some(text) = trial.why_invalid(&outcome.verdict).filter(|text| !is_hang(text)) {
             eprintln!("        {text}");
