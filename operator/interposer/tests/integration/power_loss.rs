@@ -10,6 +10,14 @@ use netsplit_interposer::{
 use crate::lab::{Guest, LEASE, LISTENER, Lab, OLD, PATIENCE, until};
 
 #[test]
+fn a_sync_that_the_kernel_rejects_saves_nothing() {
+    let lab = Lab::new();
+    lab.put("f", OLD);
+    lab.cut(&mut lab.script("put f, !fsync-O_PATH f"), None);
+    assert_eq!(lab.left("f"), "old");
+}
+
+#[test]
 fn the_answer_lists_what_was_lost_even_before_a_restart() {
     let lab = Lab::new();
     lab.put("f", OLD);

@@ -124,6 +124,12 @@ impl Decoder<'_> {
             | libc::SYS_pwritev2
             | libc::SYS_sendfile => self.write(args[0]),
             libc::SYS_splice | libc::SYS_copy_file_range => self.write(args[2]),
+            // The kernel rejects these calls, and a node may ignore the error.
+            libc::SYS_fsync | libc::SYS_fdatasync | libc::SYS_syncfs
+                if self.position_and_flags(args[0])?.1 & libc::O_PATH != 0 =>
+            {
+                Ok(None)
+            }
             libc::SYS_fsync | libc::SYS_fdatasync => self.change(args[0], Change::Sync),
             libc::SYS_sync => Ok(Some(Operation::SyncAll { is_inside: true })),
             libc::SYS_syncfs => {
