@@ -24,7 +24,7 @@ struct Step {
     at_ms: u64,
     /// It is `None` if the fault was still active at the failure.
     lasted_ms: Option<u64>,
-    /// The time since the previous fault ended.
+    /// The time since the previous fault ended, or `None` if an earlier fault was still active.
     pause_ms: Option<u64>,
 }
 
@@ -45,7 +45,8 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
                 action.truncate(action.find(UNDO).unwrap_or(action.len()));
             }
         }
-        let pause_ms = outcome.faults.iter().filter_map(|other| at_ms.checked_sub(other.healed_at_ms?)).min();
+        let earlier = outcome.faults.iter().filter(|other| other.applied_at_ms.is_some_and(|ms| ms < at_ms));
+        let pause_ms = earlier.map(|other| at_ms.checked_sub(other.healed_at_ms?)).min().flatten();
         let name = applied.name().to_owned();
         Some(Step { name, action, at_ms, lasted_ms, pause_ms })
     };

@@ -52,6 +52,23 @@ fn assert_has(folder: &Folder, parts: &[&str]) {
 }
 
 #[test]
+fn a_fault_that_overlaps_the_previous_one_has_no_pause() {
+    let mut outcome = sample::failed();
+    let fault = |at_ms: u64| FaultOutcome {
+        id: format!("t/fault-0/{at_ms}"),
+        applied_at_ms: Some(at_ms),
+        healed_at_ms: Some(at_ms + 1_010),
+        ..sample::failed().faults.remove(0)
+    };
+    outcome.faults = [5_000, 9_000, 10_000].map(fault).into();
+    let search = search_after(&[(Trial::of(&outcome.verdict), &[])]);
+    let dir = tempfile::tempdir().unwrap();
+    let folder = folder_with_finding(dir.path(), outcome);
+    folder.write_bug_report(&search.findings[0], &Setup::default()).unwrap();
+    assert_has(&folder, &["10.0 s (08:00:10.000 UTC)"]);
+}
+
+#[test]
 fn a_bug_report_says_what_was_really_done_and_follows_its_finding() {
     let mut outcome = sample::failed();
     let turn = |turn: u64| FaultOutcome {
