@@ -104,13 +104,20 @@ impl Laggards {
         let names = listed(names);
         let still = seconds(still_ms);
         let needed = height_to_reach(record);
-        let text = if record.nodes.height < needed {
+        let mut text = if record.nodes.height < needed {
             format!("the chain stopped again after the heal: no new block for {still} on {names}")
         } else {
             format!(
                 "{names} stopped following the chain: no new block for {still}, although block {needed} is final"
             )
         };
+        let silent = record.honest().filter(|(index, node)| {
+            record.final_audit.audited_height(*index).is_none() && !node.is_known_down()
+        });
+        let mut silent = silent.map(|(_, node)| node.name.clone()).peekable();
+        if silent.peek().is_some() {
+            text = format!("{text}; {} did not answer", listed(silent));
+        }
         Some(Stopped {
             nodes: stopped().map(|(node, _)| *node).collect(),
             text,

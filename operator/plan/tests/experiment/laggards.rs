@@ -49,6 +49,20 @@ fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
 }
 
 #[test]
+fn a_chain_that_has_stopped_names_the_nodes_that_do_not_answer() {
+    let edit = |now, observed: &mut Observed| {
+        if let Some(answers) = &mut observed.audit {
+            answers.retain(|answer| now < 13_000 || answer.name != "full-0");
+        }
+    };
+    let fields =
+        format!("settle: 10s\n  faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{RECOVER}}}]");
+    let mut world = World { dead: Box::new(|now| now >= 13_000), edit: Box::new(edit), ..World::default() };
+    let verdict = world.run(&experiment(&fields), &|_| false).verdict;
+    assert!(verdict.reasons[0].ends_with("; full-0 did not answer"), "{:?}", verdict.reasons);
+}
+
+#[test]
 fn a_chain_that_stops_shortly_before_the_end_has_not_recovered() {
     let world = World { dead: Box::new(|now| now >= 18_100), ..World::default() };
     assert_eq!(verdict(world, RECOVER, |_| u64::MAX).reason_codes, [Reason::NotRecovered]);
