@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Observed, Phase, State};
 
-/// The pace of the chain while no fault was in force and no node was recovering from one.
+/// The pace of the chain before the first fault, and on a mined chain also between faults and recoveries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MeasuredPace {
@@ -34,8 +34,11 @@ impl State {
         let is_up_to_date = self.phase != Phase::Pending && !self.has_no_expectations();
         let is_calm =
             self.calm_since_ms() <= self.last_step_ms && self.recoveries.were_complete_at(self.last_step_ms);
+        // A bug can slow the chain down after a fault, so that time only completes a sample that is too small.
+        let is_complete =
+            self.faults().next().is_some() && self.pace_meter.blocks > u64::from(self.finality.depth);
         let meter = &mut self.pace_meter;
-        if is_up_to_date && is_calm && meter.highest_head > 0 {
+        if is_up_to_date && is_calm && !is_complete && meter.highest_head > 0 {
             let step_ms = now_ms - self.last_step_ms;
             let unfinal = head.saturating_sub(self.nodes.height.max(lowest_final(observed)));
             meter.lasted_ms += step_ms;

@@ -32,6 +32,15 @@ fn passed(run: Run) -> Run {
 }
 
 #[test]
+fn a_stall_after_the_recovery_does_not_change_the_measured_pace() {
+    let mut world = World { dead: Box::new(|now| (6_000..20_000).contains(&now)), ..quick() };
+    let faults = "settle: 20s\n  faults: [{at: 2s, for: 1s, kill: [full-0]}]";
+    let Run { state, .. } = passed(run(&mut world, &expecting(faults, "recover: {within: 20s}")));
+    let pace = state.measured_pace().expect("the baseline had blocks");
+    assert!((450..650).contains(&pace.block_interval_ms), "{pace:?}");
+}
+
+#[test]
 fn a_repeat_waits_for_a_new_block_and_then_for_its_pause() {
     let mut world = World { thorough: true, ..stalled_until(9_000) };
     let Run { state, verdict, .. } = passed(run(&mut world, &expecting(STORM, "recover: {within: 20s}")));
