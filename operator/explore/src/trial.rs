@@ -1,6 +1,8 @@
 //! Reduces a verdict to what a search needs to know.
 
-use netsplit_plan::experiment::{EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{
+    EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, STANDSTILL, Verdict,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::crash;
@@ -250,7 +252,7 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
             is_on_busy_host: reason.is_user_criterion()
                 && verdict.reason_codes.contains(&Reason::HostOverloaded),
             symptom: Symptom { reason, what: Wording::of(result).limit.to_owned() },
-            detail: late.unwrap_or(result).detail.clone(),
+            detail: late.filter(|_| !result.detail.contains(STANDSTILL)).unwrap_or(result).detail.clone(),
             is_slow_recovery: late.is_some(),
         });
     }

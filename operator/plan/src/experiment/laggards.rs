@@ -15,6 +15,9 @@ use super::{
     span::Span,
 };
 
+/// These words mark the miss of an expectation by nodes that have stopped.
+pub const STANDSTILL: &str = "no new block for";
+
 /// The nodes that answer the audit with a height below the one that they have to reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Laggards(BTreeMap<NodeIndex, Laggard>);
@@ -105,10 +108,10 @@ impl Laggards {
         let still = seconds(still_ms);
         let needed = height_to_reach(record);
         let mut text = if record.nodes.height < needed {
-            format!("the chain stopped again after the heal: no new block for {still} on {names}")
+            format!("the chain stopped again after the heal: {STANDSTILL} {still} on {names}")
         } else {
             format!(
-                "{names} stopped following the chain: no new block for {still}, although block {needed} is final"
+                "{names} stopped following the chain: {STANDSTILL} {still}, although block {needed} is final"
             )
         };
         let silent = record.honest().filter(|(index, node)| {

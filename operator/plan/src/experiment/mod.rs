@@ -85,6 +85,7 @@ pub use checked::{
 };
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit, last_error};
 pub use faults::FaultState;
+pub use laggards::STANDSTILL;
 pub use latency_histogram::LatencyHistogram;
 pub use listeners::{ListenerObserved, ListenersObserved};
 pub use measured_pace::MeasuredPace;

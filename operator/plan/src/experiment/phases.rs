@@ -221,7 +221,9 @@ impl State {
         if settled && decided && !self.awaits_lost_blocks(log.now_ms, from_ms) {
             let has_relapsed = self.has_relapsed(log.now_ms);
             self.closing.begin(log.now_ms, &self.nodes, has_relapsed);
-            if self.can_conclude(log.now_ms) && !self.keeps_watching(log.now_ms) {
+            if !self.can_conclude(log.now_ms) {
+                self.miss_shorter_limits(log);
+            } else if !self.keeps_watching(log.now_ms) {
                 self.fail_for_stopped_nodes(log);
                 self.judge(log, true);
                 self.conclude(log);
@@ -271,9 +273,11 @@ impl State {
         let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
             && self.closing.lost_blocks(&record).is_none()
             && !self.awaits_voting_powers();
-        let limit_ms = self.expect.iter().filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0);
-        let gives_up = self.closing.gives_up(&record) && !self.laggards.may_catch_up(&record, limit_ms);
-        let is_final = has_blocks || (has_failed && self.closing.is_audited()) || gives_up;
+        let may_catch_up = self.laggards.may_catch_up(&record, self.longest_limit_ms());
+        let gives_up = self.closing.gives_up(&record) && !may_catch_up;
+        let awaits_longer_limit = may_catch_up && self.laggards.stopped(&record, 0).is_some();
+        let is_final =
+            has_blocks || (has_failed && self.closing.is_audited() && !awaits_longer_limit) || gives_up;
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
     }
 
@@ -290,6 +294,25 @@ impl State {
     fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
         self.with_all_judges(log.now_ms, true, |judge, record| {
             if judge.miss_for_stopped_nodes(record) {
+                note_result(log, judge);
+            }
+        });
+    }
+
+    fn longest_limit_ms(&self) -> u64 {
+        self.expect.iter().filter_map(Judge::limit_for_nodes_ms).max().unwrap_or(0)
+    }
+
+    /// Judges a stopped node by the shorter limits while the run waits for the longest. The node may have caught
+    /// up by the end.
+    fn miss_shorter_limits(&mut self, log: &mut Log) {
+        let longest_ms = self.longest_limit_ms();
+        self.with_all_judges(log.now_ms, true, |judge, record| {
+            if judge.limit_for_nodes_ms().is_some_and(|limit_ms| limit_ms < longest_ms)
+                && judge.result().outcome == Outcome::Passed
+                && !judge.keeps_watching(record)
+                && judge.miss_for_stopped_nodes(record)
+            {
                 note_result(log, judge);
             }
         });

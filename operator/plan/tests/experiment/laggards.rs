@@ -90,6 +90,17 @@ fn the_run_waits_for_a_node_that_advances_or_is_within_the_limit() {
 }
 
 #[test]
+fn each_limit_judges_a_stop_by_itself() {
+    let missed = [28_000, 40_000, u64::MAX].map(|until_ms| {
+        let world =
+            World { dead: Box::new(move |now| (13_000..until_ms).contains(&now)), ..World::default() };
+        let verdict = verdict(world, "recover: {within: 5s}}, {recover: {within: 30s}", |_| u64::MAX);
+        [0, 1].map(|n| verdict.expectations[n].reason == Some(Reason::NotRecovered))
+    });
+    assert_eq!(missed, [[false, false], [true, false], [true, true]]);
+}
+
+#[test]
 fn a_slow_audit_does_not_make_a_node_look_stopped() {
     let edit = |now, observed: &mut Observed| {
         if (22_000..45_000).contains(&now) {
