@@ -12,7 +12,9 @@ use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
 use netsplit_spec::{Expectation, Fault};
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried};
+use crate::{
+    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried, trial::has_silent_node,
+};
 
 /// The number of recent storms that the report lists.
 const MOST_STORMS: usize = 100;
@@ -90,6 +92,8 @@ pub(crate) enum Weight {
     Ordinary,
     /// The experiment is undecided until a second try has a verdict.
     Suspicious,
+    /// The experiment stays undecided, because a second try that passes would not explain the first.
+    Unexplained,
 }
 
 impl History {
@@ -110,8 +114,8 @@ impl History {
         if trial.is_judged() {
             self.measure(&job.case, *style, run);
         }
-        let untested = self
-            .unprovable(generator, job, trial, run, tested)
+        let untested = silent_node(trial, run)
+            .or_else(|| self.unprovable(generator, job, trial, run, tested))
             .or_else(|| outdated_limit(&job.case, trial, run, generator.recover(&self.pace)));
         if *style == Style::Storm {
             let counted = untested.as_ref().map(|untested| Trial::Invalid(untested.reason.clone()));
@@ -216,6 +220,17 @@ fn occurrences<'a>(
         let name = fault.id(n);
         let own = run.faults.iter().filter(move |seen| seen.id.split('/').next() == Some(name.as_str()));
         own.map(move |seen| (fault, seen))
+    })
+}
+
+/// Detects a node that stopped answering after a fault. A deadlock usually depends on a race, so it need not recur.
+fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
+    let Trial::Invalid(reason) = trial else { return None };
+    (run.faults.iter().any(|fault| fault.is_applied) && has_silent_node(run.verdict)).then(|| Untested {
+        reason: reason.clone(),
+        why: "a node stopped answering after a fault and may have deadlocked, so the search cannot pass"
+            .to_owned(),
+        weight: Weight::Unexplained,
     })
 }
 

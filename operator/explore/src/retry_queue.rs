@@ -73,13 +73,16 @@ impl RetryQueue {
         let may_hide_failure = match weight {
             Weight::Unsuitable => false,
             Weight::Ordinary => trial.may_hide_failure(),
-            Weight::Suspicious => true,
+            Weight::Suspicious | Weight::Unexplained => true,
         };
         // Only a retry that passes or fails clears the run before it.
         let masking_reason = may_hide_failure.then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
         let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
-        if let Some(lower) = high_load.and_then(|load| storm_load.lower(load)) {
+        let lower_load = high_load.and_then(|load| storm_load.lower(load));
+        if weight == Weight::Unexplained {
+            *self.unresolved.entry(reason.to_string()).or_default() += 1;
+        } else if let Some(lower) = lower_load {
             job.case.load = Some(lower);
             self.waiting.push(Retry { job, hiding: masking_reason });
         } else if has_second_try && (masking_reason.is_some() || trial.is_overloaded()) {

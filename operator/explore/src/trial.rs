@@ -1,7 +1,7 @@
 //! Reduces a verdict to what a search needs to know.
 
 use netsplit_plan::experiment::{
-    EXIT_MESSAGE, ExpectationResult, Outcome, Phase, Reason, STANDSTILL, Verdict,
+    EXIT_MESSAGE, ExpectationResult, NO_ANSWER, Outcome, Phase, Reason, STANDSTILL, Verdict,
 };
 use serde::{Deserialize, Serialize};
 
@@ -277,6 +277,19 @@ pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
         is_slow_recovery: false,
         is_on_busy_host: false,
     }
+}
+
+/// Returns whether the run gave up on a node that did not answer. A node that came back within the longer limit
+/// of `recover` does not count.
+pub(crate) fn has_silent_node(verdict: &Verdict) -> bool {
+    let is_only_late = |text: &str| {
+        let mut results = verdict.expectations.iter();
+        results.any(|result| text.starts_with(&result.text) && late_recovery(verdict, result).is_some())
+    };
+    verdict
+        .reasons
+        .iter()
+        .any(|text| NO_ANSWER.iter().any(|words| text.contains(words)) && !is_only_late(text))
 }
 
 /// Returns a `recover` expectation for the same heal as `missed` that was met.

@@ -108,6 +108,36 @@ fn each_named_kind_gets_one_try_even_if_the_time_is_over() {
 }
 
 #[test]
+fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only_late() {
+    const SHORTER: &str = "recover within 10s of the heal of `a`";
+    let result = |text: &str, outcome| ExpectationResult {
+        text: text.to_owned(),
+        outcome,
+        reason: None,
+        detail: String::new(),
+        measured_ms: None,
+    };
+    for (missed, reason, code) in [
+        ("agreement", Reason::NodeNotWatched, ExitCode::Invalid),
+        ("agreement", Reason::HostOverloaded, ExitCode::Invalid),
+        (SHORTER, Reason::NodeNotWatched, ExitCode::Passed),
+    ] {
+        let first = std::cell::Cell::new(Some(Verdict {
+            expectations: vec![
+                result(missed, Outcome::Invalid),
+                result(&SHORTER.replace("10s", "30s"), Outcome::Passed),
+            ],
+            reasons: vec![format!("{missed}: the block stream of n-2 was disconnected")],
+            reason_codes: vec![reason],
+            ..verdict(Phase::Invalid)
+        }));
+        let ended =
+            search(FOUR, &[Kind::Kill], 4, QUICK, |_| first.take().unwrap_or_else(|| verdict(Phase::Passed)));
+        assert_eq!((ended.counts.passed, ended.exit_code()), (3, code), "{missed}");
+    }
+}
+
+#[test]
 fn an_unproven_fault_hides_no_failure() {
     for reasons in [&[Reason::NodeDisturbed][..], &[Reason::DiskNotTracked, Reason::NodeExited]] {
         let ended = search(FOUR, &[], 15, QUICK, |case| unless_intercepting(case, reasons));

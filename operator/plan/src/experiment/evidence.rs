@@ -9,6 +9,11 @@ use super::{
     span::Span,
 };
 
+const NOT_AUDITED: &str = "did not answer the final audit";
+const DISCONNECTED: &str = "was disconnected";
+/// These words mark a reason that is about running nodes that do not answer. Its code may be that of an excuse.
+pub const NO_ANSWER: [&str; 2] = [NOT_AUDITED, DISCONNECTED];
+
 /// A token which proves that the record contains the required evidence. Only [`Record::evidence`] creates
 /// one, and nothing passes without one.
 #[derive(Debug)]
@@ -90,7 +95,7 @@ impl Record<'_> {
         let silent = running().filter(|(index, _)| self.final_audit.audited_height(*index).is_none());
         let silent = listed(silent.map(|(_, node)| node.name.clone()));
         if !silent.is_empty() {
-            let text = format!("{silent} did not answer the final audit");
+            let text = format!("{silent} {NOT_AUDITED}");
             return Some(self.unanswered(text, self.lately()));
         }
         let behind = running().filter_map(|(index, node)| {
@@ -113,7 +118,7 @@ impl Record<'_> {
             let text = format!("{names} made blocks faster than netsplit could read them");
             return Problem::new(Reason::ObserverBehind, text);
         }
-        self.unanswered(format!("the block stream of {names} was disconnected"), window)
+        self.unanswered(format!("the block stream of {names} {DISCONNECTED}"), window)
     }
 
     /// Returns the problem for nodes that did not answer. It names an overload or a manual fault if there was

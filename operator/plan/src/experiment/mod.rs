@@ -83,6 +83,7 @@ mod voting_power;
 pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
 };
+pub use evidence::NO_ANSWER;
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit, last_error};
 pub use faults::FaultState;
 pub use laggards::STANDSTILL;
