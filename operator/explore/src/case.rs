@@ -48,18 +48,25 @@ impl Case {
 
     /// Counts the disk failures that are not followed by [a kill](kill_after_disk_failure).
     pub(crate) fn disk_failures_without_kill(&self) -> usize {
-        let faults = &self.experiment.faults;
-        let kills = faults.iter().filter_map(kill_after_disk_failure);
-        kills
-            .filter(|kill| !faults.iter().any(|other| other.at == kill.at && other.kind == kill.kind))
-            .count()
+        let failures = self.experiment.faults.iter().filter(|fault| kill_after_disk_failure(fault).is_some());
+        failures.filter(|failure| self.kill_after(failure).is_none()).count()
+    }
+
+    /// Returns [the kill](kill_after_disk_failure) of a disk failure's nodes, unless their disk fails again first.
+    pub(crate) fn kill_after(&self, failure: &Fault) -> Option<&Fault> {
+        let kill = kill_after_disk_failure(failure)?;
+        let later = self.experiment.faults.iter().filter(|other| {
+            other.at >= last_heal(failure)
+                && (other.kind == kill || kill_after_disk_failure(other).as_ref() == Some(&kill))
+        });
+        later.min_by_key(|other| other.at).filter(|next| next.kind == kill)
     }
 
     /// Returns the kind of the case's only fault, if that is a fault of nodes.
     pub(crate) fn sole_kind(&self) -> Option<Kind> {
         match &self.experiment.faults[..] {
             [only] => Kind::of(&only.kind),
-            [disk, next] if kill_after_disk_failure(disk)?.kind == next.kind => Kind::of(&disk.kind),
+            [disk, _] if self.kill_after(disk).is_some() => Kind::of(&disk.kind),
             _ => None,
         }
     }
@@ -93,11 +100,11 @@ impl Case {
 
 /// Returns the fault that restarts the nodes of a full or failing disk. A correct node may halt after an error
 /// without exiting, and leave the restart to its operator.
-pub(crate) fn kill_after_disk_failure(fault: &Fault) -> Option<Fault> {
+pub(crate) fn kill_after_disk_failure(fault: &Fault) -> Option<FaultKind> {
     let (FaultKind::FullDisk { disk, .. } | FaultKind::FailingDisk { disk, .. }) = &fault.kind else {
         return None;
     };
-    Some(Fault::timed(last_heal(fault), Fault::SHORTEST, FaultKind::Kill { kill: disk.clone() }))
+    Some(FaultKind::Kill { kill: disk.clone() })
 }
 
 /// Returns whether fault `n` waits for the one that is listed before it.

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use super::{
     actions::{Actions, LEADER},
     limits::time_to_measure,
-    timing::time,
+    timing::{TIME_TO_NOTICE, time},
 };
 use crate::{
     Family, Kind,
@@ -52,11 +52,25 @@ impl<'a> Schedule<'a> {
     }
 
     pub fn faults(&self) -> Vec<Fault> {
-        let with_kill = |one: &Placed| {
-            let kill = kill_after_disk_failure(&one.fault).filter(|_| self.actions.limits.is_declared);
-            [one.fault.clone()].into_iter().chain(kill)
-        };
+        let with_kill = |one: &Placed| [one.fault.clone()].into_iter().chain(self.kill_of(one));
         self.placed.iter().flat_map(with_kill).collect()
+    }
+
+    /// Returns the time from the heal of a full or failing disk to the kill of its node. An immediate kill would
+    /// hide a node that goes on with damaged data, and then crashes or forks.
+    fn kill_delay(&self) -> Duration {
+        let timing = self.actions.timing;
+        timing.settle.max(TIME_TO_NOTICE + timing.shortest)
+    }
+
+    /// Returns the total time from the disk failures to their kills, in which a correct node may be halted.
+    pub fn halted_time(&self) -> Duration {
+        self.placed.iter().filter_map(|one| Some(self.kill_of(one)?.at.saturating_sub(one.fault.at))).sum()
+    }
+
+    fn kill_of(&self, one: &Placed) -> Option<Fault> {
+        let kill = kill_after_disk_failure(&one.fault).filter(|_| self.actions.limits.is_declared)?;
+        Some(Fault::timed(last_heal(&one.fault) + self.kill_delay(), Fault::SHORTEST, kill))
     }
 
     pub fn kinds(&self) -> BTreeSet<Kind> {
@@ -118,7 +132,9 @@ impl<'a> Schedule<'a> {
         }
         let heal_proof = match kind {
             Kind::PowerOff | Kind::TornWrites => POWER_HEAL_PROOF,
-            Kind::FullDisk | Kind::DiskErrors if limits.is_declared => Fault::SHORTEST + HEAL_PROOF,
+            Kind::FullDisk | Kind::DiskErrors if limits.is_declared => {
+                self.kill_delay() + Fault::SHORTEST + HEAL_PROOF
+            }
             // The new process has to answer.
             Kind::Upgrade | Kind::KillProcess | Kind::RestartProcess => HEAL_PROOF + timing.comeback,
             _ => HEAL_PROOF,

@@ -184,7 +184,9 @@ impl Generator {
         if self.compares_nodes() && (number == 1 || *has_undecided_hang) {
             timing.baseline = timing.baseline.max(LONG_BASELINE);
         }
-        let actions = Actions { limits: &self.limits, timing: &timing };
+        if number.is_multiple_of(LONG_SETTLE_EVERY) {
+            timing.settle = LONG_SETTLE;
+        }
         let mut usable: Vec<Kind> =
             self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
         if !number.is_multiple_of(FAILING_KINDS_EVERY) && usable.iter().any(|kind| !failing.contains(kind)) {
@@ -194,19 +196,23 @@ impl Generator {
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
             let load = self.settings.storm_load.or(borne_load.filter(|rate| Some(*rate) > own)).or(light);
-            let faults = storm::draw(actions, kind, &mut random);
+            let faults = storm::draw(Actions { limits: &self.limits, timing: &timing }, kind, &mut random);
             let timing = self.with_unseen_starts(timing, &faults);
             let case = self.case(number, faults, load, &timing);
             return Drawn { case, style: Style::Storm, kinds: [kind].into(), left_out: BTreeSet::new() };
         }
         let mut chosen = choice::mix(&usable, &history.tried, &mut random);
         chosen.sort_by_key(|kind| !kind.needs_working_chain());
+        let is_untried = |kind: &Kind| history.tried.lacks(*kind);
+        if chosen.iter().any(is_untried) {
+            timing.settle = LONG_SETTLE;
+        }
+        let actions = Actions { limits: &self.limits, timing: &timing };
         let mut schedule = Schedule::new(actions);
         for kind in &chosen {
             schedule.add(*kind, &mut random);
         }
         // In a short window, the kinds that come first would otherwise crowd an untried one out of every run.
-        let is_untried = |kind: &Kind| history.tried.lacks(*kind);
         if !schedule.kinds().iter().any(is_untried)
             && let Some(kind) = chosen.iter().copied().find(is_untried)
         {
@@ -215,13 +221,14 @@ impl Generator {
         }
         let kinds = schedule.kinds();
         let faults = schedule.faults();
-        let timing = self.with_unseen_starts(timing, &faults);
-        let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
-        let mut case = self.case(number, faults, light, &timing);
-        if kinds.iter().any(is_untried) {
-            case.experiment.settle = Some(LONG_SETTLE);
+        let mut timing = self.with_unseen_starts(timing, &faults);
+        if self.settings.recover.is_none() {
+            // `recover` first waits for all the blocks that a halted node could have made, and the chain may be
+            // somewhat slower than its block time.
+            timing.extend_limits(schedule.halted_time() * 3 / 2);
         }
-        Drawn { case, style: Style::Mix, kinds, left_out }
+        let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
+        Drawn { case: self.case(number, faults, light, &timing), style: Style::Mix, kinds, left_out }
     }
 
     /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A
@@ -247,9 +254,7 @@ impl Generator {
             expectations.push(Expectation::Durability {});
         }
         let mut experiment = self.experiment(format!("run-{number}"), faults, expectations);
-        if number.is_multiple_of(LONG_SETTLE_EVERY) {
-            experiment.settle = Some(LONG_SETTLE);
-        }
+        experiment.settle = Some(timing.settle);
         let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
         let compares =
             |check: &Expectation| matches!(check, Expectation::Query(query) if query.equal.is_some());

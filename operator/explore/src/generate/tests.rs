@@ -222,3 +222,17 @@ fn a_node_is_restarted_after_a_disk_failure_even_in_a_shrunk_case() {
         crate::smaller::Pass::OneFault.candidates(&case, &own.testnet).map(|one| kills(&one)).collect();
     assert_eq!(smaller, vec![kills(&case); kills(&case)]);
 }
+
+#[test]
+fn a_node_has_time_to_crash_between_a_disk_failure_and_its_restart() {
+    let own = generator("", FOUR, &[Kind::FullDisk]).unwrap();
+    for (drawn, seconds) in own.preview(None).zip([10, 5, 5]) {
+        let limit = own.recover(&Pace::default()) + SECOND * seconds;
+        let is_short =
+            |one: &Expectation| matches!(one, Expectation::Recover { within, .. } if *within < limit);
+        assert!(!drawn.case.experiment.expect.iter().any(is_short), "{drawn:?}");
+        for disk in drawn.case.experiment.faults.iter().step_by(2) {
+            assert_eq!(drawn.case.kill_after(disk).unwrap().at, disk.at + disk.lasts + SECOND * seconds);
+        }
+    }
+}

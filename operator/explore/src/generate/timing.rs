@@ -6,7 +6,7 @@ use netsplit_spec::{Fault, Testnet, format_duration};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::{Refusal, Settings};
+use super::{Refusal, SETTLE, Settings};
 use crate::Pace;
 
 /// Times are multiples of this step, to keep them readable.
@@ -34,6 +34,8 @@ pub(super) struct Timing {
     /// The time that each run spends on starting and removing its testnet.
     pub setup: Duration,
     pub baseline: Duration,
+    /// How long a run keeps watching after its last heal.
+    pub settle: Duration,
     pub shortest: Duration,
     pub longest: Duration,
     /// How long a crashed node stays down in a storm.
@@ -77,6 +79,7 @@ impl Timing {
             comeback: whole_steps(pace.comeback().unwrap_or(start + block_time * 2).min(recover / 2)),
             setup,
             baseline: (block_time * 2).clamp(Duration::from_secs(1), LONGEST_WATCH),
+            settle: SETTLE,
             shortest,
             longest,
             downtime: settings.shortest.unwrap_or(Fault::SHORTEST),
@@ -85,6 +88,13 @@ impl Timing {
             recover,
             give_up: (recover * RECOVERY_WAIT_FACTOR).max(first_start).min(LONGEST_WATCH),
         }
+    }
+
+    /// Extends both limits for recovery by the same time, as far as an expectation allows.
+    pub fn extend_limits(&mut self, time: Duration) {
+        let time = whole_steps(time).min(LONGEST_WATCH.saturating_sub(self.give_up));
+        self.recover += time;
+        self.give_up += time;
     }
 
     /// Returns the times before any measurement, or an error if the user's options do not suit the testnet.
