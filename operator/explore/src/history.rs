@@ -185,14 +185,14 @@ impl History {
         let (_, why) = reasons.find(|(code, _)| *code == reason)?;
         let kind =
             unprovable::cause(&job.case, reason, run).filter(|kind| generator.may_be_unprovable(*kind))?;
-        if unprovable::is_suspicious(&job.case, kind, reason, run) {
+        if unprovable::is_suspicious(job, kind, reason, run) {
             return (!trial.may_hide_failure()).then(|| Untested {
                 reason: reason.clone(),
                 why: format!("`{kind}` was not proven, which may hide a failure: {why}"),
                 weight: Weight::Suspicious,
             });
         }
-        self.follow_ups.extend(unprovable::follow_up(job, kind, run));
+        self.follow_ups.extend(unprovable::follow_up(job, kind, reason, run));
         let is_optional = generator.can_do_without_unprovable_kinds();
         let unproven = self.unproven.entry(kind).or_default();
         unproven.runs += 1;

@@ -152,6 +152,34 @@ fn an_unproven_fault_hides_no_failure() {
 }
 
 #[test]
+fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
+    let with_kill = |at: u32| {
+        format!("{{at: {at}s, for: 1s, disk: [n-0], full: true}}, {{at: {}s, for: 1s, kill: [n-0]}}", at + 5)
+    };
+    let (_, experiment) = documents("", FOUR, &[5, 15].map(with_kill).join(", "));
+    let faults = [(true, true), (true, true), (true, false)].into_iter().enumerate();
+    let faults = faults
+        .map(|(n, (is_applied, is_proven))| MeasuredFault {
+            id: experiment.faults[n].id(n),
+            is_applied,
+            is_proven,
+            recovery: QUICK,
+        })
+        .collect();
+    let purpose = Purpose::Explore { style: Style::Mix, kinds: [Kind::FullDisk].into() };
+    let job = Job { case: Case { experiment, load: None }, purpose };
+    let verdict = unless_intercepting(&job.case, &[Reason::FaultNotProven, Reason::ExitExcused]);
+    let run = Measured { verdict: &verdict, lasted: Duration::ZERO, pace: None, faults };
+    let mut history = History::default();
+    let generator = generator("", FOUR, &[]).unwrap();
+    let untested = history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default());
+    assert_eq!(untested.unwrap().weight, Weight::Unsuitable);
+    let [next] = &history.follow_ups[..] else { panic!("{history:?}") };
+    assert_eq!(next.case.experiment.faults, job.case.experiment.faults[..2]);
+    assert_eq!(next.purpose, job.purpose);
+}
+
+#[test]
 fn a_storm_counts_only_if_its_nodes_had_blocks_between_its_faults() {
     for (recovery, is_tested) in [
         (QUICK, true),
