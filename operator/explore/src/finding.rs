@@ -6,7 +6,7 @@
 use std::{fmt, time::Duration};
 
 use netsplit_plan::experiment::Reason;
-use netsplit_spec::Testnet;
+use netsplit_spec::{Expectation, Testnet, format_duration};
 use serde::{Deserialize, Serialize};
 
 use crate::{Case, Failure, Programs, Trial, smaller::Pass};
@@ -127,6 +127,24 @@ impl Finding {
     /// cleared it.
     pub fn counts(&self) -> bool {
         self.stage != Stage::Dismissed
+    }
+
+    /// Returns whether the failures of two experiments look the same. Their limits for recovery may differ,
+    /// because those follow the chain's pace.
+    pub(crate) fn looks_like(&self, other: &Self) -> bool {
+        if [self, other].iter().all(|one| one.failure.symptom.reason == Reason::NotRecovered) {
+            return self.has_missed_longest_limit() == other.has_missed_longest_limit();
+        }
+        self.failure.symptom == other.failure.symptom
+    }
+
+    /// A run may end before its longer limit is judged. It has then shown no more than a slow recovery does.
+    fn has_missed_longest_limit(&self) -> bool {
+        let limits = self.case.experiment.expect.iter().filter_map(|one| match one {
+            Expectation::Recover { within, .. } => Some(*within),
+            _ => None,
+        });
+        limits.max().map(format_duration).as_deref() == self.failure.symptom.what.rsplit(' ').next()
     }
 
     /// Records that another experiment has shown this failure. The finding then counts, even if its own
@@ -267,4 +285,25 @@ fn tries(first: Rate) -> u32 {
     let pass_chance = 1.0 - f64::from(first.failed) / f64::from(first.runs);
     let tries = (MISS_CHANCE.ln() / pass_chance.ln()).ceil();
     (tries as u32).clamp(1, RUNS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        testing::{FOUR, generator},
+        trial::unconditional,
+    };
+
+    #[test]
+    fn misses_of_the_shorter_limit_look_alike_whether_or_not_the_longer_one_was_judged() {
+        let case = generator("", FOUR, &[]).unwrap().preview(None).next().unwrap().case;
+        let missed = |limit: &str, is_slow_recovery: bool| {
+            let mut failure = Failure { is_slow_recovery, ..unconditional(&Reason::NotRecovered, "") };
+            failure.symptom.what = format!("recover within {limit}");
+            Finding::new(1, failure, case.clone(), Rate::default(), Duration::ZERO)
+        };
+        assert!(missed("20s", true).looks_like(&missed("20s", false)));
+        assert!(!missed("20s", true).looks_like(&missed("1m", false)));
+    }
 }

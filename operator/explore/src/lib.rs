@@ -8,7 +8,7 @@
 //!
 //! * `generate/` draws the faults.
 //! * `smaller.rs` and `finding.rs` shrink a failure.
-//! * `trial.rs` and `search.rs` decide whether two failures are the same.
+//! * `trial.rs`, `finding.rs` and `search.rs` decide whether two failures are the same.
 //! * `retry_queue.rs` decides which Invalid runs get a second try.
 //! * `storm_load.rs` chooses the load of storms.
 //! * `history.rs`, `pace.rs` and `coverage.rs` record what the generator needs to know about earlier runs.

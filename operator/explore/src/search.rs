@@ -414,7 +414,7 @@ impl Search {
         // Before a finding is shrunk, it is not known which of its faults it needs.
         let explains = |old: &&mut Finding| {
             !old.is_outdated
-                && are_alike(&old.failure, &new.failure)
+                && old.looks_like(&new)
                 && (old.stage != Stage::Done
                     || old.original.is_none() && old.rate.failed == 1
                     || old.case.families().is_subset(&families))
@@ -452,7 +452,7 @@ impl Search {
                 && !old.is_outdated
                 && old.stage == Stage::Done
                 && finding.counts()
-                && are_alike(&old.failure, &finding.failure)
+                && old.looks_like(&finding)
                 && old.case.families() == finding.case.families()
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {
@@ -464,13 +464,4 @@ impl Search {
         }
         events
     }
-}
-
-/// Returns whether the failures of two experiments look the same. Their limits for recovery may differ, because
-/// those follow the chain's pace.
-fn are_alike(one: &Failure, other: &Failure) -> bool {
-    if [one, other].iter().all(|failure| failure.symptom.reason == Reason::NotRecovered) {
-        return one.is_slow_recovery == other.is_slow_recovery;
-    }
-    one.symptom == other.symptom
 }
