@@ -10,6 +10,7 @@ The first node makes the blocks, and the others copy them from it. Only those ha
     orphan     a start without an answer of the first     a fork
     fragile    a pause soon after a start                 an exit
     stale      an end while its link is slow              another state
+    frozen     a kill                                     no answer
 """
 
 import argparse
@@ -24,6 +25,7 @@ from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
 
+DEFECTS = ["alone", "torn", "stuck", "orphan", "fragile", "stale", "frozen"]
 TICK_SECONDS = 0.1
 PAUSE_SECONDS = 0.8
 FRAGILE_SECONDS = 3
@@ -32,7 +34,7 @@ SLOW_SECONDS = 0.1
 parser = argparse.ArgumentParser()
 parser.add_argument("--bind", required=True)
 parser.add_argument("--leader", help="HOST:PORT; without it this node makes the blocks")
-parser.add_argument("--defect", required=True, choices=["none", "alone", "torn", "stuck", "orphan", "fragile", "stale"])
+parser.add_argument("--defect", required=True, choices=["none", *DEFECTS])
 options = parser.parse_args()
 defect = options.defect if options.leader else "none"
 
@@ -43,6 +45,8 @@ has_restarted = store.exists()
 blocks: list[str] = json.loads(store.read_text()) if has_restarted else ["genesis"]
 if defect == "torn" and running.exists():
     blocks[-1] += "!"
+if defect == "frozen" and running.exists():
+    signal.pause()
 state_prefix = "!" if defect == "stale" and slow.exists() else ""
 running.touch()
 data_folder = os.open("data", os.O_RDONLY)

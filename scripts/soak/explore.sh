@@ -2,7 +2,7 @@
 # Runs the searches of docs/reference/findings.md, and prints for each whether it had the expected result.
 # Usage: explore.sh FOLDER_OF_BINARIES [NAME...]
 #
-#   planted     six defects of a test node, each of which must be found
+#   planted     seven defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
 #   published   etcd-3.5.2, etcd-3.4.16 and lodestar, whose known bugs must be found
 #   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
@@ -18,7 +18,7 @@ mkdir -p "$reports"
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # e2e/chains/flawed.py says what each needs.
-declare -A faults_needed=([alone]=1 [torn]=1 [stuck]=1 [orphan]=2 [fragile]=2 [stale]=2)
+declare -A faults_needed=([alone]=1 [torn]=1 [stuck]=1 [orphan]=2 [fragile]=2 [stale]=2 [frozen]=1)
 hunts=scripts/soak/hunts
 export NETSPLIT_STATE_DIR=$reports/state
 code=0

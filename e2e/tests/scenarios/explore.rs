@@ -75,6 +75,23 @@ mod extended {
     }
 
     #[test]
+    fn a_node_that_hangs_after_a_restart_is_named() {
+        let lab = Lab::new();
+        let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: crash}\n\
+                          spec: {testnet: flawed, faults: [{at: 1s, for: 1s, kill: [n-2]}], expect: [agreement]}\n";
+        lab.write("crash.yaml", &(torn(&lab).edited("[--defect=torn]}", "[--defect=frozen]}") + experiment));
+        let ended = lab.start(&["run", "crash.yaml", "--json"]).wait(LIMIT);
+        let outcome: Value = serde_json::from_str(&ended.stdout).unwrap();
+        assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
+        assert_silent(&outcome, "n-2");
+    }
+
+    fn assert_silent(outcome: &Value, node: &str) {
+        let [hang] = outcome["hangs"].as_array().unwrap().as_slice() else { panic!("{outcome:#}") };
+        assert_eq!(json!([hang["node"], hang["silent"], hang["starved"]]), json!([node, true, false]));
+    }
+
+    #[test]
     fn a_node_that_hangs_at_the_start_is_named() {
         let lab = Lab::new();
         let silent = "{% if node.index == 2 %} python3 -c 'import signal; signal.pause()' {% endif %} python3 flawed.py";
@@ -84,7 +101,6 @@ mod extended {
         let ended = lab.start(&["run", "idle.yaml", "--timeout", "13s", "--json"]).wait(LIMIT);
         let outcome: Value = serde_json::from_str(&ended.stdout).unwrap();
         assert_eq!(outcome["verdict"]["reasonCodes"], json!(["TestnetNotStarted", "NodeHung"]), "{ended:#?}");
-        let [hang] = outcome["hangs"].as_array().unwrap().as_slice() else { panic!("{outcome:#}") };
-        assert_eq!(json!([hang["node"], hang["silent"], hang["starved"]]), json!(["n-2", true, false]));
+        assert_silent(&outcome, "n-2");
     }
 }

@@ -1,4 +1,4 @@
-//! Watches for nodes that hang, from the start of a testnet until its first fault.
+//! Watches for nodes that hang, whenever the testnet has no active fault.
 
 use netsplit_backend::{NodeState, NodeStatus};
 use netsplit_observe::NodeView;
@@ -21,15 +21,23 @@ pub(crate) struct HangWatch {
 }
 
 impl Session {
-    /// Returns the nodes that hang now. The list is empty from the session's first fault on.
+    /// Returns the nodes that hang now. After a fault, only silent nodes are listed, because the experiment's
+    /// expectations judge a node that answers.
     pub async fn hangs(&self) -> Vec<Hang> {
-        self.hang_watch.lock().await.detector.hangs(self.plan.block_time)
+        let watch = self.hang_watch.lock().await;
+        if watch.has_had_fault {
+            watch.detector.silent_nodes()
+        } else {
+            watch.detector.hangs(self.plan.block_time)
+        }
     }
 
     pub(crate) async fn watch_for_hangs(&self) {
         let mut watch = self.hang_watch.lock().await;
-        watch.has_had_fault |= !self.faults.watch().borrow().is_empty();
-        if watch.has_had_fault || !self.plan.nodes.iter().all(PlannedNode::is_honest) {
+        let faults = self.faults.watch();
+        watch.has_had_fault |= !faults.borrow().is_empty();
+        let has_active_fault = faults.borrow().iter().any(|fault| fault.healed_at_ms.is_none());
+        if has_active_fault || !self.plan.nodes.iter().all(PlannedNode::is_honest) {
             watch.detector = HangDetector::default();
             return;
         }
@@ -51,6 +59,7 @@ impl Session {
             node: &view.name,
             head: view.height.saturating_sub(1).max(view.told_final_height).max(view.final_height),
             answered_at_ms: view.answered_at_ms,
+            is_mute: view.is_mute(now_ms),
             cpu_wait: cpu_waits::growth(watch.cpu_waits.get(&view.name), totals.get(&view.name))
                 .unwrap_or_default(),
         });

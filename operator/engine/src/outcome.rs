@@ -49,7 +49,7 @@ pub struct RunOutcome {
     /// The exits of the nodes' processes, with `atMs` as in the timeline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exits: Vec<ExitEvent>,
-    /// The nodes that hung without a fault, if the run did not pass; `netsplit run` adds them.
+    /// The nodes that hung while no fault was active, if the run did not pass; `netsplit run` adds them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hangs: Vec<netsplit_plan::Hang>,
     /// What each `powerOff` took back on each of its nodes, oldest first.

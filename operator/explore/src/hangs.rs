@@ -51,10 +51,9 @@ impl Hangs {
         }
     }
 
-    /// Returns the reason code and the number of the hangs that neither starvation nor a finding explains.
-    pub fn undecided(&self) -> Option<(String, u32)> {
-        let count = self.unmeasured + self.not_starved;
-        (count > 0 && !self.is_confirmed).then(|| (Reason::NodeHung.to_string(), count))
+    /// Returns the number of the hangs that neither starvation nor a finding explains.
+    pub fn undecided(&self) -> u32 {
+        if self.is_confirmed { 0 } else { self.unmeasured + self.not_starved }
     }
 }
 
@@ -86,8 +85,7 @@ mod tests {
                 assert_eq!(hangs.weigh(Trial::Passed, &[]), Trial::Passed);
                 hangs = serde_json::from_value(serde_json::to_value(&hangs).unwrap()).unwrap();
             }
-            let left = hangs.undecided().map_or(0, |(_, count)| count);
-            assert_eq!((has_failed, left), (fails, undecided), "{runs:?}");
+            assert_eq!((has_failed, hangs.undecided()), (fails, undecided), "{runs:?}");
         }
     }
 

@@ -13,7 +13,7 @@ use netsplit_spec::{Expectation, Fault};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried, trial::has_silent_node,
+    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried, trial::silence,
 };
 
 /// The number of recent storms that the report lists.
@@ -29,6 +29,13 @@ pub struct Measured<'a> {
     pub lasted: Duration,
     pub pace: Option<MeasuredPace>,
     pub faults: Vec<MeasuredFault>,
+}
+
+impl Measured<'_> {
+    /// Returns the time that the start and the removal of the testnet took.
+    pub(crate) fn setup(&self) -> Duration {
+        self.lasted.saturating_sub(Duration::from_millis(self.verdict.lasted_ms))
+    }
 }
 
 /// One occurrence of a fault.
@@ -92,8 +99,8 @@ pub(crate) enum Weight {
     Ordinary,
     /// The experiment is undecided until a second try has a verdict.
     Suspicious,
-    /// The experiment stays undecided, because a second try that passes would not explain the first.
-    Unexplained,
+    /// A node went silent. A second try may confirm that, but cannot clear it.
+    Silent,
 }
 
 impl History {
@@ -129,7 +136,7 @@ impl History {
     }
 
     fn measure(&mut self, case: &Case, style: Style, run: &Measured<'_>) {
-        self.pace.add_setup(run.lasted.saturating_sub(Duration::from_millis(run.verdict.lasted_ms)));
+        self.pace.add_setup(run.setup());
         // A storm's load changes the pace of the blocks.
         if let Some(measured) = run.pace.filter(|_| style == Style::Mix) {
             self.pace.add_blocks(measured);
@@ -223,14 +230,13 @@ fn occurrences<'a>(
     })
 }
 
-/// Detects a node that stopped answering after a fault. A deadlock usually depends on a race, so it need not recur.
+/// Detects a node that stopped answering after a fault.
 fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
     let Trial::Invalid(reason) = trial else { return None };
-    (run.faults.iter().any(|fault| fault.is_applied) && has_silent_node(run.verdict)).then(|| Untested {
+    silence(run).map(|text| Untested {
         reason: reason.clone(),
-        why: "a node stopped answering after a fault and may have deadlocked, so the search cannot pass"
-            .to_owned(),
-        weight: Weight::Unexplained,
+        why: format!("a node may have deadlocked after a fault, so the search cannot pass: {text}"),
+        weight: Weight::Silent,
     })
 }
 

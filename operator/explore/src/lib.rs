@@ -10,6 +10,7 @@
 //! * `smaller.rs` and `finding.rs` shrink a failure.
 //! * `trial.rs`, `finding.rs` and `search.rs` decide whether two failures are the same.
 //! * `retry_queue.rs` decides which Invalid runs get a second try.
+//! * `hangs.rs` and `silences.rs` decide when a node that hangs, before or after a fault, is a finding.
 //! * `storm_load.rs` chooses the load of storms.
 //! * `history.rs`, `pace.rs` and `coverage.rs` record what the generator needs to know about earlier runs.
 //! * `concurrency.rs` decides how many testnets run at a time.
@@ -28,6 +29,7 @@ mod kind;
 mod pace;
 mod retry_queue;
 mod search;
+mod silences;
 mod smaller;
 mod storm_load;
 pub mod sweep;

@@ -71,21 +71,22 @@ impl RetryQueue {
         };
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
         let may_hide_failure = match weight {
-            Weight::Unsuitable => false,
+            // `Silences` keeps a silent node undecided, whatever its second try shows.
+            Weight::Unsuitable | Weight::Silent => false,
             Weight::Ordinary => trial.may_hide_failure(),
-            Weight::Suspicious | Weight::Unexplained => true,
+            Weight::Suspicious => true,
         };
         // Only a retry that passes or fails clears the run before it.
         let masking_reason = may_hide_failure.then(|| reason.to_string()).or_else(|| earlier?.hiding);
         let mut job = job.clone();
         let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
         let lower_load = high_load.and_then(|load| storm_load.lower(load));
-        if weight == Weight::Unexplained {
-            *self.unresolved.entry(reason.to_string()).or_default() += 1;
-        } else if let Some(lower) = lower_load {
+        if let Some(lower) = lower_load {
             job.case.load = Some(lower);
             self.waiting.push(Retry { job, hiding: masking_reason });
-        } else if has_second_try && (masking_reason.is_some() || trial.is_overloaded()) {
+        } else if has_second_try
+            && (masking_reason.is_some() || trial.is_overloaded() || weight == Weight::Silent)
+        {
             self.waiting.push(Retry { job, hiding: masking_reason });
         } else if let Some(reason) =
             masking_reason.or_else(|| trial.has_not_started().then(|| reason.to_string()))

@@ -9,7 +9,10 @@ use std::{
     time::Duration,
 };
 
-use netsplit_plan::experiment::{ExitCode, Reason};
+use netsplit_plan::{
+    Hang,
+    experiment::{ExitCode, Reason},
+};
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +25,7 @@ use crate::{
     hangs::Hangs,
     history::{Untested, Weight},
     retry_queue::RetryQueue,
+    silences::Silences,
     storm_load::StormLoad,
 };
 
@@ -109,6 +113,8 @@ pub struct Search {
     doubts: RetryQueue,
     #[serde(default)]
     hangs: Hangs,
+    #[serde(default)]
+    silences: Silences,
     /// The kinds that need a judged run before the search can pass.
     #[serde(default)]
     required: Vec<Kind>,
@@ -181,7 +187,10 @@ impl Search {
     /// Counts, by reason code, the experiments whose Invalid run may hide a failure and that no retry has
     /// cleared.
     pub fn undecided(&self) -> BTreeMap<String, u32> {
-        self.doubts.undecided().into_iter().chain(self.hangs.undecided()).collect()
+        let mut counts = self.doubts.undecided();
+        let hangs = self.hangs.undecided() + self.silences.undecided();
+        counts.extend((hangs > 0).then(|| (Reason::NodeHung.to_string(), hangs)));
+        counts
     }
 
     /// Returns the kinds that the search cannot do without, and that no judged run has had.
@@ -221,9 +230,18 @@ impl Search {
     }
 
     /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
-    /// [`Self::record`].
-    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[netsplit_plan::Hang]) -> Trial {
-        self.hangs.weigh(trial, hangs)
+    /// [`Self::record`]. Without `run`, the hangs count as from before any fault.
+    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[Hang], run: Option<&Measured<'_>>) -> Trial {
+        let Some(run) = run.filter(|run| !run.faults.is_empty()) else {
+            return self.hangs.weigh(trial, hangs);
+        };
+        let trial = self.hangs.weigh(trial, &[]);
+        // A user's experiment need not leave its nodes the time to start.
+        if self.given.is_some() {
+            trial
+        } else {
+            self.silences.weigh(trial, run, hangs, self.doubts.is_second_try())
+        }
     }
 
     /// Works like [`Self::record`], but first learns from the run. If the run has tested nothing, this makes
@@ -375,7 +393,7 @@ impl Search {
         let known = Known {
             borne_load: self.borne_load(),
             failing: reliable.filter_map(|finding| finding.case.sole_kind()).collect(),
-            has_undecided_hang: self.hangs.undecided().is_some(),
+            has_undecided_hang: self.hangs.undecided() > 0,
         };
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) =

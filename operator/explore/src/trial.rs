@@ -5,7 +5,7 @@ use netsplit_plan::experiment::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::crash;
+use crate::{Measured, crash};
 
 /// The reasons that fail a run regardless of its expectations.
 const UNCONDITIONAL: [Reason; 5] =
@@ -16,7 +16,8 @@ const UNCONDITIONAL: [Reason; 5] =
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Symptom {
     pub reason: Reason,
-    /// The expectation that was missed, or how the node exited. It is empty for other failures.
+    /// The expectation that was missed, how the node exited, or that it hung after a fault. It is empty
+    /// for other failures.
     pub what: String,
 }
 
@@ -37,6 +38,12 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Returns the failure of a node that has stopped answering after a fault.
+    pub(crate) fn silence(detail: &str) -> Self {
+        let symptom = Symptom { reason: Reason::NodeHung, what: "after a fault".to_owned() };
+        Self { symptom, ..unconditional(&Reason::NodeHung, detail) }
+    }
+
     /// Returns whether this failure would fail any run, regardless of its faults and expectations.
     pub(crate) fn is_unconditional(&self) -> bool {
         UNCONDITIONAL.contains(&self.symptom.reason) || self.is_hang()
@@ -44,7 +51,7 @@ impl Failure {
 
     /// Returns whether a node hung before the run's first fault.
     pub fn is_hang(&self) -> bool {
-        self.symptom.reason == Reason::NodeHung
+        self.symptom.reason == Reason::NodeHung && self.symptom.what.is_empty()
     }
 
     /// Adds the crash message in `lines` if the verdict quotes a later line, such as the end of a stack trace.
@@ -279,27 +286,32 @@ pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
     }
 }
 
-/// Returns whether the run gave up on a node that did not answer. A node that came back within the longer limit
-/// of `recover` does not count.
-pub(crate) fn has_silent_node(verdict: &Verdict) -> bool {
+/// Returns the reason with which a run gave up on a node that did not answer after a fault. A node that came back
+/// within the longer limit of `recover` does not count.
+pub(crate) fn silence<'a>(run: &Measured<'a>) -> Option<&'a str> {
+    run.faults.iter().find(|fault| fault.is_applied)?;
+    let verdict = run.verdict;
     let is_only_late = |text: &str| {
         let mut results = verdict.expectations.iter();
         results.any(|result| text.starts_with(&result.text) && late_recovery(verdict, result).is_some())
     };
-    verdict
-        .reasons
-        .iter()
-        .any(|text| NO_ANSWER.iter().any(|words| text.contains(words)) && !is_only_late(text))
+    let mut reasons = verdict.reasons.iter().map(String::as_str);
+    reasons.find(|text| NO_ANSWER.iter().any(|words| text.contains(words)) && !is_only_late(text))
+}
+
+/// Returns whether any `recover` expectation was met.
+pub(crate) fn has_recovered(verdict: &Verdict) -> bool {
+    verdict.expectations.iter().any(is_met_recovery)
+}
+
+fn is_met_recovery(result: &ExpectationResult) -> bool {
+    result.outcome == Outcome::Passed && result.text.starts_with("recover ")
 }
 
 /// Returns a `recover` expectation for the same heal as `missed` that was met.
 fn late_recovery<'a>(verdict: &'a Verdict, missed: &ExpectationResult) -> Option<&'a ExpectationResult> {
-    verdict.expectations.iter().find(|other| {
-        let wording = Wording::of(other);
-        other.outcome == Outcome::Passed
-            && wording.limit.starts_with("recover ")
-            && wording.fault == Wording::of(missed).fault
-    })
+    let mut results = verdict.expectations.iter();
+    results.find(|other| is_met_recovery(other) && Wording::of(other).fault == Wording::of(missed).fault)
 }
 
 /// The parts of ``recover within 5s of the heal of `split` ``.

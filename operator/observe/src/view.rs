@@ -95,7 +95,8 @@ impl NodeView {
         self.height.saturating_sub(1).saturating_sub(self.told_final_height.max(self.final_height))
     }
 
-    pub(crate) fn is_mute(&self, now_ms: u64) -> bool {
+    /// Returns whether the node has answered before, but has left its recent status requests unanswered.
+    pub fn is_mute(&self, now_ms: u64) -> bool {
         self.asked_at_ms > self.answered_at_ms
             && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)
     }

@@ -1,4 +1,4 @@
-//! Finds the nodes that hang while their peers go on, in a testnet that has had no fault.
+//! Finds the nodes that hang while their peers go on, in a testnet that has no active fault.
 //!
 //! This is not part of an experiment's state machine, because a node may hang before any run can begin.
 
@@ -32,11 +32,13 @@ pub struct Pulse<'a> {
     /// The height of the newest block that the node has reported, final or not.
     pub head: u64,
     pub answered_at_ms: Option<u64>,
+    /// Whether the node has answered before, but not lately.
+    pub is_mute: bool,
     /// The wait since the last observation. It is needed only while [`HangDetector::has_suspects`] is true.
     pub cpu_wait: CpuWait,
 }
 
-/// A node that is behind its peers, and has not moved since it fell behind.
+/// A node that is mute or behind its peers, and has not moved since that began.
 #[derive(Clone, Copy, Debug)]
 struct Suspect {
     head: u64,
@@ -65,7 +67,7 @@ impl HangDetector {
         self.top = top;
         self.now_ms = now_ms;
         self.nodes = pulses.len();
-        let suspect = |&Pulse { node, head, answered_at_ms, cpu_wait }: &Pulse<'_>| {
+        let suspect = |&Pulse { node, head, answered_at_ms, cpu_wait, .. }: &Pulse<'_>| {
             let mut suspect =
                 Suspect { head, since_ms: now_ms, answered_at_ms, cpu_wait: CpuWait::default() };
             if let Some(earlier) = self.suspects.get(node).filter(|earlier| earlier.head == head) {
@@ -75,10 +77,11 @@ impl HangDetector {
             }
             (node.to_owned(), suspect)
         };
-        self.suspects = pulses.iter().filter(|pulse| pulse.head < top).map(suspect).collect();
+        self.suspects =
+            pulses.iter().filter(|pulse| pulse.head < top || pulse.is_mute).map(suspect).collect();
     }
 
-    /// Returns whether a node was behind, at the same height, in the last two observations.
+    /// Returns whether a node was mute or behind, at the same height, in the last two observations.
     pub fn has_suspects(&self) -> bool {
         self.suspects.values().any(|suspect| suspect.since_ms < self.now_ms)
     }
@@ -92,6 +95,13 @@ impl HangDetector {
             return Vec::new();
         }
         hanging.take(MAX_LISTED).map(|(node, suspect)| self.describe(node, suspect)).collect()
+    }
+
+    /// Returns the nodes that have not answered for [`STOPPED_MS`], whether or not their peers go on.
+    pub fn silent_nodes(&self) -> Vec<Hang> {
+        let lasting = self.suspects.iter().filter(|(_, it)| self.now_ms >= it.since_ms + STOPPED_MS);
+        let hangs = lasting.map(|(node, suspect)| self.describe(node, suspect));
+        hangs.filter(|hang| hang.silent).take(MAX_LISTED).collect()
     }
 
     fn describe(&self, node: &str, suspect: &Suspect) -> Hang {
@@ -110,11 +120,12 @@ impl HangDetector {
             Some(true) => format!("it was starved (it waited for a processor {percent} % of that time)"),
             Some(false) => format!("it was not starved (it waited for a processor {percent} % of that time)"),
         };
-        let detail = format!(
-            "{node} hung for at least {}: {what}, while its peers went on to height {}; {processor}",
-            seconds(lasted_ms),
-            self.top
-        );
+        let peers = if self.top > head {
+            format!(", while its peers went on to height {}", self.top)
+        } else {
+            String::new()
+        };
+        let detail = format!("{node} hung for at least {}: {what}{peers}; {processor}", seconds(lasted_ms));
         Hang { node: node.to_owned(), silent, starved, detail }
     }
 }
@@ -123,19 +134,42 @@ impl HangDetector {
 mod tests {
     use super::*;
 
-    /// Returns the hangs after 20 s, in which three nodes get a block each second unless `edit` changes that.
-    fn hangs(edit: impl Fn(u64, &mut [Pulse<'_>])) -> Vec<Hang> {
+    /// Returns the state after 20 s, in which three nodes get a block each second unless `edit` changes that.
+    fn watched(edit: impl Fn(u64, &mut [Pulse<'_>])) -> HangDetector {
         let mut detector = HangDetector::default();
         for second in 1..=20 {
             let measured_ms = if detector.has_suspects() { 1_000 } else { 0 };
             let cpu_wait = CpuWait { measured_ms, waited_ms: 0 };
             let answered_at_ms = Some(second * 1_000);
-            let mut pulses =
-                ["a", "b", "c"].map(|node| Pulse { node, head: second, answered_at_ms, cpu_wait });
+            let mut pulses = ["a", "b", "c"].map(|node| Pulse {
+                node,
+                head: second,
+                answered_at_ms,
+                is_mute: false,
+                cpu_wait,
+            });
             edit(second, &mut pulses);
             detector.see(second * 1_000, &pulses);
         }
-        detector.hangs(Duration::from_secs(1))
+        detector
+    }
+
+    fn hangs(edit: impl Fn(u64, &mut [Pulse<'_>])) -> Vec<Hang> {
+        watched(edit).hangs(Duration::from_secs(1))
+    }
+
+    #[test]
+    fn a_silent_node_is_measured_even_if_no_peer_goes_on() {
+        let detector = watched(|_, all| {
+            all[0].head = 2;
+            all[1] = Pulse { head: 3, answered_at_ms: Some(0), is_mute: true, ..all[1] };
+            all[2].head = 3;
+        });
+        let [hang] = &detector.silent_nodes()[..] else { panic!("{detector:?}") };
+        assert_eq!(
+            (hang.node.as_str(), hang.starved, hang.detail.contains("peers")),
+            ("b", Some(false), false)
+        );
     }
 
     #[test]

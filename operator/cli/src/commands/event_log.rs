@@ -110,7 +110,7 @@ impl EventLog {
 /// Adds the nodes that hang in the testnet's last state to the outcome of a run that did not pass.
 pub fn add_hangs(outcome: &mut RunOutcome, testnet: &State) {
     let verdict = &mut outcome.verdict;
-    if verdict.phase == Phase::Passed || !outcome.faults.is_empty() {
+    if verdict.phase == Phase::Passed {
         return;
     }
     for control::Hang { node, silent, starved, detail } in testnet.hangs.iter().cloned() {

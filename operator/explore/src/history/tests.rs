@@ -1,4 +1,7 @@
-use netsplit_plan::experiment::{ExitCode, ExpectationResult, Outcome, Phase};
+use netsplit_plan::{
+    Hang,
+    experiment::{ExitCode, ExpectationResult, Outcome, Phase},
+};
 
 use super::*;
 use crate::{
@@ -41,8 +44,14 @@ fn search(
                 recovery,
             })
             .collect();
-        let mut trial = Trial::of(&verdict);
         let run = Measured { verdict: &verdict, lasted, pace: None, faults };
+        let hang = silence(&run).map(|text| Hang {
+            node: "n-2".to_owned(),
+            silent: true,
+            starved: None,
+            detail: text.to_owned(),
+        });
+        let mut trial = search.weigh_hangs(Trial::of(&verdict), hang.as_slice(), Some(&run));
         search.pass(lasted);
         search.record_measured(&generator, job, &mut trial, &run, &testnet);
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
@@ -135,6 +144,25 @@ fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only
             search(FOUR, &[Kind::Kill], 4, QUICK, |_| first.take().unwrap_or_else(|| verdict(Phase::Passed)));
         assert_eq!((ended.counts.passed, ended.exit_code()), (3, code), "{missed}");
     }
+}
+
+#[test]
+fn a_node_that_goes_silent_in_the_second_try_too_is_a_finding_that_is_shrunk() {
+    let ended = search(FOUR, &[Kind::Kill], 60, QUICK, |case| {
+        if case.experiment.name != "run-1" || case.experiment.faults.is_empty() {
+            return verdict(Phase::Passed);
+        }
+        Verdict {
+            reasons: vec!["n-2 did not answer the final audit".to_owned()],
+            reason_codes: vec![Reason::NodeNotWatched],
+            lasted_ms: 55_000,
+            ..verdict(Phase::Invalid)
+        }
+    });
+    let [finding] = &ended.findings[..] else { panic!("{ended:?}") };
+    assert_eq!(finding.failure.title(), "NodeHung (after a fault)");
+    assert_eq!((finding.case.experiment.faults.len(), finding.rate.failed), (1, 5));
+    assert_eq!((ended.exit_code(), ended.undecided().len()), (ExitCode::Failed, 0));
 }
 
 #[test]

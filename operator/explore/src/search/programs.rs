@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use netsplit_plan::experiment::Reason;
+
 use super::Search;
-use crate::hangs::Hangs;
+use crate::{hangs::Hangs, silences::Silences};
 
 /// The digests of a run's programs. Each key identifies a use of a program, and is the same in all runs.
 pub type Programs = BTreeMap<String, String>;
@@ -20,6 +22,8 @@ impl Search {
                 outdated.push(finding.number);
                 if finding.failure.is_hang() {
                     self.hangs = Hangs::default();
+                } else if finding.failure.symptom.reason == Reason::NodeHung {
+                    self.silences = Silences::default();
                 }
             }
         }
@@ -31,8 +35,6 @@ impl Search {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
-
-    use netsplit_plan::experiment::Reason;
 
     use super::*;
     use crate::{

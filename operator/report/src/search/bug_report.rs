@@ -118,6 +118,10 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
 fn title_and_expectation(failure: &Failure) -> (&'static str, String) {
     let what = &failure.symptom.what;
     let (title, expected) = match failure.symptom.reason {
+        Reason::NodeHung if !failure.is_hang() => (
+            "A node stops answering after a fault",
+            "After a fault, every node answers requests again, and keeps doing so",
+        ),
         Reason::NodeHung => {
             ("A node hangs without any fault", "Every node answers requests and follows the chain")
         }

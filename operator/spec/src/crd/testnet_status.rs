@@ -34,7 +34,7 @@ pub struct TestnetStatus {
     /// What is wrong, as one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// Up to ten nodes that hang while their peers go on. The list is empty once the testnet has had a fault.
+    /// Up to ten nodes that hang while their peers go on. After a fault, only silent nodes are listed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hangs: Vec<HangStatus>,
     /// The links that are shaped or cut. This field is absent while there are none.

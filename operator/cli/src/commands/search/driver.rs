@@ -135,7 +135,8 @@ impl Driver<'_> {
         let trial = Trial::of(&outcome.verdict).with_crash_messages(|node| crash_lines(&outcome, node));
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
-        let mut trial = search.weigh_hangs(trial, &outcome.hangs);
+        let run = measured(&outcome, lasted);
+        let mut trial = search.weigh_hangs(trial, &outcome.hangs, Some(&run));
         let (phase, why) = match &trial {
             Trial::Passed => (Phase::Passed, String::new()),
             Trial::Failed(failures) => (
@@ -156,7 +157,7 @@ impl Driver<'_> {
         for number in outdated {
             eprintln!("        finding {number} was found with other programs: it gets no more runs");
         }
-        let events = self.record(search, job, &mut trial, &measured(&outcome, lasted));
+        let events = self.record(search, job, &mut trial, &run);
         anyhow::ensure!(
             has_report,
             "the search has stopped, because a report cannot be written to {}",
