@@ -92,9 +92,7 @@ impl Record<'_> {
         if running().next().is_none() {
             return Some(Problem::new(Reason::NodeExited, "no honest node runs"));
         }
-        let silent = running().filter(|(index, _)| self.final_audit.audited_height(*index).is_none());
-        let silent = listed(silent.map(|(_, node)| node.name.clone()));
-        if !silent.is_empty() {
+        if let Some(silent) = self.unaudited_nodes() {
             let text = format!("{silent} {NOT_AUDITED}");
             return Some(self.unanswered(text, self.lately()));
         }
@@ -109,6 +107,14 @@ impl Record<'_> {
             );
             Problem::new(Reason::BlocksNotCompared, text)
         })
+    }
+
+    /// Names the honest nodes that may run, and have not answered the newest audit.
+    pub fn unaudited_nodes(&self) -> Option<String> {
+        let silent = self.honest().filter(|(index, node)| {
+            !node.is_known_down() && self.final_audit.audited_height(*index).is_none()
+        });
+        Some(listed(silent.map(|(_, node)| node.name.clone()))).filter(|names| !names.is_empty())
     }
 
     /// Returns the problem that explains why the silence of these nodes in this window proves nothing.

@@ -114,12 +114,8 @@ impl Laggards {
                 "{names} stopped following the chain: {STANDSTILL} {still}, although block {needed} is final"
             )
         };
-        let silent = record.honest().filter(|(index, node)| {
-            record.final_audit.audited_height(*index).is_none() && !node.is_known_down()
-        });
-        let mut silent = silent.map(|(_, node)| node.name.clone()).peekable();
-        if silent.peek().is_some() {
-            text = format!("{text}; {} did not answer", listed(silent));
+        if let Some(silent) = record.unaudited_nodes() {
+            text = format!("{text}; {silent} did not answer");
         }
         Some(Stopped {
             nodes: stopped().map(|(node, _)| *node).collect(),
