@@ -393,7 +393,14 @@ impl Search {
         let known = Known {
             borne_load: self.borne_load(),
             failing: reliable.filter_map(|finding| finding.case.sole_kind()).collect(),
-            has_undecided_hang: self.hangs.undecided() > 0,
+            untested: generator
+                .kinds()
+                .iter()
+                .copied()
+                .filter(|kind| self.pairs.runs(*kind, *kind) == 0)
+                .collect(),
+            looks_for_hang: self.hangs.undecided() > 0
+                || (self.counts.runs() == 0 && self.live.running.is_empty()),
         };
         let numbers = self.drawn + 1..=self.drawn + MOST_SKIPPED;
         let (number, drawn) =

@@ -29,6 +29,8 @@ const DRAWS: usize = 8;
 /// The faults of one run.
 pub(super) struct Schedule<'a> {
     actions: Actions<'a>,
+    /// The kinds that have not been tested. No other kind may [cure](Self::may_cure) what they do.
+    new_kinds: &'a [Kind],
     placed: Vec<Placed>,
 }
 
@@ -47,8 +49,8 @@ struct Placed {
 }
 
 impl<'a> Schedule<'a> {
-    pub fn new(actions: Actions<'a>) -> Self {
-        Self { actions, placed: Vec::new() }
+    pub fn new(actions: Actions<'a>, new_kinds: &'a [Kind]) -> Self {
+        Self { actions, new_kinds, placed: Vec::new() }
     }
 
     pub fn faults(&self) -> Vec<Fault> {
@@ -148,16 +150,32 @@ impl<'a> Schedule<'a> {
             timing.window.is_none_or(|window| last_heal(&new.fault) <= timing.baseline + window);
         let crashed: BTreeSet<&String> =
             self.placed.iter().chain([new]).flat_map(Placed::ended_nodes).collect();
+        let disturbs = |one: &Placed, other: &Placed| {
+            one.hides(other) || (self.new_kinds.contains(&other.kind) && self.may_cure(one, other))
+        };
         self.placed.is_empty()
             || (is_in_window
                 && crashed.len() <= limits.most_crashed
-                && !self.placed.iter().any(|old| old.hides(new) || new.hides(old)))
+                && !self.placed.iter().any(|old| disturbs(old, new) || disturbs(new, old)))
+    }
+
+    /// Returns whether `one` restarts a node that `other`, a fault of another kind, may have left hanging.
+    fn may_cure(&self, one: &Placed, other: &Placed) -> bool {
+        let restart_at = last_heal(self.kill_of(one).as_ref().unwrap_or(&one.fault));
+        !one.ended_nodes().is_empty()
+            && one.kind != other.kind
+            && restart_at > other.fault.at
+            && (one.may_target_node_of(other) || other.may_target_node_of(one))
     }
 }
 
 impl Placed {
     fn is_of_nodes(&self) -> bool {
         !matches!(Family::of(&self.fault.kind), Family::Cut | Family::Link)
+    }
+
+    fn may_target_node_of(&self, other: &Self) -> bool {
+        self.targets.iter().any(|node| node == LEADER || other.targets.contains(node))
     }
 
     fn ended_nodes(&self) -> &[String] {
@@ -172,9 +190,7 @@ impl Placed {
     fn hides(&self, other: &Self) -> bool {
         let is_near = self.fault.at < last_heal(&other.fault) + other.heal_proof
             && other.fault.at < last_heal(&self.fault) + self.heal_proof + other.warm_up;
-        let shares_nodes = self.is_of_nodes()
-            && other.is_of_nodes()
-            && self.targets.iter().any(|node| node == LEADER || other.targets.contains(node));
+        let shares_nodes = self.is_of_nodes() && other.is_of_nodes() && self.may_target_node_of(other);
         let is_measured = !other.proof.is_zero() && self.fault.at < other.fault.at + other.proof;
         // A second upgrade might change nothing.
         (self.kind == Kind::Upgrade && other.kind == Kind::Upgrade)

@@ -28,8 +28,8 @@ const LIGHT_LOAD: u32 = 20;
 /// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
 const FAILING_KINDS_EVERY: u32 = 7;
 pub(crate) const SETTLE: Duration = Duration::from_secs(1);
-/// One in this many runs keeps watching after the recovery, to find a chain that soon stops again. So does the
-/// first run with each kind.
+/// One in this many runs keeps watching after the recovery, to find a chain that soon stops again. So does each
+/// run with a kind that has not been tested.
 const LONG_SETTLE_EVERY: u32 = 11;
 const LONG_SETTLE: Duration = Duration::from_secs(10);
 /// The time without a fault in a run that looks for a node that hangs by itself. An earlier kill could cure it.
@@ -85,8 +85,10 @@ pub(crate) struct Known {
     pub borne_load: Option<u32>,
     /// The kinds of which a single fault fails reliably.
     pub failing: Vec<Kind>,
-    /// Whether a node has hung without a fault, and further runs have to show whether that recurs.
-    pub has_undecided_hang: bool,
+    /// The kinds that no judged run has had, for example because their first run was interrupted.
+    pub untested: Vec<Kind>,
+    /// Whether the next run has to show if a node hangs without a fault.
+    pub looks_for_hang: bool,
 }
 
 /// Makes the experiments for one testnet.
@@ -177,11 +179,11 @@ impl Generator {
 
     /// Generates the experiment with this number.
     pub(crate) fn draw(&self, number: u32, history: &History, known: &Known) -> Drawn {
-        let Known { borne_load, failing, has_undecided_hang } = known;
+        let Known { borne_load, failing, untested, looks_for_hang } = known;
         let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
         random.set_stream(number.into());
         let mut timing = self.timing(&history.pace);
-        if self.compares_nodes() && (number == 1 || *has_undecided_hang) {
+        if self.compares_nodes() && (number == 1 || *looks_for_hang) {
             timing.baseline = timing.baseline.max(LONG_BASELINE);
         }
         if number.is_multiple_of(LONG_SETTLE_EVERY) {
@@ -204,11 +206,13 @@ impl Generator {
         let mut chosen = choice::mix(&usable, &history.tried, &mut random);
         chosen.sort_by_key(|kind| !kind.needs_working_chain());
         let is_untried = |kind: &Kind| history.tried.lacks(*kind);
-        if chosen.iter().any(is_untried) {
+        let new: Vec<Kind> =
+            chosen.iter().copied().filter(|kind| is_untried(kind) || untested.contains(kind)).collect();
+        if !new.is_empty() {
             timing.settle = LONG_SETTLE;
         }
         let actions = Actions { limits: &self.limits, timing: &timing };
-        let mut schedule = Schedule::new(actions);
+        let mut schedule = Schedule::new(actions, &new);
         for kind in &chosen {
             schedule.add(*kind, &mut random);
         }
@@ -216,7 +220,7 @@ impl Generator {
         if !schedule.kinds().iter().any(is_untried)
             && let Some(kind) = chosen.iter().copied().find(is_untried)
         {
-            schedule = Schedule::new(actions);
+            schedule = Schedule::new(actions, &new);
             schedule.add(kind, &mut random);
         }
         let kinds = schedule.kinds();

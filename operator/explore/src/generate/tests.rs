@@ -236,3 +236,28 @@ fn a_node_has_time_to_crash_between_a_disk_failure_and_its_restart() {
         }
     }
 }
+
+#[test]
+fn a_restart_does_not_cure_the_first_pause_of_a_search() {
+    let mut own = generator("", "{name: n}", &[Kind::Pause, Kind::Restart]).unwrap();
+    let ends_with_restart =
+        |drawn: &Drawn| drawn.case.experiment.faults.last().unwrap().kind.key() == "restart";
+    for seed in 0..10 {
+        own.settings.seed = seed;
+        let mut pauses = own.preview(None).take(40).filter(|drawn| drawn.kinds.contains(&Kind::Pause));
+        assert!(!ends_with_restart(&pauses.next().unwrap()), "seed {seed}");
+        assert!(pauses.any(|later| ends_with_restart(&later)), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_search_whose_first_run_was_interrupted_watches_as_long_in_the_next() {
+    let own = generator("", FOUR, &[Kind::Pause]).unwrap();
+    let limits = crate::Limits { time: Duration::from_hours(1), jobs: 1 };
+    let mut search = crate::Search::default();
+    for _ in 0..2 {
+        let experiment = search.next(Some(&own), limits).unwrap().case.experiment;
+        assert_eq!((experiment.baseline(), experiment.settle()), (LONG_BASELINE, LONG_SETTLE));
+        search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
+    }
+}
