@@ -13,7 +13,9 @@ use netsplit_spec::{Expectation, Fault};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, coverage::Tried, trial::silence,
+    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
+    coverage::Tried,
+    trial::{is_only_late, silence},
 };
 
 /// The number of recent storms that the report lists.
@@ -34,7 +36,7 @@ pub struct Measured<'a> {
 impl Measured<'_> {
     /// Returns the time that the start and the removal of the testnet took.
     pub(crate) fn setup(&self) -> Duration {
-        self.lasted.saturating_sub(Duration::from_millis(self.verdict.lasted_ms))
+        Duration::from_millis((self.lasted.as_millis() as u64).saturating_sub(self.verdict.lasted_ms))
     }
 }
 
@@ -118,12 +120,13 @@ impl History {
         tested: &Pairs,
     ) -> Option<Untested> {
         let Purpose::Explore { style, kinds } = &job.purpose else { return None };
-        if trial.is_judged() {
+        if trial.is_judged() || is_only_late(run.verdict) {
             self.measure(&job.case, *style, run);
         }
         let untested = silent_node(trial, run)
             .or_else(|| self.unprovable(generator, job, trial, run, tested))
-            .or_else(|| outdated_limit(&job.case, trial, run, generator.recover(&self.pace)));
+            .or_else(|| outdated_limit(&job.case, trial, run, generator.recover(&self.pace)))
+            .or_else(|| late_node(trial, run));
         if *style == Style::Storm {
             let counted = untested.as_ref().map(|untested| Trial::Invalid(untested.reason.clone()));
             let idle = self.add_storm(&job.case, kinds, counted.as_ref().unwrap_or(trial), run);
@@ -240,16 +243,30 @@ fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
     })
 }
 
+/// Explains a run that could not judge the shorter limit for recovery, as with a node that restarts slowly.
+fn late_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
+    let Trial::Invalid(reason) = trial else { return None };
+    is_only_late(run.verdict).then(|| Untested {
+        reason: reason.clone(),
+        why: "only the longer limit for recovery was met; if that is normal for this chain, raise --recover"
+            .to_owned(),
+        weight: Weight::Ordinary,
+    })
+}
+
 /// Detects a recovery that was slow only by a limit from before the chain's pace was known. `limit` is the
 /// current one.
 fn outdated_limit(case: &Case, trial: &Trial, run: &Measured<'_>, limit: Duration) -> Option<Untested> {
-    let Trial::Failed(failures) = trial else { return None };
+    let is_slow = match trial {
+        Trial::Failed(failures) => failures.iter().all(|failure| failure.is_slow_recovery),
+        Trial::Passed | Trial::Invalid(_) => is_only_late(run.verdict),
+    };
     let results = case.experiment.expect.iter().zip(&run.verdict.expectations);
     let recoveries = results.filter(|(expected, _)| matches!(expected, Expectation::Recover { .. }));
     let last_ms = recoveries.filter_map(|(_, result)| result.measured_ms).max()?;
     let awaited = applied(case, run).filter(|_| case.waits() > 0).filter_map(|(_, one)| one.progress_ms);
     let is_lower = |one: &Expectation| matches!(one, Expectation::Recover { within, .. } if *within < limit);
-    let is_outdated = failures.iter().all(|failure| failure.is_slow_recovery)
+    let is_outdated = is_slow
         && case.experiment.expect.iter().any(is_lower)
         && Duration::from_millis(awaited.fold(last_ms, u64::max)) <= limit;
     is_outdated.then(|| Untested {

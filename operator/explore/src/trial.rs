@@ -291,12 +291,23 @@ pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
 pub(crate) fn silence<'a>(run: &Measured<'a>) -> Option<&'a str> {
     run.faults.iter().find(|fault| fault.is_applied)?;
     let verdict = run.verdict;
-    let is_only_late = |text: &str| {
-        let mut results = verdict.expectations.iter();
-        results.any(|result| text.starts_with(&result.text) && late_recovery(verdict, result).is_some())
-    };
     let mut reasons = verdict.reasons.iter().map(String::as_str);
-    reasons.find(|text| NO_ANSWER.iter().any(|words| text.contains(words)) && !is_only_late(text))
+    reasons.find(|text| {
+        NO_ANSWER.iter().any(|words| text.contains(words)) && !is_about_shorter_limit(verdict, text)
+    })
+}
+
+/// Returns whether a run is Invalid only for a limit of `recover`, and has met a longer one.
+pub(crate) fn is_only_late(verdict: &Verdict) -> bool {
+    let mut reasons = verdict.reason_codes.iter().zip(&verdict.reasons);
+    verdict.phase == Phase::Invalid
+        && has_recovered(verdict)
+        && reasons.all(|(code, text)| *code == Reason::ExitExcused || is_about_shorter_limit(verdict, text))
+}
+
+fn is_about_shorter_limit(verdict: &Verdict, reason: &str) -> bool {
+    let mut results = verdict.expectations.iter();
+    results.any(|result| reason.starts_with(&result.text) && late_recovery(verdict, result).is_some())
 }
 
 /// Returns whether any `recover` expectation was met.

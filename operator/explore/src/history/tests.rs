@@ -256,5 +256,17 @@ fn a_limit_from_before_the_first_restart_does_not_fail_a_node_that_starts_slowly
     {
         let recovery = Recovery { answer_ms: Some(answer_ms), progress_ms: Some(TOOK_MS), ..QUICK };
         assert_eq!(search(FOUR, &[Kind::Kill], 1, recovery, judge).exit_code(), code, "{answer_ms}");
+        // A node that does not answer until it has started makes the miss Invalid.
+        let unwatched = search(FOUR, &[Kind::Kill], 1, recovery, |case| {
+            let mut seen = judge(case);
+            for missed in seen.expectations.iter_mut().filter(|one| one.outcome == Outcome::Failed) {
+                missed.outcome = Outcome::Invalid;
+                seen.phase = Phase::Invalid;
+                seen.reasons.push(missed.text.clone());
+                seen.reason_codes.push(Reason::NodeNotWatched);
+            }
+            seen
+        });
+        assert_eq!(unwatched.exit_code(), if code == ExitCode::Passed { code } else { ExitCode::Invalid });
     }
 }
