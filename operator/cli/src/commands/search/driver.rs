@@ -12,7 +12,7 @@ use netsplit_engine::outcome::RunOutcome;
 use netsplit_explore::{
     Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
 };
-use netsplit_plan::experiment::{ExitCode, Phase, Reason};
+use netsplit_plan::experiment::{ExitCause, ExitCode, Phase, Reason};
 use netsplit_report::{
     logs::crash_lines,
     search::{Folder, View, programs},
@@ -154,6 +154,9 @@ impl Driver<'_> {
         for hang in &outcome.hangs {
             eprintln!("        {}", hang.detail);
         }
+        for remark in allowed_exits(&outcome) {
+            eprintln!("        {remark}");
+        }
         for number in outdated {
             eprintln!("        finding {number} was found with other programs: it gets no more runs");
         }
@@ -257,6 +260,20 @@ fn renamed(testnet: Testnet, suffix: &str) -> Testnet {
         renamed.name = format!("{}{suffix}", &name[..name.len().saturating_sub(suffix.len()).max(1)]);
     }
     renamed
+}
+
+/// Describes the exits that fail no run, but that the node's developers may not expect.
+fn allowed_exits(outcome: &RunOutcome) -> BTreeSet<String> {
+    let reasons = outcome.verdict.reason_codes.iter().zip(&outcome.verdict.reasons);
+    let excused = reasons.filter(|(code, _)| **code == Reason::ExitExcused).map(|(_, text)| text.clone());
+    let forced =
+        outcome.exits.iter().filter(|event| event.exit.cause == ExitCause::GraceExpired).map(|event| {
+            format!(
+                "{}/{} did not exit within the grace period, and got SIGKILL",
+                event.node, event.exit.process
+            )
+        });
+    excused.chain(forced).collect()
 }
 
 fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
