@@ -130,7 +130,7 @@ impl Watch {
             );
         }
         let detail = format!(
-            "{}; the host was busy, but the expectation was still not met after {elapsed} more, although the nodes answered and were not starved",
+            "{}; the host was busy, but the expectation was still not met after {elapsed} more, although the late nodes answered and were not starved",
             open.miss.text
         );
         Ruling::failed(open.miss.reason.clone(), detail)

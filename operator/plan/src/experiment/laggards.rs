@@ -115,7 +115,7 @@ impl Laggards {
             )
         };
         if let Some(silent) = record.unaudited_nodes() {
-            text = format!("{text}; {silent} did not answer");
+            text = format!("{text}; the cause may be that {silent} did not answer");
         }
         Some(Stopped {
             nodes: stopped().map(|(node, _)| *node).collect(),

@@ -59,7 +59,11 @@ fn a_chain_that_has_stopped_names_the_nodes_that_do_not_answer() {
         format!("settle: 10s\n  faults: [{{at: 5s, for: 5s, kill: [full-0]}}]\n  expect: [{{{RECOVER}}}]");
     let mut world = World { dead: Box::new(|now| now >= 13_000), edit: Box::new(edit), ..World::default() };
     let verdict = world.run(&experiment(&fields), &|_| false).verdict;
-    assert!(verdict.reasons[0].ends_with("; full-0 did not answer"), "{:?}", verdict.reasons);
+    assert!(
+        verdict.reasons[0].ends_with("; the cause may be that full-0 did not answer"),
+        "{:?}",
+        verdict.reasons
+    );
 }
 
 #[test]
