@@ -164,7 +164,7 @@ impl EarlierTurns {
         // Other faults can pause a node's limit until the next turn has begun.
         let was_extended = self.after_heal_ms.is_some()
             && next_ms.is_some_and(|next_ms| turn.at_ms > Some(next_ms))
-            && turn.result.reason != Some(Reason::NodeNotWatched);
+            && !matches!(turn.result.reason, Some(Reason::NodeNotWatched | Reason::ObserverBehind));
         if turn.result.outcome == Outcome::Passed {
             self.met += 1;
             self.slowest_ms = self.slowest_ms.max(turn.result.measured_ms);

@@ -310,7 +310,8 @@ impl Judge {
     pub fn recovered_fault(&self) -> Option<usize> {
         let Rule::Recover(recover) = &self.rule else { return None };
         let result = self.result.as_ref()?;
-        let is_in_doubt = result.reason == Some(Reason::NodeNotWatched) && recover.may_have_seen_replay();
+        let is_in_doubt = matches!(result.reason, Some(Reason::NodeNotWatched | Reason::ObserverBehind))
+            && recover.may_have_seen_replay();
         (result.outcome == Outcome::Passed || is_in_doubt).then_some(recover.fault)
     }
 

@@ -267,6 +267,14 @@ impl Record<'_> {
     /// Returns the problem for a result that depends on blocks which a node may have made before a fault
     /// suspended it.
     pub fn unseen_before_suspension(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
+        if self.nodes.list[node].unseen.replay.is_some_and(|replay| replay.is_unbounded) {
+            let text = format!(
+                "netsplit had never caught up with the blocks of {} before it was paused or stopped, and cannot \
+                 tell which blocks are new; lower the load, or use a faster host",
+                self.nodes.name(node)
+            );
+            return Problem::new(Reason::ObserverBehind, text);
+        }
         let name = self.nodes.name(node);
         let text = format!(
             "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \

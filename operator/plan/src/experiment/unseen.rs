@@ -86,6 +86,9 @@ pub(crate) struct Replay {
     last_step_above: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     stage: Stage,
+    /// Whether netsplit had never caught up with the node or with a witness, so that nothing limits these blocks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_unbounded: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -260,6 +263,7 @@ impl Unseen {
         };
         let mut replay = self.open_replay().unwrap_or(new);
         replay.lasted_ms = replay.lasted_ms.max(lasted_ms);
+        replay.is_unbounded |= from_ms == 0 && !bounds.has_witness;
         if !bounds.has_witness && self.is_running {
             replay.counted_until_ms = unread.to_ms;
         }
@@ -395,6 +399,14 @@ mod tests {
         unseen.see(1_000, &answer(final_height, head), FREE, 0);
         unseen.extend(Span::new(1_000, 1_100), BOUNDS);
         unseen
+    }
+
+    #[test]
+    fn nothing_limits_the_replay_of_a_node_whose_blocks_were_never_all_read() {
+        let mut unread = Unseen::default();
+        unread.see(1_000, &NodeObserved { read_until_ms: Some(0), ..answer(20, 20) }, FREE, 0);
+        unread.extend(Span::new(0, 1_100), BOUNDS);
+        assert_eq!([unread, ended_at(20, 20)].map(|one| one.replay.unwrap().is_unbounded), [true, false]);
     }
 
     #[test]
