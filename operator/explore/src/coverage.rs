@@ -23,6 +23,11 @@ impl Pairs {
         self.place([one.min(other), one.max(other)]).map_or(0, |place| self.0[place].runs)
     }
 
+    /// Returns whether no run has had this kind.
+    pub fn lacks(&self, kind: Kind) -> bool {
+        self.runs(kind, kind) == 0
+    }
+
     /// Changes the count of each of these kinds, and of each pair of them.
     pub(crate) fn count(&mut self, kinds: &BTreeSet<Kind>, change: i32) {
         for kinds in kinds.iter().flat_map(|first| kinds.range(first..).map(|second| [*first, *second])) {
@@ -51,7 +56,7 @@ pub(crate) struct Tried {
 impl Tried {
     /// Returns whether no mixed run has had this kind.
     pub fn lacks(&self, kind: Kind) -> bool {
-        self.mixed.runs(kind, kind) == 0
+        self.mixed.lacks(kind)
     }
 
     pub fn add(&mut self, drawn: &Drawn) {

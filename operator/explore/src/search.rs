@@ -195,7 +195,7 @@ impl Search {
 
     /// Returns the kinds that the search cannot do without, and that no judged run has had.
     pub fn missing_kinds(&self) -> impl Iterator<Item = Kind> {
-        self.required.iter().copied().filter(|kind| self.pairs.runs(*kind, *kind) == 0)
+        self.required.iter().copied().filter(|kind| self.pairs.lacks(*kind))
     }
 
     /// Returns the exit code of the search. A search without findings still does not pass if it was stopped
@@ -393,12 +393,7 @@ impl Search {
         let known = Known {
             borne_load: self.borne_load(),
             failing: reliable.filter_map(|finding| finding.case.sole_kind()).collect(),
-            untested: generator
-                .kinds()
-                .iter()
-                .copied()
-                .filter(|kind| self.pairs.runs(*kind, *kind) == 0)
-                .collect(),
+            untested: generator.kinds().iter().copied().filter(|kind| self.pairs.lacks(*kind)).collect(),
             looks_for_hang: self.hangs.undecided() > 0
                 || (self.counts.runs() == 0 && self.live.running.is_empty()),
         };

@@ -76,7 +76,7 @@ impl View<'_> {
     }
 
     fn untested_kinds(&self) -> impl Iterator<Item = Kind> {
-        self.kinds.iter().copied().filter(|kind| self.search.pairs.runs(*kind, *kind) == 0)
+        self.kinds.iter().copied().filter(|kind| self.search.pairs.lacks(*kind))
     }
 
     fn phase(&self) -> Phase {
