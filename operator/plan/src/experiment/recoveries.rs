@@ -144,7 +144,12 @@ impl State {
             return None;
         }
         let fault = &self.faults[n];
-        let node = self.node_before(milestone, fault, self.recoveries.0.get(&n)?.old_head, observed);
+        let old_head = self.recoveries.0.get(&n)?.old_head;
+        let node = self.node_before(milestone, fault, old_head, observed);
+        // The nodes have their blocks, and the milestone only waits a moment for the poll that ends a replay.
+        if node.is_none() && self.chain_head(observed) > old_head {
+            return None;
+        }
         let name = node.map_or("the chain", |node| self.nodes.name(node));
         let lack = match milestone {
             Milestone::Answer => "has not answered",

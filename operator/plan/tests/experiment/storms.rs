@@ -63,30 +63,36 @@ fn a_fault_that_awaits_an_answer_does_not_wait_for_a_block() {
 }
 
 /// Returns when the second kill begins on a polled chain that shows only one block from the first kill until
-/// 12 s. From then until `unread_until`, the polls are behind.
-fn second_kill_with_polls(unread_until: u64) -> u64 {
+/// `resumes_at`. From then until `unread_until`, the polls are behind.
+fn second_kill_with_polls(resumes_at: u64, unread_until: u64, expect: &str) -> u64 {
     let polled = move |now: u64, observed: &mut Observed| {
         for node in &mut observed.nodes {
             let read_ms = EPOCH + if node.up { now } else { 2_000 };
-            node.read_until_ms = Some(if (12_000..unread_until).contains(&now) { 0 } else { read_ms });
+            node.read_until_ms = Some(if (resumes_at..unread_until).contains(&now) { 0 } else { read_ms });
             node.new_blocks.iter_mut().for_each(|block| block.is_polled = true);
         }
     };
-    let dead = Box::new(|now| now > 2_000 && now != 6_000 && now < 12_000);
+    let dead = Box::new(move |now| now > 2_000 && now != 6_000 && now < resumes_at);
     let mut world = World { edit: Box::new(polled), dead, ..quick() };
-    run(&mut world, &expecting(STORM, "agreement"));
-    world.applied[1].0
+    let verdict = run(&mut world, &expecting(STORM, expect)).verdict;
+    world.applied.get(1).unwrap_or_else(|| panic!("{verdict:#?}")).0
 }
 
 #[test]
 fn a_block_that_may_be_replayed_is_no_progress() {
-    assert!(second_kill_with_polls(0) >= 13_000);
+    assert!(second_kill_with_polls(12_000, 0, "agreement") >= 13_000);
 }
 
 #[test]
 fn progress_waits_a_moment_for_the_poll_that_ends_a_replay() {
-    let delay = second_kill_with_polls(20_000) - second_kill_with_polls(0);
+    let delay =
+        second_kill_with_polls(12_000, 20_000, "agreement") - second_kill_with_polls(12_000, 0, "agreement");
     assert!((1_500..=2_000).contains(&delay), "{delay}");
+}
+
+#[test]
+fn a_storm_goes_on_after_a_long_recovery_that_has_met_its_limit() {
+    assert!(second_kill_with_polls(45_000, 53_000, "recover: {within: 1m}") > 45_000);
 }
 
 #[test]
