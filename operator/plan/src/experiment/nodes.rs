@@ -56,9 +56,12 @@ pub(crate) struct NodeState {
     pub up: bool,
     pub following: bool,
     /// Whether it made blocks faster than its stream delivered them, the last time that it was not
-    /// `following`.
+    /// `following`. Once that time is over, this is true only if it explains most of it.
     #[serde(default, skip_serializing_if = "super::is_default")]
     pub outran_stream: bool,
+    /// When it first outran its stream since `unwatched_since_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    outruns_since_ms: Option<u64>,
     pub restarts: Option<u32>,
     /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
     #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
@@ -325,12 +328,15 @@ impl NodeState {
     fn see_stream(&mut self, now_ms: u64, is_suspended: bool) -> Option<Span> {
         if self.up && !self.following && !is_suspended {
             self.unwatched_since_ms.get_or_insert(now_ms);
+            self.outruns_since_ms = self.outruns_since_ms.or(self.outran_stream.then_some(now_ms));
             return None;
         }
         let Some(from_ms) = self.unwatched_since_ms.take() else {
             self.backlog = self.backlog.filter(|backlog| now_ms <= backlog.to_ms);
             return None;
         };
+        // Any long silence ends with a short backlog, which is not its cause.
+        self.outran_stream &= self.outruns_since_ms.take() <= Some(from_ms.midpoint(now_ms));
         let earliest_ms = self.backlog.map_or(from_ms, |backlog| backlog.from_ms.min(from_ms));
         self.backlog = Some(Span::new(earliest_ms, now_ms + REPORT_GRACE_MS));
         Some(Span::new(from_ms, now_ms)).filter(|gap| gap.lasts_ms() > GAP_MS)

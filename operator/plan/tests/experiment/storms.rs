@@ -147,3 +147,18 @@ fn a_restart_may_follow_a_kill_at_once() {
     let restart = state.faults().last().map(|fault| fault.plan.effect.to_string());
     assert_eq!(restart.as_deref(), Some("restart 4 with SIGKILL after 20ms"));
 }
+
+#[test]
+fn a_short_backlog_after_a_slow_start_is_not_blamed_on_the_observer() {
+    for (backlog_from, reason) in [(4_000, Reason::ObserverBehind), (8_500, Reason::NodeNotWatched)] {
+        let edit = Box::new(move |now: u64, observed: &mut Observed| {
+            for node in &mut observed.nodes {
+                node.outruns_stream = (backlog_from..9_000).contains(&now);
+            }
+        });
+        let following = Box::new(|_, now| !(3_000..9_000).contains(&now));
+        let fields = expecting("faults: [{at: 2s, for: 1s, kill: [full-0]}]", "recover: {within: 4s}");
+        let ended = run(&mut World { following, edit, ..stalled_until(9_000) }, &fields);
+        ends(&ended, Phase::Invalid, &reason, "full-0");
+    }
+}
