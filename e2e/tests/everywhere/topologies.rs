@@ -21,8 +21,9 @@ pub fn splits_and_heals(place: &impl Place, topology: &'static str, sessions: u3
     until("every session", place.limit(), || peers() == sessions);
     let ended = run.wait(place.limit());
     assert_eq!(ended.code, Some(exit::PASSED), "{ended:#?}");
-    for text in ["fault-applied", "fault-proven", "fault-healed", "EXPECTED", "PASSED  halves"] {
+    for text in ["fault-applied", "fault-proven", "fault-healed", "EXPECTED"] {
         assert!(ended.stdout.contains(text), "{text}: {ended:#?}");
     }
+    assert!(ended.stdout.lines().last().is_some_and(|line| line.contains("PASSED  halves")), "{ended:#?}");
     place.nothing_left();
 }

@@ -346,7 +346,7 @@ impl<'a> Run<'a> {
             self.print_progress("the nodes' logs are removed with their testnet; `--report DIR` keeps them");
         }
         match self.options.output {
-            Output::Text => print_verdict(&format!("\n{}", outcome.summary())),
+            Output::Text => print_verdict(&format!("\n{}", outcome.summary().trim_end())),
             Output::Json => print_verdict(
                 &serde_json::to_string_pretty(&outcome.brief())
                     .context("cannot write the verdict as JSON")?,
