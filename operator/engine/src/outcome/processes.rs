@@ -1,5 +1,6 @@
 //! The memory and the exits of each process during a run, for nodes with sidecars.
 
+use netsplit_plan::experiment::{ExitCause, ExitEvent};
 use serde::{Deserialize, Serialize};
 
 use super::RunOutcome;
@@ -23,6 +24,11 @@ pub fn mebibytes(bytes: u64) -> String {
 }
 
 impl RunOutcome {
+    /// Returns the exits of the processes that outlasted their grace period, and got SIGKILL.
+    pub fn forced_kills(&self) -> impl Iterator<Item = &ExitEvent> {
+        self.exits.iter().filter(|event| event.exit.cause == ExitCause::GraceExpired)
+    }
+
     /// Returns the rows below [`ProcessOutcome::COLUMNS`].
     pub fn process_rows(&self) -> Vec<Vec<String>> {
         let mut rows = Vec::new();

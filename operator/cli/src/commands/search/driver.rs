@@ -12,7 +12,7 @@ use netsplit_engine::outcome::RunOutcome;
 use netsplit_explore::{
     Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
 };
-use netsplit_plan::experiment::{ExitCause, ExitCode, Phase, Reason};
+use netsplit_plan::experiment::{ExitCode, Phase, Reason};
 use netsplit_report::{
     logs::crash_lines,
     search::{Folder, View, programs},
@@ -266,13 +266,9 @@ fn renamed(testnet: Testnet, suffix: &str) -> Testnet {
 fn allowed_exits(outcome: &RunOutcome) -> BTreeSet<String> {
     let reasons = outcome.verdict.reason_codes.iter().zip(&outcome.verdict.reasons);
     let excused = reasons.filter(|(code, _)| **code == Reason::ExitExcused).map(|(_, text)| text.clone());
-    let forced =
-        outcome.exits.iter().filter(|event| event.exit.cause == ExitCause::GraceExpired).map(|event| {
-            format!(
-                "{}/{} did not exit within the grace period, and got SIGKILL",
-                event.node, event.exit.process
-            )
-        });
+    let forced = outcome.forced_kills().map(|event| {
+        format!("{}/{} did not exit within the grace period, and got SIGKILL", event.node, event.exit.process)
+    });
     excused.chain(forced).collect()
 }
 

@@ -77,8 +77,8 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
 
 /// Names the processes whose shutdown has ended as a crash, which the steps alone do not show.
 fn forced_kills(outcome: &RunOutcome) -> Option<String> {
-    let kills = outcome.exits.iter().filter(|event| event.exit.cause == ExitCause::GraceExpired);
-    let kills: Vec<String> = kills
+    let kills: Vec<String> = outcome
+        .forced_kills()
         .take(MAX_STEPS)
         .map(|event| format!("{}/{} at {}", event.node, event.exit.process, seconds(event.at_ms)))
         .collect();
