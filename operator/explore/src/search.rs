@@ -230,18 +230,23 @@ impl Search {
     }
 
     /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
-    /// [`Self::record`]. Without `run`, the hangs count as from before any fault.
-    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[Hang], run: Option<&Measured<'_>>) -> Trial {
-        let Some(run) = run.filter(|run| !run.faults.is_empty()) else {
-            return self.hangs.weigh(trial, hangs);
-        };
-        let trial = self.hangs.weigh(trial, &[]);
+    /// [`Self::record`].
+    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[Hang], run: &Measured<'_>) -> Trial {
+        if run.faults.is_empty() {
+            return self.weigh_hangs_before_faults(trial, hangs);
+        }
+        let trial = self.weigh_hangs_before_faults(trial, &[]);
         // A user's experiment need not leave its nodes the time to start.
         if self.given.is_some() {
             trial
         } else {
             self.silences.weigh(trial, run, hangs, self.doubts.is_second_try())
         }
+    }
+
+    /// Works like [`Self::weigh_hangs`], for nodes that hung before the run's first fault.
+    pub fn weigh_hangs_before_faults(&mut self, trial: Trial, hangs: &[Hang]) -> Trial {
+        self.hangs.weigh(trial, hangs)
     }
 
     /// Works like [`Self::record`], but first learns from the run. If the run has tested nothing, this makes

@@ -1,4 +1,4 @@
-//! Finds the nodes that hang while their peers go on, in a testnet that has no active fault.
+//! Finds the nodes that hang in a testnet that has no active fault.
 //!
 //! This is not part of an experiment's state machine, because a node may hang before any run can begin.
 

@@ -51,7 +51,7 @@ fn search(
             starved: None,
             detail: text.to_owned(),
         });
-        let mut trial = search.weigh_hangs(Trial::of(&verdict), hang.as_slice(), Some(&run));
+        let mut trial = search.weigh_hangs(Trial::of(&verdict), hang.as_slice(), &run);
         search.pass(lasted);
         search.record_measured(&generator, job, &mut trial, &run, &testnet);
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();

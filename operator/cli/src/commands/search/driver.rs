@@ -136,7 +136,7 @@ impl Driver<'_> {
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
         let run = measured(&outcome, lasted);
-        let mut trial = search.weigh_hangs(trial, &outcome.hangs, Some(&run));
+        let mut trial = search.weigh_hangs(trial, &outcome.hangs, &run);
         let (phase, why) = match &trial {
             Trial::Passed => (Phase::Passed, String::new()),
             Trial::Failed(failures) => (
