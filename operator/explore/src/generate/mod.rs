@@ -198,6 +198,9 @@ impl Generator {
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
             let load = self.settings.storm_load.or(borne_load.filter(|rate| Some(*rate) > own)).or(light);
+            if untested.contains(&kind) {
+                timing.settle = LONG_SETTLE;
+            }
             let faults = storm::draw(Actions { limits: &self.limits, timing: &timing }, kind, &mut random);
             let timing = self.with_unseen_starts(timing, &faults);
             let case = self.case(number, faults, load, &timing);

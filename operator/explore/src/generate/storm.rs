@@ -56,6 +56,8 @@ pub(super) fn draw(actions: Actions<'_>, kind: Kind, random: &mut ChaCha8Rng) ->
     let mut faults = vec![Fault { name: name(1), ..Fault::timed(timing.baseline, lasts, what.clone()) }];
     let mut previous = None;
     for number in 2..=count {
+        // An early kill can cure a node that hangs in its start. The first kill and each early one are therefore
+        // followed by a wait for progress.
         let is_rare = previous == Some(Moment::Progress) && random.random_ratio(2, 5);
         let moment = rare_moments.choose(random).copied().filter(|_| is_rare).unwrap_or(Moment::Progress);
         let (awaits, waits) = match moment {

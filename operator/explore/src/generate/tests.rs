@@ -261,3 +261,22 @@ fn a_search_whose_first_run_was_interrupted_watches_as_long_in_the_next() {
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
     }
 }
+
+#[test]
+fn a_storm_keeps_watching_if_it_is_the_first_test_of_its_kind() {
+    let own = generator("", FOUR, &[Kind::Kill]).unwrap();
+    for (untested, settle) in [(vec![Kind::Kill], LONG_SETTLE), (Vec::new(), SETTLE)] {
+        let drawn = own.draw(5, &History::default(), &Known { untested, ..Known::default() });
+        assert_eq!((drawn.style, drawn.case.experiment.settle()), (Style::Storm, settle));
+    }
+}
+
+#[test]
+fn a_storm_awaits_the_recovery_from_its_first_kill_and_from_each_early_one() {
+    let own = generator("", FOUR, &[Kind::Kill]).unwrap();
+    let storms: Vec<Drawn> = own.preview(None).take(60).filter(|drawn| drawn.style == Style::Storm).collect();
+    assert!(storms.len() > 10);
+    for pair in storms.iter().flat_map(|storm| storm.case.experiment.faults.windows(2)) {
+        assert!(pair.iter().any(|hit| hit.awaits == Some(Milestone::Progress)), "{pair:?}");
+    }
+}
