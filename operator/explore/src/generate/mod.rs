@@ -202,7 +202,7 @@ impl Generator {
                 timing.settle = LONG_SETTLE;
             }
             let faults = storm::draw(Actions { limits: &self.limits, timing: &timing }, kind, &mut random);
-            let timing = self.with_unseen_starts(timing, &faults);
+            self.allow_for_unseen_blocks(&mut timing, &faults, Duration::ZERO);
             let case = self.case(number, faults, load, &timing);
             return Drawn { case, style: Style::Storm, kinds: [kind].into(), left_out: BTreeSet::new() };
         }
@@ -228,12 +228,8 @@ impl Generator {
         }
         let kinds = schedule.kinds();
         let faults = schedule.faults();
-        let mut timing = self.with_unseen_starts(timing, &faults);
-        if self.settings.recover.is_none() {
-            // `recover` first waits for all the blocks that a halted node could have made, and the chain may be
-            // somewhat slower than its block time.
-            timing.extend_limits(schedule.halted_time() * 3 / 2);
-        }
+        let halted = schedule.halted_time();
+        self.allow_for_unseen_blocks(&mut timing, &faults, halted);
         let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
         Drawn { case: self.case(number, faults, light, &timing), style: Style::Mix, kinds, left_out }
     }
@@ -270,11 +266,12 @@ impl Generator {
         case
     }
 
-    /// Extends the limits by each start of a majority of the nodes that a fault may cut short. No peer shows what
-    /// they did in it, so `recover` first waits for all the blocks that they could have made in that time.
-    fn with_unseen_starts(&self, timing: Timing, faults: &[Fault]) -> Timing {
+    /// Extends the limits by the time for which nodes may be `halted`, and by each start of a majority that a fault
+    /// may cut short. No peer shows what the nodes did then, so `recover` first waits for all the blocks that they
+    /// could have made.
+    fn allow_for_unseen_blocks(&self, timing: &mut Timing, faults: &[Fault], halted: Duration) {
         if self.settings.recover.is_some() {
-            return timing;
+            return;
         }
         let hits_majority = |fault: &&Fault| {
             2 * fault.kind.of_nodes().map_or(1, |(_, nodes)| nodes.len()) > self.limits.honest.len()
@@ -282,7 +279,8 @@ impl Generator {
         let since_progress = faults.iter().rposition(|fault| fault.awaits == Some(Milestone::Progress));
         let starts = faults[since_progress.unwrap_or(0)..].iter().filter(hits_majority).count();
         let unseen = timing.start * starts.saturating_sub(1) as u32;
-        Timing { recover: timing.recover + unseen.min(timing.recover), ..timing }
+        // The chain may be somewhat slower than its block time, which matters after a long halt.
+        timing.extend_limits(unseen.min(timing.recover) + halted * 3 / 2);
     }
 
     fn timing(&self, pace: &Pace) -> Timing {

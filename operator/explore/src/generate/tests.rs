@@ -87,7 +87,9 @@ fn a_majority_gets_time_for_the_starts_that_a_fault_may_cut_short() {
             "{{name: a, at: 5s, for: 1s, kill: [{nodes}]}}, {{after: a, awaits: {awaits}, for: 1s, kill: [{nodes}]}}"
         );
         let (_, experiment) = documents("", FOUR, &faults);
-        own.with_unseen_starts(timing(), &experiment.faults).recover.saturating_sub(timing().recover)
+        let mut extended = timing();
+        own.allow_for_unseen_blocks(&mut extended, &experiment.faults, Duration::ZERO);
+        extended.recover.saturating_sub(timing().recover)
     };
     assert_eq!(extension("n-0, n-1, n-2", "answer"), timing().start);
     assert_eq!(extension("n-0, n-1, n-2", "progress"), Duration::ZERO);
