@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_spec::{Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration};
+use netsplit_spec::{Expectation, Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration};
 use serde::{Deserialize, Serialize};
 
 use crate::{Family, Kind};
@@ -39,6 +39,14 @@ impl Case {
             heals.insert(fault.id(n), last_heal(fault) + delay);
         }
         heals.into_values().max().unwrap_or(self.experiment.baseline()) + self.experiment.settle()
+    }
+
+    /// Returns the time limit of each `recover`.
+    pub(crate) fn recovery_limits(&self) -> impl Iterator<Item = Duration> {
+        self.experiment.expect.iter().filter_map(|one| match one {
+            Expectation::Recover { within, .. } => Some(*within),
+            _ => None,
+        })
     }
 
     /// Returns the number of faults that wait for nodes to come back.

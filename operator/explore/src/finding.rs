@@ -6,7 +6,7 @@
 use std::{fmt, time::Duration};
 
 use netsplit_plan::experiment::Reason;
-use netsplit_spec::{Expectation, Testnet, format_duration};
+use netsplit_spec::{Testnet, format_duration};
 use serde::{Deserialize, Serialize};
 
 use crate::{Case, Failure, Programs, Trial, smaller::Pass};
@@ -140,11 +140,8 @@ impl Finding {
 
     /// A run may end before its longer limit is judged. It has then shown no more than a slow recovery does.
     fn has_missed_longest_limit(&self) -> bool {
-        let limits = self.case.experiment.expect.iter().filter_map(|one| match one {
-            Expectation::Recover { within, .. } => Some(*within),
-            _ => None,
-        });
-        limits.max().map(format_duration).as_deref() == self.failure.symptom.what.rsplit(' ').next()
+        let longest = self.case.recovery_limits().max().map(format_duration);
+        longest.as_deref() == self.failure.symptom.what.rsplit(' ').next()
     }
 
     /// Records that another experiment has shown this failure. The finding then counts, even if its own

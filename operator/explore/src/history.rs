@@ -1,6 +1,8 @@
 //! What a search has learned from its runs: the chain's pace, the blocks in its storms, and the kinds of faults
 //! that cannot be proven on its nodes.
 
+mod heads;
+mod review;
 mod unprovable;
 
 use std::{
@@ -9,9 +11,11 @@ use std::{
 };
 
 use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
-use netsplit_spec::{Expectation, Fault};
+use netsplit_spec::Fault;
 use serde::{Deserialize, Serialize};
 
+pub use self::heads::{HeadSample, Heads};
+use self::review::Review;
 use crate::{
     Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
     coverage::Tried,
@@ -31,6 +35,7 @@ pub struct Measured<'a> {
     pub lasted: Duration,
     pub pace: Option<MeasuredPace>,
     pub faults: Vec<MeasuredFault>,
+    pub heads: Heads,
 }
 
 impl Measured<'_> {
@@ -41,12 +46,21 @@ impl Measured<'_> {
 }
 
 /// One occurrence of a fault.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct MeasuredFault {
     pub id: String,
-    pub is_applied: bool,
+    pub applied_at_ms: Option<u64>,
+    pub healed_at_ms: Option<u64>,
     pub is_proven: bool,
+    /// Whether a process of its nodes has exited by itself, between this fault and the next one of those nodes.
+    pub has_caused_exit: bool,
     pub recovery: Recovery,
+}
+
+impl MeasuredFault {
+    pub(crate) fn is_applied(&self) -> bool {
+        self.applied_at_ms.is_some()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +93,7 @@ pub struct History {
     pub storms: VecDeque<Storm>,
     pub unproven: BTreeMap<Kind, Unproven>,
     pub(crate) tried: Tried,
-    /// The experiments that have to run again without an unproven fault, even if the time is over.
+    /// The experiments that have to run again in another form, even if the time is over.
     #[serde(default)]
     pub(crate) follow_ups: Vec<Job>,
 }
@@ -123,10 +137,13 @@ impl History {
         if trial.is_judged() || is_only_late(run.verdict) {
             self.measure(&job.case, *style, run);
         }
-        let untested = silent_node(trial, run)
-            .or_else(|| self.unprovable(generator, job, trial, run, tested))
-            .or_else(|| outdated_limit(&job.case, trial, run, generator.recover(&self.pace)))
-            .or_else(|| late_node(trial, run));
+        let untested =
+            silent_node(trial, run).or_else(|| self.unprovable(generator, job, trial, run, tested));
+        let review = Review { generator, pace: &self.pace, job, trial, run };
+        let untested = untested.or_else(|| review.untested(tested));
+        if untested.is_none() {
+            self.follow_ups.extend(review.follow_ups());
+        }
         if *style == Style::Storm {
             let counted = untested.as_ref().map(|untested| Trial::Invalid(untested.reason.clone()));
             let idle = self.add_storm(&job.case, kinds, counted.as_ref().unwrap_or(trial), run);
@@ -219,7 +236,7 @@ impl History {
 
 /// Returns the recovery from each fault that was applied.
 fn applied<'a>(case: &'a Case, run: &'a Measured<'_>) -> impl Iterator<Item = (&'a Fault, Recovery)> {
-    occurrences(case, run).filter(|(_, seen)| seen.is_applied).map(|(fault, seen)| (fault, seen.recovery))
+    occurrences(case, run).filter(|(_, seen)| seen.is_applied()).map(|(fault, seen)| (fault, seen.recovery))
 }
 
 fn occurrences<'a>(
@@ -240,39 +257,6 @@ fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
         reason: reason.clone(),
         why: format!("a node may have deadlocked after a fault, so the search cannot pass: {text}"),
         weight: Weight::Silent,
-    })
-}
-
-/// Explains a run that could not judge the shorter limit for recovery, as with a node that restarts slowly.
-fn late_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
-    let Trial::Invalid(reason) = trial else { return None };
-    is_only_late(run.verdict).then(|| Untested {
-        reason: reason.clone(),
-        why: "only the longer limit for recovery was met; if that is normal for this chain, raise --recover"
-            .to_owned(),
-        weight: Weight::Ordinary,
-    })
-}
-
-/// Detects a recovery that was slow only by a limit from before the chain's pace was known. `limit` is the
-/// current one.
-fn outdated_limit(case: &Case, trial: &Trial, run: &Measured<'_>, limit: Duration) -> Option<Untested> {
-    let is_slow = match trial {
-        Trial::Failed(failures) => failures.iter().all(|failure| failure.is_slow_recovery),
-        Trial::Passed | Trial::Invalid(_) => is_only_late(run.verdict),
-    };
-    let results = case.experiment.expect.iter().zip(&run.verdict.expectations);
-    let recoveries = results.filter(|(expected, _)| matches!(expected, Expectation::Recover { .. }));
-    let last_ms = recoveries.filter_map(|(_, result)| result.measured_ms).max()?;
-    let awaited = applied(case, run).filter(|_| case.waits() > 0).filter_map(|(_, one)| one.progress_ms);
-    let is_lower = |one: &Expectation| matches!(one, Expectation::Recover { within, .. } if *within < limit);
-    let is_outdated = is_slow
-        && case.experiment.expect.iter().any(is_lower)
-        && Duration::from_millis(awaited.fold(last_ms, u64::max)) <= limit;
-    is_outdated.then(|| Untested {
-        reason: Reason::RunTooShort,
-        why: "its time limit was too short for the measured pace of the chain".to_owned(),
-        weight: Weight::Unsuitable,
     })
 }
 

@@ -42,7 +42,7 @@ pub use coverage::Pairs;
 pub use crash::{MAX_PANIC_LINES, may_be_one_crash, panic_text, without_backtrace};
 pub use finding::{Finding, Original, Rate, Stage};
 pub use generate::{Drawn, Generator, Refusal, Settings, Style, UpgradePath};
-pub use history::{History, Measured, MeasuredFault, Storm, Unproven};
+pub use history::{HeadSample, Heads, History, Measured, MeasuredFault, Storm, Unproven};
 pub use kind::{Family, Kind};
 pub use pace::Pace;
 pub use search::{Counts, Event, Job, Limits, Programs, Purpose, Search};

@@ -69,10 +69,10 @@ fn may_be_starting(run: &Measured<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::{Phase, Recovery, Verdict};
+    use netsplit_plan::experiment::{Phase, Verdict};
 
     use super::*;
-    use crate::{MeasuredFault, trial::unconditional};
+    use crate::{MeasuredFault, testing::measured, trial::unconditional};
 
     #[test]
     fn a_silent_node_fails_only_when_it_recurs_and_nothing_else_explains_it() {
@@ -91,14 +91,9 @@ mod tests {
                 reason_codes: vec![reason],
                 lasted_ms: 60_000,
             };
-            let fault = MeasuredFault {
-                id: String::new(),
-                is_applied: true,
-                is_proven: true,
-                recovery: Recovery::default(),
-            };
+            let fault = MeasuredFault { applied_at_ms: Some(0), ..MeasuredFault::default() };
             let lasted = Duration::from_secs(60 + setup_seconds);
-            let run = Measured { verdict: &verdict, lasted, pace: None, faults: vec![fault] };
+            let run = measured(&verdict, lasted, vec![fault]);
             let hangs = [Hang { node: "a".to_owned(), silent: true, starved, detail: "a hung".to_owned() }];
             let mut silences = Silences::default();
             let [first, second] =

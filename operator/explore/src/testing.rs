@@ -1,8 +1,11 @@
-//! Testnets for the unit tests.
+//! Testnets and runs for the unit tests.
 
+use std::time::Duration;
+
+use netsplit_plan::experiment::Verdict;
 use netsplit_spec::{Document, Experiment, Testnet};
 
-use crate::{Generator, Kind, Refusal, Settings, UpgradePath};
+use crate::{Generator, Heads, Kind, Measured, MeasuredFault, Refusal, Settings, UpgradePath};
 
 pub const FOUR: &str = "{name: n, count: 4}";
 
@@ -25,4 +28,8 @@ pub fn generator(chain: &str, groups: &str, kinds: &[Kind]) -> Result<Generator,
     let (testnet, _) = documents(chain, groups, "");
     let upgrades = UpgradePath::all(&testnet, &[]);
     Generator::new(&testnet, Settings { kinds: kinds.to_vec(), upgrades, ..Settings::default() })
+}
+
+pub fn measured(verdict: &Verdict, lasted: Duration, faults: Vec<MeasuredFault>) -> Measured<'_> {
+    Measured { verdict, lasted, pace: None, faults, heads: Heads::default() }
 }

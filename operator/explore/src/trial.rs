@@ -289,7 +289,7 @@ pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
 /// Returns the reason with which a run gave up on a node that did not answer after a fault. A node that came back
 /// within the longer limit of `recover` does not count.
 pub(crate) fn silence<'a>(run: &Measured<'a>) -> Option<&'a str> {
-    run.faults.iter().find(|fault| fault.is_applied)?;
+    run.faults.iter().find(|fault| fault.is_applied())?;
     let verdict = run.verdict;
     let mut reasons = verdict.reasons.iter().map(String::as_str);
     reasons.find(|text| {

@@ -162,6 +162,24 @@ impl Generator {
         self.timing(pace).recover
     }
 
+    pub(crate) fn block_time(&self, pace: &Pace) -> Duration {
+        self.timing(pace).block_time
+    }
+
+    /// Returns the time over which the pace of a recovered node is judged.
+    pub(crate) fn pace_window(&self, pace: &Pace) -> Duration {
+        self.timing(pace).pace_window()
+    }
+
+    pub(crate) fn honest_nodes(&self) -> &[String] {
+        &self.limits.honest
+    }
+
+    /// Returns whether a node may halt after a disk error, and so gets a kill.
+    pub(crate) fn kills_after_disk_failures(&self) -> bool {
+        self.limits.is_declared
+    }
+
     /// Returns the experiments of a search that measures nothing. `borne` is the load of its storms.
     pub fn preview(&self, borne: Option<u32>) -> impl Iterator<Item = Drawn> {
         let mut history = History::default();

@@ -90,6 +90,11 @@ impl Timing {
         }
     }
 
+    /// Returns the limit for recovery, or a longer time if that has too few blocks for a reliable count.
+    pub fn pace_window(&self) -> Duration {
+        self.recover.max(self.block_time * 20 + self.finality * 2).min(LONGEST_WATCH / 2)
+    }
+
     /// Extends both limits for recovery by the same time, as far as an expectation allows.
     pub fn extend_limits(&mut self, time: Duration) {
         let time = whole_steps(time).min(LONGEST_WATCH.saturating_sub(self.give_up));

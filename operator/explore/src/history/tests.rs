@@ -2,11 +2,12 @@ use netsplit_plan::{
     Hang,
     experiment::{ExitCode, ExpectationResult, Outcome, Phase},
 };
+use netsplit_spec::Expectation;
 
 use super::*;
 use crate::{
     Limits, Search,
-    testing::{FOUR, documents, generator},
+    testing::{FOUR, documents, generator, measured},
 };
 
 const QUICK: Recovery = Recovery { answer_ms: Some(100), progress_ms: Some(900), blocks: Some(3) };
@@ -39,12 +40,13 @@ fn search(
         let faults = faults
             .map(|(n, fault)| MeasuredFault {
                 id: fault.id(n),
-                is_applied: true,
+                applied_at_ms: Some(0),
                 is_proven: !intercepts(fault),
                 recovery,
+                ..MeasuredFault::default()
             })
             .collect();
-        let run = Measured { verdict: &verdict, lasted, pace: None, faults };
+        let run = measured(&verdict, lasted, faults);
         let hang = silence(&run).map(|text| Hang {
             node: "n-2".to_owned(),
             silent: true,
@@ -185,19 +187,20 @@ fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
         format!("{{at: {at}s, for: 1s, disk: [n-0], full: true}}, {{at: {}s, for: 1s, kill: [n-0]}}", at + 5)
     };
     let (_, experiment) = documents("", FOUR, &[5, 15].map(with_kill).join(", "));
-    let faults = [(true, true), (true, true), (true, false)].into_iter().enumerate();
+    let faults = [true, true, false].into_iter().enumerate();
     let faults = faults
-        .map(|(n, (is_applied, is_proven))| MeasuredFault {
+        .map(|(n, is_proven)| MeasuredFault {
             id: experiment.faults[n].id(n),
-            is_applied,
+            applied_at_ms: Some(0),
             is_proven,
             recovery: QUICK,
+            ..MeasuredFault::default()
         })
         .collect();
     let purpose = Purpose::Explore { style: Style::Mix, kinds: [Kind::FullDisk].into() };
     let job = Job { case: Case { experiment, load: None }, purpose };
     let verdict = unless_intercepting(&job.case, &[Reason::FaultNotProven, Reason::ExitExcused]);
-    let run = Measured { verdict: &verdict, lasted: Duration::ZERO, pace: None, faults };
+    let run = measured(&verdict, Duration::ZERO, faults);
     let mut history = History::default();
     let generator = generator("", FOUR, &[]).unwrap();
     let untested = history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default());

@@ -3,7 +3,7 @@
 use netsplit_plan::experiment::{Outcome, Reason};
 use netsplit_spec::Fault;
 
-use super::{Measured, occurrences};
+use super::{Measured, MeasuredFault, occurrences};
 use crate::{Case, Job, Kind, Purpose, Style, case::last_heal};
 
 /// The reasons that say nothing against the chain.
@@ -19,7 +19,7 @@ const ABOUT_PROOFS: [Reason; 6] = [
 /// Returns the kind of the fault that has ended the run with this reason.
 pub(super) fn cause(case: &Case, reason: &Reason, run: &Measured<'_>) -> Option<Kind> {
     let with_key = |key: &str| case.experiment.faults.iter().find(|fault| fault.kind.key() == key);
-    let applied = || occurrences(case, run).filter(|(_, seen)| seen.is_applied);
+    let applied = || occurrences(case, run).filter(|(_, seen)| seen.is_applied());
     let unproven = || applied().filter(|(_, seen)| !seen.is_proven).map(|(fault, _)| fault);
     let unapplied = case.experiment.faults.iter().filter(|fault| applied().all(|(other, _)| other != *fault));
     let fault = match reason {
@@ -39,7 +39,7 @@ pub(super) fn cause(case: &Case, reason: &Reason, run: &Measured<'_>) -> Option<
 pub(super) fn is_suspicious(job: &Job, kind: Kind, reason: &Reason, run: &Measured<'_>) -> bool {
     if *reason == Reason::NodeDisturbed {
         // Before the first fault, only the interception distinguishes this run from the others.
-        return run.faults.iter().any(|fault| fault.is_applied);
+        return run.faults.iter().any(MeasuredFault::is_applied);
     }
     let verdict = run.verdict;
     let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
@@ -67,7 +67,7 @@ pub(super) fn follow_up(job: &Job, kind: Kind, reason: &Reason, run: &Measured<'
         .filter(|fault| !has_worked(fault))
         .flat_map(|fault| [fault].into_iter().chain(job.case.kill_after(fault)))
         .collect();
-    occurrences(&job.case, run).find(|(fault, seen)| seen.is_applied && !removed.contains(fault))?;
+    occurrences(&job.case, run).find(|(fault, seen)| seen.is_applied() && !removed.contains(fault))?;
     let mut case = job.case.clone();
     case.experiment.faults.retain(|fault| !removed.contains(&fault));
     let is_left = |kind: &Kind| {

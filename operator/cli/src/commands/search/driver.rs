@@ -9,9 +9,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use netsplit_engine::outcome::RunOutcome;
-use netsplit_explore::{
-    Event, Finding, Generator, Job, Limits, Measured, MeasuredFault, Purpose, Search, Style, Trial,
-};
+use netsplit_explore::{Event, Finding, Generator, Job, Limits, Measured, Purpose, Search, Style, Trial};
 use netsplit_plan::experiment::{ExitCode, Phase, Reason};
 use netsplit_report::{
     logs::crash_lines,
@@ -19,7 +17,7 @@ use netsplit_report::{
 };
 use netsplit_spec::{Experiment, Testnet, format_duration};
 
-use super::setup;
+use super::{measured::measured, setup};
 use crate::{
     cli::{Place, SearchArgs},
     commands::{
@@ -194,9 +192,15 @@ impl Driver<'_> {
             return search.record(job, trial, run.lasted, &self.testnet);
         };
         let before = generator.recover(&search.history.pace);
+        let own = trial.clone();
         let (events, untested) = search.record_measured(generator, job, trial, run, &self.testnet);
         if let Some(why) = untested {
             eprintln!("        not counted as tested, because {why}");
+            if let Trial::Invalid(reason) = &*trial
+                && *trial != own
+            {
+                eprintln!("        the run counts as Invalid: {reason}");
+            }
         }
         let limit = generator.recover(&search.history.pace);
         if limit != before {
@@ -272,22 +276,15 @@ fn allowed_exits(outcome: &RunOutcome) -> BTreeSet<String> {
     excused.chain(forced).collect()
 }
 
-fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
-    let faults = outcome.faults.iter().map(|fault| MeasuredFault {
-        id: fault.name().to_owned(),
-        is_applied: fault.applied_at_ms.is_some(),
-        is_proven: fault.proven,
-        recovery: fault.recovery,
-    });
-    Measured { verdict: &outcome.verdict, lasted, pace: outcome.pace, faults: faults.collect() }
-}
-
 /// Returns a one-line description of a job.
 fn label(job: &Job) -> String {
     /// The maximum number of faults to list. If there are more, only their number is shown.
     const NAMED: usize = 3;
     let name = &job.case.experiment.name;
     match &job.purpose {
+        Purpose::Explore { kinds, .. } if kinds.is_empty() => {
+            format!("{name} again, to see what its last run left open")
+        }
         Purpose::Explore { style: Style::Storm, .. } => {
             let count = job.case.experiment.faults.len();
             let mut lines = job.case.lines();

@@ -1,6 +1,7 @@
 //! `netsplit explore` and `netsplit shrink`: build a [`Search`] from the command line, and run it.
 
 mod driver;
+mod measured;
 mod setup;
 
 use anyhow::{Context as _, Result};
