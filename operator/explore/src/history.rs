@@ -1,6 +1,7 @@
 //! What a search has learned from its runs: the chain's pace, the blocks in its storms, and the kinds of faults
 //! that cannot be proven on its nodes.
 
+mod follow_ups;
 mod heads;
 mod review;
 mod unprovable;
@@ -15,7 +16,7 @@ use netsplit_spec::Fault;
 use serde::{Deserialize, Serialize};
 
 pub use self::heads::{HeadSample, Heads};
-use self::review::Review;
+use self::{follow_ups::FollowUps, review::Review};
 use crate::{
     Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
     coverage::Tried,
@@ -93,9 +94,8 @@ pub struct History {
     pub storms: VecDeque<Storm>,
     pub unproven: BTreeMap<Kind, Unproven>,
     pub(crate) tried: Tried,
-    /// The experiments that have to run again in another form, even if the time is over.
     #[serde(default)]
-    pub(crate) follow_ups: Vec<Job>,
+    pub(crate) follow_ups: FollowUps,
 }
 
 /// Why a run counts as Invalid, whatever its own verdict.

@@ -219,7 +219,7 @@ impl Search {
         if self.live.running.len() >= most {
             return None;
         }
-        let retry = self.doubts.begin(left).or_else(|| self.history.follow_ups.pop());
+        let retry = self.doubts.begin(left).or_else(|| self.history.follow_ups.begin());
         let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
             Some(generator) => self.generated(generator, left),
             None => self.reproduction(left),
@@ -287,6 +287,7 @@ impl Search {
         if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
             self.live.running.swap_remove(place);
         }
+        self.history.follow_ups.end(&job.case);
         let mut events = Vec::new();
         let mut failures = match trial {
             Trial::Failed(failures) => failures.as_slice(),

@@ -205,9 +205,12 @@ fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
     let generator = generator("", FOUR, &[]).unwrap();
     let untested = history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default());
     assert_eq!(untested.unwrap().weight, Weight::Unsuitable);
-    let [next] = &history.follow_ups[..] else { panic!("{history:?}") };
+    let next = history.follow_ups.begin().unwrap();
     assert_eq!(next.case.experiment.faults, job.case.experiment.faults[..2]);
     assert_eq!(next.purpose, job.purpose);
+    assert!(history.follow_ups.begin().is_none());
+    let mut resumed: History = serde_json::from_value(serde_json::to_value(&history).unwrap()).unwrap();
+    assert_eq!(resumed.follow_ups.begin().unwrap().case, next.case, "an interruption does not lose it");
 }
 
 #[test]
