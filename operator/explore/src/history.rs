@@ -12,7 +12,7 @@ use std::{
 };
 
 use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
-use netsplit_spec::Fault;
+use netsplit_spec::{Fault, FaultKind};
 use serde::{Deserialize, Serialize};
 
 pub use self::heads::{HeadSample, Heads};
@@ -27,6 +27,8 @@ use crate::{
 const MOST_STORMS: usize = 100;
 /// A kind is no longer drawn once it was unproven this many times more often than it was tested.
 const UNPROVEN_TO_DROP: u32 = 2;
+/// The launch of a testnet's nodes is seen a little late, so a quick first start may be measured as zero.
+const FIRST_START_MARGIN: Duration = Duration::from_secs(1);
 
 /// What one run has measured.
 #[derive(Clone, Debug)]
@@ -34,6 +36,8 @@ pub struct Measured<'a> {
     pub verdict: &'a Verdict,
     /// The duration of the run, including the start and the removal of its testnet.
     pub lasted: Duration,
+    /// The time from the launch of the testnet's nodes to their first block, if it was measured.
+    pub first_start: Option<Duration>,
     pub pace: Option<MeasuredPace>,
     pub faults: Vec<MeasuredFault>,
     pub heads: Heads,
@@ -156,17 +160,19 @@ impl History {
     }
 
     fn measure(&mut self, case: &Case, style: Style, run: &Measured<'_>) {
-        self.pace.add_setup(run.setup());
+        let first_start = run.first_start.map_or(run.setup(), |time| time + FIRST_START_MARGIN);
+        self.pace.add_setup(run.setup(), Duration::from_millis(first_start.as_millis() as u64));
         // A storm's load changes the pace of the blocks.
         if let Some(measured) = run.pace.filter(|_| style == Style::Mix) {
             self.pace.add_blocks(measured);
         }
         for (fault, recovery) in applied(case, run) {
             if fault.kind.of_nodes().is_some_and(|(what, _)| what.is_kill() || what.is_shutdown()) {
-                self.pace.add_restart(recovery);
-            } else if matches!(Kind::of(&fault.kind), Some(Kind::KillProcess | Kind::RestartProcess)) {
-                // Another process may have answered all along.
-                self.pace.add_restart(Recovery { answer_ms: None, ..recovery });
+                self.pace.add_restart(None, recovery);
+            } else if let FaultKind::KillOne { process, .. } | FaultKind::RestartOne { process, .. } =
+                &fault.kind
+            {
+                self.pace.add_restart(Some(process), recovery);
             }
         }
     }

@@ -1,6 +1,9 @@
 //! Learns from the runs of a search how fast the chain is.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use netsplit_plan::experiment::{MeasuredPace, Recovery};
 use serde::{Deserialize, Serialize};
@@ -16,6 +19,10 @@ pub struct Pace {
     comeback: Samples,
     quickest_answer: Option<Duration>,
     quickest_setup: Option<Duration>,
+    quickest_first_start: Option<Duration>,
+    /// The shortest time from a restart to a new block for each process. The empty name stands for a whole node.
+    #[serde(default)]
+    quickest_comebacks: BTreeMap<String, Duration>,
 }
 
 impl Pace {
@@ -36,9 +43,15 @@ impl Pace {
     }
 
     /// Returns the time that a node needs until it answers. This is the quickest restart so far, and at most the
-    /// time for a fresh testnet, so slow restarts cannot keep raising a limit that depends on it.
+    /// first start of a testnet, so slow restarts cannot keep raising a limit that depends on it.
     pub fn start(&self) -> Option<Duration> {
-        Some(self.quickest_answer?.min(self.quickest_setup?))
+        Some(self.quickest_answer?.min(self.quickest_first_start?))
+    }
+
+    /// Returns the time that a node always needs until it has a block, even in a new testnet. This is more than
+    /// [`Self::start`] if its API, or a sidecar that serves it, answers early.
+    pub(crate) fn least_comeback(&self) -> Option<Duration> {
+        Some(self.quickest_first_start?.min(*self.quickest_comebacks.values().max()?))
     }
 
     /// Returns the shortest time in which a testnet was started and removed.
@@ -46,7 +59,8 @@ impl Pace {
         self.quickest_setup
     }
 
-    pub(crate) fn add_setup(&mut self, time: Duration) {
+    pub(crate) fn add_setup(&mut self, time: Duration, first_start: Duration) {
+        self.quickest_first_start = self.quickest_first_start.into_iter().chain([first_start]).min();
         self.quickest_setup = self.quickest_setup.into_iter().chain([time]).min();
     }
 
@@ -55,10 +69,17 @@ impl Pace {
         self.finality.add(measured.finality_ms);
     }
 
-    pub(crate) fn add_restart(&mut self, recovery: Recovery) {
-        let answer = recovery.answer_ms.map(Duration::from_millis);
+    /// Records the restart of one process, or else of whole nodes.
+    pub(crate) fn add_restart(&mut self, process: Option<&str>, recovery: Recovery) {
+        // Another process may have answered all along.
+        let answer = recovery.answer_ms.filter(|_| process.is_none()).map(Duration::from_millis);
         self.quickest_answer = self.quickest_answer.into_iter().chain(answer).min();
-        if let Some(progress_ms) = recovery.progress_ms {
+        let Some(progress_ms) = recovery.progress_ms else { return };
+        let took = Duration::from_millis(progress_ms);
+        let quickest = self.quickest_comebacks.entry(process.unwrap_or_default().to_owned()).or_insert(took);
+        *quickest = took.min(*quickest);
+        // A sidecar that the node hardly needs says nothing about the node's pace.
+        if process.is_none() || self.quickest_comebacks.values().all(|other| *other <= took) {
             self.comeback.add(progress_ms);
         }
     }

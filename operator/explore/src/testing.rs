@@ -31,5 +31,5 @@ pub fn generator(chain: &str, groups: &str, kinds: &[Kind]) -> Result<Generator,
 }
 
 pub fn measured(verdict: &Verdict, lasted: Duration, faults: Vec<MeasuredFault>) -> Measured<'_> {
-    Measured { verdict, lasted, pace: None, faults, heads: Heads::default() }
+    Measured { verdict, lasted, first_start: None, pace: None, faults, heads: Heads::default() }
 }

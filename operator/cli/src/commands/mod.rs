@@ -12,6 +12,7 @@ pub mod examples;
 pub mod exec;
 pub mod faults;
 pub mod files;
+mod first_start;
 pub mod init;
 pub mod init_contract;
 pub mod links;

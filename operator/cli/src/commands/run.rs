@@ -21,6 +21,7 @@ use netsplit_spec::Testnet;
 use super::{
     apply,
     event_log::{self, EventLog},
+    first_start::FirstStart,
     page, rebuilt,
     request::{self, Request, Selection},
     start, suite,
@@ -103,6 +104,8 @@ pub(super) struct Finished {
     pub outcome: RunOutcome,
     /// Whether the report was written to the requested directory.
     pub has_report: bool,
+    /// See [`FirstStart::lasted`].
+    pub first_start: Option<Duration>,
 }
 
 /// One execution of an experiment. It returns an error only if the run is rejected before it starts. Every
@@ -118,6 +121,7 @@ pub(super) struct Run<'a> {
     /// Whether the testnet has started. A later error is reported as `RunBrokeOff` rather than
     /// `TestnetNotStarted`.
     is_up: bool,
+    first_start: FirstStart,
     /// The testnet's spec for the report, once it is known.
     testnet: Option<Testnet>,
 }
@@ -157,6 +161,7 @@ impl<'a> Run<'a> {
             interrupt,
             event_log: EventLog::of(&asked.experiment),
             is_up: false,
+            first_start: FirstStart::default(),
             testnet: None,
         }
     }
@@ -227,8 +232,9 @@ impl<'a> Run<'a> {
 
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
         let start_timeout = start::start_timeout(self.target, testnet, self.options.timeout);
+        let is_quiet = self.options.output == Output::Quiet;
         tokio::select! {
-            state = start::wait_for_first_final(launched, start_timeout, self.options.output == Output::Quiet) => {
+            state = start::wait_for_first_final(launched, start_timeout, is_quiet, &mut self.first_start) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
                 self.print_progress(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
             }
@@ -354,7 +360,7 @@ impl<'a> Run<'a> {
             Output::Stderr => say(&format!("\n{}", outcome.summary())),
             Output::Quiet => {}
         }
-        Ok(Finished { outcome, has_report })
+        Ok(Finished { outcome, has_report, first_start: self.first_start.lasted })
     }
 
     /// Writes the report into `dir`, or into a new temporary folder if that fails; returns the folder.

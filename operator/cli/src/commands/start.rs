@@ -10,6 +10,7 @@ use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
 
 use super::{
+    first_start::FirstStart,
     start_timeout::{StartTimeout, time_to_genesis},
     up,
 };
@@ -70,14 +71,15 @@ fn narrow_links(testnet: &Testnet) -> String {
 /// Waits until every node has a final block, or a new final block if the testnet was resumed. Shows progress
 /// on standard error.
 pub async fn first_final(launched: &mut Launched, start_timeout: StartTimeout) -> Result<State> {
-    wait_for_first_final(launched, start_timeout, false).await
+    wait_for_first_final(launched, start_timeout, false, &mut FirstStart::default()).await
 }
 
-/// Does the same as [`first_final`], but shows no progress if `is_quiet` is set.
+/// Does the same as [`first_final`], but measures the start, and shows no progress if `is_quiet` is set.
 pub async fn wait_for_first_final(
     launched: &mut Launched,
     start_timeout: StartTimeout,
     is_quiet: bool,
+    first_start: &mut FirstStart,
 ) -> Result<State> {
     /// How long after its last occurrence a problem may still explain a timeout.
     const PROBLEM_LASTS: Duration = Duration::from_secs(8);
@@ -119,6 +121,7 @@ pub async fn wait_for_first_final(
             announces_genesis = false;
             eprintln!("{} waits: the genesis is in {:.0} s", state.name, left.as_secs_f64());
         }
+        first_start.see(&state, tokio::time::Instant::now());
         deadline.update(&state, tokio::time::Instant::now());
         // A call that keeps timing out is a problem only between its attempts.
         if !state.problem.is_empty() || problem_at.elapsed() > PROBLEM_LASTS {

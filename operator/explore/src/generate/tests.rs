@@ -156,17 +156,18 @@ fn the_times_follow_the_pace_unless_the_user_sets_them() {
 #[test]
 fn a_slow_start_raises_the_limit_but_a_slow_recovery_does_not() {
     let own = generator("", FOUR, &[]).unwrap();
-    let limit = |setup: u32, restarts: &[Recovery]| {
+    let limit = |first_start: u32, restarts: &[Recovery]| {
         let mut pace = Pace::default();
-        pace.add_setup(SECOND * setup);
+        pace.add_setup(SECOND * 100, SECOND * first_start);
         for recovery in restarts {
-            pace.add_restart(*recovery);
+            pace.add_restart(None, *recovery);
         }
         own.recover(&pace).as_secs()
     };
     let slow = restart(15_000, 19_000);
     assert_eq!(limit(30, &[slow]), 45);
-    assert_eq!(limit(30, &[restart(500, 19_000)]), 20, "it answers at once");
+    assert_eq!(limit(2, &[restart(500, 19_000)]), 20, "it answers at once");
+    assert_eq!(limit(18, &[restart(500, 19_000)]), 36, "its first block takes as long in a new testnet");
     assert_eq!(limit(2, &[slow]), 20, "a fresh node starts quickly");
     assert_eq!(limit(30, &[slow, restart(500, 900), slow]), 20, "it can restart quickly");
 }
@@ -281,4 +282,15 @@ fn a_storm_awaits_the_recovery_from_its_first_kill_and_from_each_early_one() {
     for pair in storms.iter().flat_map(|storm| storm.case.experiment.faults.windows(2)) {
         assert!(pair.iter().any(|hit| hit.awaits == Some(Milestone::Progress)), "{pair:?}");
     }
+}
+
+#[test]
+fn the_slowest_process_of_a_node_sets_the_pace() {
+    let mut pace = Pace::default();
+    pace.add_setup(SECOND * 20, SECOND * 16);
+    for (process, progress_ms) in [("node", 15_000), ("exporter", 300), ("exporter", 400)] {
+        pace.add_restart(Some(process), restart(100, progress_ms));
+    }
+    assert_eq!(generator("", FOUR, &[]).unwrap().recover(&pace), SECOND * 30);
+    assert_eq!((pace.start(), pace.comeback()), (None, Some(SECOND * 15)));
 }

@@ -65,8 +65,9 @@ impl Timing {
         // A chain that finalizes in epochs hardly notices a fault that is much shorter than one.
         let longest = settings.longest.unwrap_or((shortest * 3).max(whole_steps(finality / 2))).min(most);
         let start = pace.start().map_or(ASSUMED_START, whole_steps);
+        let restart = (start * 3).max(whole_steps(pace.least_comeback().unwrap_or_default()) * 2);
         // A sender that was cut off waits about as long as the cut lasted before it retries.
-        let usual = (block_time * 20).max(longest * 2).max(start * 3).max(LEAST_RECOVERY) + finality * 2;
+        let usual = (block_time * 20).max(longest * 2).max(restart).max(LEAST_RECOVERY) + finality * 2;
         let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / RECOVERY_WAIT_FACTOR));
         let setup = Duration::from_secs(pace.setup().unwrap_or_default().as_secs());
         // The first restart can only be measured if the run waits for it.

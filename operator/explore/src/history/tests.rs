@@ -46,7 +46,9 @@ fn search(
                 ..MeasuredFault::default()
             })
             .collect();
-        let run = measured(&verdict, lasted, faults);
+        // A new node has its first block as soon as it answers.
+        let first_start = recovery.answer_ms.map(Duration::from_millis);
+        let run = Measured { first_start, ..measured(&verdict, lasted, faults) };
         let hang = silence(&run).map(|text| Hang {
             node: "n-2".to_owned(),
             silent: true,

@@ -126,14 +126,14 @@ impl Driver<'_> {
 
     fn take(&self, search: &mut Search, done: Done, is_interrupted: bool) -> Result<()> {
         let Done { job, slot, lasted, finished } = done;
-        let Finished { outcome, has_report } = finished?;
+        let Finished { outcome, has_report, first_start } = finished?;
         if is_interrupted && outcome.verdict.phase != Phase::Failed {
             return Ok(());
         }
         let trial = Trial::of(&outcome.verdict).with_crash_messages(|node| crash_lines(&outcome, node));
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
-        let run = measured(&outcome, lasted);
+        let run = measured(&outcome, lasted, first_start);
         let mut trial = search.weigh_hangs(trial, &outcome.hangs, &run);
         let (phase, why) = match &trial {
             Trial::Passed => (Phase::Passed, String::new()),

@@ -6,7 +6,11 @@ use netsplit_engine::outcome::{FaultOutcome, Point, RunOutcome};
 use netsplit_explore::{HeadSample, Heads, Measured, MeasuredFault};
 use netsplit_plan::experiment::ExitCause;
 
-pub(super) fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
+pub(super) fn measured(
+    outcome: &RunOutcome,
+    lasted: Duration,
+    first_start: Option<Duration>,
+) -> Measured<'_> {
     let faults = outcome.faults.iter().map(|fault| MeasuredFault {
         id: fault.name().to_owned(),
         applied_at_ms: fault.applied_at_ms,
@@ -28,7 +32,14 @@ pub(super) fn measured(outcome: &RunOutcome, lasted: Duration) -> Measured<'_> {
         nodes: outcome.nodes.iter().map(|node| node.name.clone()).collect(),
         samples: outcome.series.points.iter().map(sample).collect(),
     };
-    Measured { verdict: &outcome.verdict, lasted, pace: outcome.pace, faults: faults.collect(), heads }
+    Measured {
+        verdict: &outcome.verdict,
+        lasted,
+        first_start,
+        pace: outcome.pace,
+        faults: faults.collect(),
+        heads,
+    }
 }
 
 fn has_caused_exit(outcome: &RunOutcome, fault: &FaultOutcome) -> bool {

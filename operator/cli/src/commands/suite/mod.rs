@@ -117,7 +117,7 @@ impl Runner<'_> {
         };
         let asked = &job.request.asked;
         let run = Run::new(self.target, asked, options, self.interrupt);
-        let Finished { outcome, has_report } = match &job.source {
+        let Finished { outcome, has_report, .. } = match &job.source {
             TestnetSource::New => run.on_new(&job.testnet).await?,
             TestnetSource::Running(given) => {
                 let found =

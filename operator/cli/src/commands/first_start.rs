@@ -1,0 +1,58 @@
+//! Measures how long the nodes of a new testnet take from their launch to their first block.
+
+use std::time::Duration;
+
+use netsplit_proto::control::Testnet as State;
+use tokio::time::Instant;
+
+use super::start_timeout::time_to_genesis;
+
+/// The time excludes the ceremony, and the waits for the genesis and for finality, because a restart has none of them.
+#[derive(Debug, Default)]
+pub struct FirstStart {
+    /// The time so far. It stays `None` on Kubernetes, where the launch of a process is not seen.
+    pub lasted: Option<Duration>,
+    /// The time of the previous state, if a node was starting in it.
+    starting_at: Option<Instant>,
+}
+
+impl FirstStart {
+    pub fn see(&mut self, state: &State, now: Instant) {
+        if state.nodes.iter().all(|node| node.pid == 0) {
+            return;
+        }
+        *self.lasted.get_or_insert_default() += self.starting_at.map_or(Duration::ZERO, |at| now - at);
+        // A node's `height` is that of its next block, and 0 until it has answered.
+        let started_height = if time_to_genesis(state).is_some() { 1 } else { 2 };
+        self.starting_at = state.nodes.iter().any(|node| node.height < started_height).then_some(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_proto::control::Node;
+
+    use super::*;
+
+    #[test]
+    fn only_the_time_in_which_a_launched_node_is_awaited_counts() {
+        const FUTURE: u64 = u32::MAX as u64;
+        let began = Instant::now();
+        let mut first_start = FirstStart::default();
+        let steps = [
+            (0, 0, 0, 0),
+            (10, 7, 0, FUTURE),
+            (13, 7, 1, FUTURE),
+            (30, 7, 1, 1),
+            (32, 7, 2, 1),
+            (90, 7, 9, 1),
+        ];
+        let seconds = steps.map(|(second, pid, height, genesis_time)| {
+            let nodes = vec![Node { pid, height, ..Node::default() }];
+            first_start
+                .see(&State { nodes, genesis_time, ..State::default() }, began + Duration::from_secs(second));
+            first_start.lasted.map(|time| time.as_secs())
+        });
+        assert_eq!(seconds, [None, Some(0), Some(3), Some(3), Some(5), Some(5)]);
+    }
+}
