@@ -20,6 +20,7 @@ use self::{follow_ups::FollowUps, review::Review};
 use crate::{
     Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
     coverage::Tried,
+    silences::may_be_starting,
     trial::{is_only_late, silence},
 };
 
@@ -259,9 +260,14 @@ fn occurrences<'a>(
 /// Detects a node that stopped answering after a fault.
 fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
     let Trial::Invalid(reason) = trial else { return None };
+    let cause = if may_be_starting(run) {
+        "a node may have deadlocked after a fault, or needs a higher --recover for its slow start"
+    } else {
+        "a node may have deadlocked after a fault"
+    };
     silence(run).map(|text| Untested {
         reason: reason.clone(),
-        why: format!("a node may have deadlocked after a fault, so the search cannot pass: {text}"),
+        why: format!("{cause}, so the search cannot pass: {text}"),
         weight: Weight::Silent,
     })
 }

@@ -63,7 +63,7 @@ fn may_be_starved(run: &Measured<'_>, hangs: &[Hang]) -> bool {
 }
 
 /// The limits of a search's first runs may be too short for a node that always starts slowly.
-fn may_be_starting(run: &Measured<'_>) -> bool {
+pub(crate) fn may_be_starting(run: &Measured<'_>) -> bool {
     !has_recovered(run.verdict) && Duration::from_millis(run.verdict.lasted_ms) < run.setup() * 2
 }
 

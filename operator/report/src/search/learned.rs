@@ -14,7 +14,7 @@ fn times(pace: &Pace) -> [(&'static str, &'static str, Option<Duration>); 4] {
     [
         ("blockIntervalMs", "between blocks", pace.block_interval()),
         ("finalityMs", "to finality", pace.finality()),
-        ("startMs", "to start a node", pace.start()),
+        ("startMs", "for the quickest start of a node", pace.start()),
         ("comebackMs", "from a restart to a new block", pace.comeback()),
     ]
 }
@@ -35,11 +35,10 @@ pub(super) fn lines(view: &View<'_>) -> Vec<String> {
         lines.push(format!("pace: {}", measured.join(", ")));
     }
     if !history.storms.is_empty() {
-        let tested: Vec<&Storm> = history.storms.iter().filter(|storm| storm.tested).collect();
-        let blocks: u64 = tested.iter().flat_map(|storm| &storm.blocks_between_faults).sum();
+        let blocks: u64 = history.storms.iter().flat_map(|storm| &storm.blocks_between_faults).sum();
         lines.push(format!(
-            "storms: {} of the last {} tested the chain, with at least {} between their faults",
-            tested.len(),
+            "storms: {} of the last {} tested the chain, which made {} between their faults in total",
+            history.storms.iter().filter(|storm| storm.tested).count(),
             history.storms.len(),
             counted(blocks as usize, "block")
         ));
