@@ -315,6 +315,7 @@ impl Watch {
                 answered_at_ms: news.view.answered_at_ms,
                 final_height: news.view.final_height,
                 read_until_ms: news.view.read_until_ms(),
+                unread_head: news.view.unread_head(),
                 unfinal_blocks: news.view.unfinal_blocks(),
                 new_blocks: news.blocks.iter().map(final_block).collect(),
                 lost_blocks: news.lost,

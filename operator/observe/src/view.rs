@@ -90,6 +90,12 @@ impl NodeView {
         Some(if self.told_final_height <= self.final_height { asked_at_ms } else { 0 })
     }
 
+    /// See [`NodeObserved::unread_head`](netsplit_plan::experiment::NodeObserved::unread_head).
+    pub(crate) fn unread_head(&self) -> Option<u64> {
+        (self.read_until_ms() == Some(0))
+            .then(|| self.told_final_height.saturating_add(self.unfinal_blocks()))
+    }
+
     /// Returns how far the node's head is above its final height. Note that `height` is one above the head.
     pub(crate) fn unfinal_blocks(&self) -> u64 {
         self.height.saturating_sub(1).saturating_sub(self.told_final_height.max(self.final_height))

@@ -134,6 +134,9 @@ pub struct NodeObserved {
     /// Whether `following` is false only because the node makes blocks faster than its stream delivers them.
     #[serde(default)]
     pub outruns_stream: bool,
+    /// The head that a polled node has reported at `answered_at_ms`, if its final blocks are not all read yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unread_head: Option<u64>,
     /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     #[serde(default)]
     pub is_mute: bool,
