@@ -142,8 +142,9 @@ impl History {
         if trial.is_judged() || is_only_late(run.verdict) {
             self.measure(&job.case, *style, run);
         }
-        let untested =
-            silent_node(trial, run).or_else(|| self.unprovable(generator, job, trial, run, tested));
+        let untested = silent_node(trial, run)
+            .or_else(|| review::wasted_follow_up(job, trial, tested))
+            .or_else(|| self.unprovable(generator, job, trial, run, tested));
         let review = Review { generator, pace: &self.pace, job, trial, run };
         let untested = untested.or_else(|| review.untested(tested));
         if untested.is_none() {

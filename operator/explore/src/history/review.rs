@@ -12,7 +12,7 @@ use super::{
     occurrences,
 };
 use crate::{
-    Case, Generator, Job, Pace, Pairs, Purpose, Style, Trial, case::kill_after_disk_failure,
+    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, case::kill_after_disk_failure,
     trial::is_only_late,
 };
 
@@ -209,6 +209,18 @@ impl Review<'_> {
             weight: Weight::Ordinary,
         })
     }
+}
+
+/// Detects a [follow-up](Review::follow_ups) that has shown nothing, while the run before it is the only test of a kind.
+pub(super) fn wasted_follow_up(job: &Job, trial: &Trial, tested: &Pairs) -> Option<Untested> {
+    let (Purpose::Explore { kinds, .. }, Trial::Invalid(reason)) = (&job.purpose, trial) else { return None };
+    let mut own = job.case.experiment.faults.iter().filter_map(|fault| Kind::of(&fault.kind));
+    let is_needed = kinds.is_empty() && own.any(|kind| tested.runs(kind, kind) == 1);
+    (is_needed && !trial.may_hide_failure()).then(|| Untested {
+        reason: reason.clone(),
+        why: "it has not shown the recovery that its last run left open".to_owned(),
+        weight: Weight::Suspicious,
+    })
 }
 
 #[cfg(test)]

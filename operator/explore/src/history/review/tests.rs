@@ -159,3 +159,15 @@ fn a_possible_replay_is_harmless_only_if_all_that_was_seen_fits_a_correct_chain(
         assert_eq!(suspect.review().0, Some((Reason::NodeNotWatched, Weight::Ordinary)));
     }
 }
+
+#[test]
+fn an_unproven_follow_up_does_not_clear_the_only_run_of_a_kind() {
+    let case = Case { experiment: documents("", FOUR, DISK).1, load: None };
+    let job = Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() } };
+    let mut tested = Pairs::default();
+    for weight in [Some(Weight::Suspicious), None] {
+        tested.count(&[Kind::FullDisk].into(), 1);
+        let untested = wasted_follow_up(&job, &Trial::Invalid(Reason::FaultNotProven), &tested);
+        assert_eq!(untested.map(|untested| untested.weight), weight);
+    }
+}
