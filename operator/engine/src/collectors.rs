@@ -152,9 +152,10 @@ impl Collector for UnusableAnswers {
             return;
         }
         let counts = |view: &&NodeView| {
-            view.unusable
-                .as_ref()
-                .is_some_and(|complaint| !was_suspended(snapshot.session, &view.name, complaint.at_ms))
+            view.unusable.as_ref().is_some_and(|complaint| {
+                !was_suspended(snapshot.session, &view.name, complaint.at_ms)
+                    && !state.awaits_restart_after_disk_failure(&view.name, complaint.at_ms)
+            })
         };
         let views: Vec<NodeView> = snapshot.views.iter().filter(counts).cloned().collect();
         let mut complaints = snapshot.session.complaints(&views).into_iter();

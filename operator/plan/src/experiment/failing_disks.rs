@@ -6,7 +6,7 @@ use netsplit_spec::{NodeFault, NodeIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{ExitCause, FaultState, Observed, Problem, ProcessExit, Reason, State, nodes::FailingDisk};
-use crate::faults::Effect;
+use crate::{SuspensionFault, faults::Effect};
 
 /// The maximum number of different exits that are named for one node.
 const MAX_KINDS: usize = 16;
@@ -45,6 +45,23 @@ impl FaultState {
 }
 
 impl State {
+    /// Returns whether the node's disk had failed by this time, and a later fault of the run had yet to restart it.
+    /// Such a node may have halted in the middle of a block, so that it reports a height which it cannot show.
+    pub fn awaits_restart_after_disk_failure(&self, name: &str, at_ms: u64) -> bool {
+        let own = || {
+            let hits = |fault: &&FaultState| {
+                fault.plan.effect.kind().nodes().iter().any(|node| self.nodes.name(*node) == name)
+            };
+            self.faults.iter().filter(hits)
+        };
+        let failures = own().filter(|fault| fault.plan.effect.disk_failure().is_some());
+        let failed_ms = failures.filter_map(|fault| fault.requested_at_ms).filter(|ms| *ms <= at_ms).max();
+        let Some(failed_ms) = failed_ms else { return false };
+        let restarts = own().filter(|fault| fault.process().is_some_and(SuspensionFault::ends_processes));
+        let ends = restarts.map(|fault| fault.healed_at_ms.unwrap_or(u64::MAX));
+        ends.filter(|end_ms| *end_ms > failed_ms).min().is_some_and(|end_ms| at_ms <= end_ms)
+    }
+
     /// Returns whether this is a healed disk fault that waits for a paused node, which may exit when it resumes.
     pub(super) fn awaits_paused_node(&self, fault: usize) -> bool {
         let fault = &self.faults[fault];

@@ -1,6 +1,6 @@
 //! Tests disk faults. A slow disk does not excuse its node, but a full disk does.
 
-use crate::world::{World, experiment};
+use crate::world::{EPOCH, World, experiment};
 use netsplit_plan::experiment::Phase;
 use netsplit_plan::{Base, NodeFault, preview};
 
@@ -109,5 +109,19 @@ fn a_silence_that_a_slow_disk_or_a_slow_link_can_explain_proves_no_stall() {
         link("rate: 100mbit"),
     ] {
         assert_eq!(verdict(&other).phase, Phase::Passed, "{other}");
+    }
+}
+
+#[test]
+fn a_node_may_be_halted_from_its_disk_failure_until_its_own_next_restart() {
+    for (killed, is_awaited) in [("validator-1", true), ("validator-2", false)] {
+        let mut valid = experiment(&format!(
+            "faults: [{{at: 5s, for: 2s, disk: [validator-1], full: true}}, \
+             {{at: 12s, for: 1s, every: 5s, repeat: 2, kill: [{killed}]}}]\n  expect: [agreement]"
+        ));
+        valid.faults[0].is_interposed = true;
+        let run = World::default().run(&valid, &|_| false);
+        let awaits = |at_ms: u64| run.state.awaits_restart_after_disk_failure("validator-1", EPOCH + at_ms);
+        assert_eq!([4_000, 11_000, 15_000].map(awaits), [false, is_awaited, false], "{:?}", run.verdict);
     }
 }
