@@ -178,7 +178,8 @@ impl Member {
     pub fn measure_memory(&mut self, now: Instant) {
         if let Some(pid) = self.pid.filter(|_| now >= self.memory.1) {
             let bytes = kernel::family_of(pid).into_iter().filter_map(kernel::resident_bytes).sum();
-            self.memory = (bytes, now + MEASURE_EVERY);
+            // A process that is still in its `exec` has no resident pages yet.
+            self.memory = (bytes, if bytes == 0 { now } else { now + MEASURE_EVERY });
         }
     }
 
