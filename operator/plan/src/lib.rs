@@ -14,7 +14,7 @@
 //! * `experiment/triggers.rs` decides when a fault begins.
 //! * `experiment/record.rs` and `experiment/reach.rs` know which nodes are suspended, cut off or observed.
 //! * `experiment/evidence.rs` and `experiment/final_audit.rs` define what it takes to pass.
-//! * `experiment/laggards.rs` decides when a node has stopped following the chain.
+//! * `experiment/laggards.rs` and `experiment/relapses.rs` decide when a node has stopped following the chain.
 //! * `experiment/proven_misses.rs` decides when a miss stays Failed after a later problem.
 //! * `experiment/listeners.rs` decides when the interception of system calls makes a run Invalid.
 //! * `experiment/send_errors.rs` decides which refused transactions count against the chain.

@@ -7,6 +7,8 @@
 //! `recover` also covers the faults that its own fault `awaits`. If the chain does not recover from one of them,
 //! its own fault never begins.
 
+use std::collections::BTreeSet;
+
 use netsplit_spec::{ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +19,9 @@ use crate::experiment::{ExpectationResult, Outcome, Problem, Reason, log::listed
 pub(super) struct EarlierTurns {
     /// The limit, if it counts from the heal. The limit of `stall` always expires during the fault.
     after_heal_ms: Option<u64>,
+    /// The faults of all turns, whether or not they are decided.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub faults: BTreeSet<usize>,
     undecided: Vec<Turn>,
     /// The number of turns that have met the expectation.
     met: usize,
@@ -65,6 +70,7 @@ impl Judge {
                 let judge =
                     Self::new(0, &ValidExpectation::Recover { within, fault }, ids, experiment.nodes.len());
                 self.earlier.after_heal_ms = Some(within.as_millis() as u64);
+                self.earlier.faults.insert(fault);
                 self.earlier.undecided.retain(|turn| turn.fault != fault);
                 self.earlier.undecided.push(Turn { fault, awaited_by: Some(next), judge });
             }
@@ -112,6 +118,7 @@ impl EarlierTurns {
         };
         Self {
             after_heal_ms: (!matches!(last, Stall { .. })).then_some(within.as_millis() as u64),
+            faults: (0..last_fault).filter(is_turn).collect(),
             undecided: (0..last_fault).filter(is_turn).map(turn).collect(),
             ..Self::default()
         }

@@ -315,7 +315,17 @@ impl Judge {
         (result.outcome == Outcome::Passed || is_in_doubt).then_some(recover.fault)
     }
 
+    /// Returns the worst miss by nodes that have stopped following the chain, for good or for too long.
     fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {
+        let mut misses = Vec::from_iter(self.nodes_stopped_at_end(record));
+        if let Rule::Recover(rule) = &self.rule {
+            let faults = self.earlier.faults.iter().chain([&rule.fault]);
+            misses.extend(faults.filter_map(|fault| rule.relapse_after(*fault, record)));
+        }
+        misses.into_iter().reduce(|worst, miss| if miss.is_worse_than(&worst) { miss } else { worst })
+    }
+
+    fn nodes_stopped_at_end(&self, record: &Record<'_>) -> Option<Ruling> {
         let limit_ms = self.limit_for_nodes_ms()?;
         let Stopped { nodes, text, window, by_ms } = record.laggards.stopped(record, limit_ms)?;
         let is_recover = matches!(self.rule, Rule::Recover(_));

@@ -13,7 +13,7 @@ use super::{
     ruling::Ruling,
 };
 use crate::experiment::{
-    Reason,
+    Problem, Reason,
     evidence::Need,
     is_default,
     limits::{FINAL_AUDIT_MS, REPORT_GRACE_MS, UNWATCHED_MS},
@@ -21,6 +21,7 @@ use crate::experiment::{
     nodes::Fresh,
     read_lag::LaggedBlock,
     record::Record,
+    relapses::Relapse,
     span::Span,
 };
 
@@ -262,6 +263,28 @@ impl Recover {
         };
         let delay = self.delay(record, worst, healed_ms);
         Some(Ruling::late(record, delay, Reason::NotRecovered, detail).measured(worst.took_ms))
+    }
+
+    /// Returns the miss by a node that had a block after this fault, and then stood still for too long.
+    pub fn relapse_after(&self, fault: usize, record: &Record<'_>) -> Option<Ruling> {
+        let allowed_ms = record.relapses.allowed_ms(self.within_ms);
+        let is_too_long = |relapse: &Relapse| relapse.still.lasts_ms() > allowed_ms;
+        let Some(relapse) = record.relapses.proven_after(fault).filter(is_too_long) else {
+            let relapse = record.relapses.possible_after(fault).filter(is_too_long)?;
+            let text = relapse.text(record, fault, "may have stopped");
+            let problem = Problem::new(
+                Reason::NodeNotWatched,
+                format!("{text}, and no answer for a part of that time"),
+            );
+            let ruling =
+                Ruling::invalid_because(problem.with_excuse(record.invalidating_cause(relapse.still)));
+            return Some(ruling.measured(Some(relapse.still.lasts_ms())));
+        };
+        let still = relapse.still;
+        let window = Span::new(still.from_ms, still.from_ms + allowed_ms);
+        let delay = Delay { until_ms: still.to_ms, ..Delay::new(record, window, still.to_ms - window.to_ms) };
+        let text = relapse.text(record, fault, "stopped");
+        Some(Ruling::late(record, delay, Reason::NotRecovered, text).measured(Some(still.lasts_ms())))
     }
 
     /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one

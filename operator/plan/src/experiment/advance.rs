@@ -10,7 +10,7 @@ use super::{
     gaps::Gap,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{NodeState, Suspension, Trackers},
+    nodes::{Fresh, NodeState, Suspension, Trackers},
     others::Others,
     span::Span,
 };
@@ -61,12 +61,8 @@ impl State {
         }
         self.note_unseen(log.now_ms, observed, &suspensions);
         self.see_lost_blocks(log, observed);
-        let trackers = Trackers {
-            agreement: &mut self.agreement,
-            validity: self.validity.as_mut(),
-            gaps: &mut self.gaps,
-        };
-        let fresh = self.nodes.see(log, observed, &suspensions, trackers);
+        let previous_ms = self.nodes.list.iter().map(|node| node.last_final_at_ms).collect();
+        let fresh = self.see_nodes(log, observed, &suspensions);
         if self.phase.is_after_baseline() {
             self.agreement.see_earlier(self.nodes.list.iter().enumerate().filter_map(|(index, node)| {
                 let block = observed.node(index, &node.name)?.common_block.as_ref()?;
@@ -76,6 +72,7 @@ impl State {
         self.note_answers(log.now_ms);
         self.see_listeners(log, watched_ms, &observed.listeners);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
+        self.see_relapses(log.now_ms, previous_ms, &fresh);
         self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
         if !self.has_no_expectations() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
@@ -124,6 +121,22 @@ impl State {
             fault.act(log);
         }
         self.finish(log, watched_ms, observed)
+    }
+
+    /// Records what the nodes have reported, and returns their new blocks.
+    fn see_nodes(&mut self, log: &mut Log, observed: &Observed, suspensions: &[Suspension]) -> Vec<Fresh> {
+        let trackers = Trackers {
+            agreement: &mut self.agreement,
+            validity: self.validity.as_mut(),
+            gaps: &mut self.gaps,
+        };
+        self.nodes.see(log, observed, suspensions, trackers)
+    }
+
+    fn see_relapses(&mut self, now_ms: u64, previous_ms: Vec<Option<u64>>, fresh: &[Fresh]) {
+        let mut relapses = std::mem::take(&mut self.relapses);
+        relapses.see(&self.record(now_ms, false), previous_ms, fresh);
+        self.relapses = relapses;
     }
 
     /// Adds a recent fault from outside the run, such as a manual restart, to the text of each problem. It

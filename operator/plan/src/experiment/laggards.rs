@@ -144,6 +144,6 @@ fn height_to_reach(record: &Record<'_>) -> u64 {
 
 /// Returns how long a node may go without a new block before it counts as stopped. The time to finality is
 /// the usual pause, plus the finality depth on a mined chain, whose individual pauses vary too much.
-fn stop_threshold_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
+pub(super) fn stop_threshold_ms(record: &Record<'_>, limit_ms: u64) -> u64 {
     FINAL_AUDIT_MS.max(limit_ms).max(AUDIT_FINALITIES * record.finality_ms())
 }

@@ -70,6 +70,7 @@ pub(crate) mod read_lag;
 mod reason;
 pub(crate) mod record;
 mod recoveries;
+pub(crate) mod relapses;
 mod results;
 mod send_errors;
 pub(crate) mod span;
@@ -129,6 +130,7 @@ use pace::Pace;
 use power_losses::PowerLosses;
 use pressure::Pressure;
 use recoveries::Recoveries;
+use relapses::Relapses;
 use validity::Validity;
 use voting_power::VotingPowers;
 
@@ -199,6 +201,8 @@ pub struct State {
     closing: FinalAudit,
     #[serde(default, skip_serializing_if = "is_default")]
     laggards: Laggards,
+    #[serde(default, skip_serializing_if = "is_default")]
+    relapses: Relapses,
     #[serde(default, skip_serializing_if = "is_default")]
     falls: HeightRegressions,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -290,6 +294,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         is_resumed: false,
         closing: FinalAudit::default(),
         laggards: Laggards::default(),
+        relapses: Relapses::default(),
         falls: HeightRegressions::default(),
         lost_blocks: LostBlocks::default(),
         misbehaviour: Misbehaviour::default(),

@@ -241,10 +241,9 @@ impl State {
             return false;
         };
         let stopped_ms = advanced_ms + self.longest_quiet_ms(now_ms);
-        let suspects = self.faults.iter().filter(|fault| fault.applied_at_ms <= Some(stopped_ms));
-        let healed_ms = suspects.filter_map(|fault| fault.healed_at_ms).max();
+        let suspects = || self.faults.iter().filter(|fault| fault.applied_at_ms <= Some(stopped_ms));
         let mut faults = self.expect.iter().filter_map(Judge::recovered_fault);
-        faults.any(|fault| self.faults[fault].healed_at_ms >= healed_ms)
+        faults.any(|fault| !suspects().any(|other| other.has_outlasted(&self.faults[fault])))
             && !self.nodes.list.iter().any(|node| node.is_honest() && node.is_known_down())
     }
 
@@ -382,6 +381,7 @@ impl State {
             load: &self.load,
             acceptance: &self.acceptance,
             laggards: &self.laggards,
+            relapses: &self.relapses,
             final_audit: &self.closing,
         }
     }

@@ -21,6 +21,7 @@ use super::{
     pressure::Pressure,
     reach,
     reason::{Problem, Reason},
+    relapses::Relapses,
     span::Span,
     validity::Validity,
 };
@@ -50,6 +51,7 @@ pub(crate) struct Record<'a> {
     pub load: &'a LoadSeen,
     pub acceptance: &'a Acceptance,
     pub laggards: &'a Laggards,
+    pub relapses: &'a Relapses,
     pub final_audit: &'a FinalAudit,
 }
 

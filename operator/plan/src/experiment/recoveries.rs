@@ -66,7 +66,7 @@ impl Recoveries {
 }
 
 /// Returns the nodes of a fault, or the ends of its links. A node may occur several times.
-fn nodes_of(fault: &FaultState) -> impl Iterator<Item = NodeIndex> {
+pub(super) fn nodes_of(fault: &FaultState) -> impl Iterator<Item = NodeIndex> {
     let kind = fault.plan.effect.kind();
     let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
     kind.nodes().iter().chain(ends).copied()

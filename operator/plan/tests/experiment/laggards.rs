@@ -44,7 +44,8 @@ fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
     let stopped = silent_until(u64::MAX, RECOVER);
     assert_eq!((stopped.phase, stopped.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
     assert!(stopped.reasons[0].contains("the chain stopped again"), "{:?}", stopped.reasons);
-    assert_eq!(silent_until(25_000, RECOVER).phase, Phase::Passed);
+    assert_eq!(silent_until(22_000, RECOVER).phase, Phase::Passed);
+    assert_eq!(silent_until(25_000, RECOVER).phase, Phase::Failed, "the time before the audit counts too");
     assert_eq!(silent_until(u64::MAX, "agreement: {}").phase, Phase::Passed);
 }
 
@@ -95,7 +96,7 @@ fn the_run_waits_for_a_node_that_advances_or_is_within_the_limit() {
 
 #[test]
 fn each_limit_judges_a_stop_by_itself() {
-    let missed = [28_000, 40_000, u64::MAX].map(|until_ms| {
+    let missed = [22_000, 40_000, u64::MAX].map(|until_ms| {
         let world =
             World { dead: Box::new(move |now| (13_000..until_ms).contains(&now)), ..World::default() };
         let verdict = verdict(world, "recover: {within: 5s}}, {recover: {within: 30s}", |_| u64::MAX);

@@ -21,6 +21,7 @@ mod pace;
 mod preview;
 mod proven_misses;
 mod reasons;
+mod relapses;
 mod restarts;
 mod shutdowns;
 mod stored;
