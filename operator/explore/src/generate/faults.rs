@@ -62,7 +62,7 @@ impl<'a> Schedule<'a> {
     /// hide a node that goes on with damaged data, and then crashes or forks.
     fn kill_delay(&self) -> Duration {
         let timing = self.actions.timing;
-        timing.settle.max(TIME_TO_NOTICE + timing.shortest)
+        timing.settle.min(super::LONG_SETTLE).max(TIME_TO_NOTICE + timing.shortest)
     }
 
     /// Returns the total time from the disk failures to their kills, in which a correct node may be halted.

@@ -31,6 +31,7 @@ pub(crate) const SETTLE: Duration = Duration::from_secs(1);
 /// One in this many runs keeps watching after the recovery, to find a chain that soon stops again. So does each
 /// run with a kind that has not been tested.
 const LONG_SETTLE_EVERY: u32 = 11;
+/// The shortest time for which such a run watches.
 const LONG_SETTLE: Duration = Duration::from_secs(10);
 /// The time without a fault in a run that looks for a node that hangs by itself. An earlier kill could cure it.
 const LONG_BASELINE: Duration = Experiment::DEFAULT_BASELINE;
@@ -171,6 +172,10 @@ impl Generator {
         self.timing(pace).pace_window()
     }
 
+    pub(crate) fn shortest_slowdown(&self, pace: &Pace) -> Duration {
+        self.timing(pace).shortest_slowdown()
+    }
+
     pub(crate) fn honest_nodes(&self) -> &[String] {
         &self.limits.honest
     }
@@ -205,7 +210,7 @@ impl Generator {
             timing.baseline = timing.baseline.max(LONG_BASELINE);
         }
         if number.is_multiple_of(LONG_SETTLE_EVERY) {
-            timing.settle = LONG_SETTLE;
+            timing.keep_watching();
         }
         let mut usable: Vec<Kind> =
             self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
@@ -217,7 +222,7 @@ impl Generator {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
             let load = self.settings.storm_load.or(borne_load.filter(|rate| Some(*rate) > own)).or(light);
             if untested.contains(&kind) {
-                timing.settle = LONG_SETTLE;
+                timing.keep_watching();
             }
             let faults = storm::draw(Actions { limits: &self.limits, timing: &timing }, kind, &mut random);
             self.allow_for_unseen_blocks(&mut timing, &faults, Duration::ZERO);
@@ -230,7 +235,7 @@ impl Generator {
         let new: Vec<Kind> =
             chosen.iter().copied().filter(|kind| is_untried(kind) || untested.contains(kind)).collect();
         if !new.is_empty() {
-            timing.settle = LONG_SETTLE;
+            timing.keep_watching();
         }
         let actions = Actions { limits: &self.limits, timing: &timing };
         let mut schedule = Schedule::new(actions, &new);

@@ -7,6 +7,8 @@ use crate::{
     testing::{FOUR, documents, generator},
 };
 
+/// The assumed start, and 15 blocks of one second.
+const LONG_WATCH: Duration = Duration::from_millis(15_500);
 const SECOND: Duration = Duration::from_secs(1);
 const TWO_VERSIONS: &str = "{name: old, count: 2, program: node-1}, {name: new, count: 2}";
 
@@ -260,7 +262,7 @@ fn a_search_whose_first_run_was_interrupted_watches_as_long_in_the_next() {
     let mut search = crate::Search::default();
     for _ in 0..2 {
         let experiment = search.next(Some(&own), limits).unwrap().case.experiment;
-        assert_eq!((experiment.baseline(), experiment.settle()), (LONG_BASELINE, LONG_SETTLE));
+        assert_eq!((experiment.baseline(), experiment.settle()), (LONG_BASELINE, LONG_WATCH));
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
     }
 }
@@ -268,7 +270,7 @@ fn a_search_whose_first_run_was_interrupted_watches_as_long_in_the_next() {
 #[test]
 fn a_storm_keeps_watching_if_it_is_the_first_test_of_its_kind() {
     let own = generator("", FOUR, &[Kind::Kill]).unwrap();
-    for (untested, settle) in [(vec![Kind::Kill], LONG_SETTLE), (Vec::new(), SETTLE)] {
+    for (untested, settle) in [(vec![Kind::Kill], LONG_WATCH), (Vec::new(), SETTLE)] {
         let drawn = own.draw(5, &History::default(), &Known { untested, ..Known::default() });
         assert_eq!((drawn.style, drawn.case.experiment.settle()), (Style::Storm, settle));
     }
@@ -293,4 +295,10 @@ fn the_slowest_process_of_a_node_sets_the_pace() {
     }
     assert_eq!(generator("", FOUR, &[]).unwrap().recover(&pace), SECOND * 30);
     assert_eq!((pace.start(), pace.comeback()), (None, Some(SECOND * 15)));
+}
+
+#[test]
+fn a_long_limit_does_not_hide_a_short_slowdown() {
+    let timing = generator("", FOUR, &[]).unwrap().timing(&Pace::default());
+    assert_eq!(Timing { recover: SECOND * 300, ..timing }.shortest_slowdown(), SECOND * 10);
 }

@@ -6,7 +6,7 @@ use netsplit_spec::{Fault, Testnet, format_duration};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::{Refusal, SETTLE, Settings};
+use super::{LONG_SETTLE, Refusal, SETTLE, Settings};
 use crate::Pace;
 
 /// Times are multiples of this step, to keep them readable.
@@ -94,6 +94,18 @@ impl Timing {
     /// Returns the limit for recovery, or a longer time if that has too few blocks for a reliable count.
     pub fn pace_window(&self) -> Duration {
         self.recover.max(self.block_time * 20 + self.finality * 2).min(LONGEST_WATCH / 2)
+    }
+
+    /// Returns the shortest slowdown at the end of a run that is worth a longer watch.
+    pub fn shortest_slowdown(&self) -> Duration {
+        (self.block_time * 10).max(LEAST_RECOVERY / 2).min(self.pace_window() / 2)
+    }
+
+    /// Makes the run watch until its nodes are back, and have had the time to show a slowdown.
+    pub fn keep_watching(&mut self) {
+        self.settle = (self.comeback + self.block_time * 3 + self.shortest_slowdown())
+            .min(self.pace_window())
+            .max(LONG_SETTLE);
     }
 
     /// Extends both limits for recovery by the same time, as far as an expectation allows.

@@ -102,7 +102,8 @@ impl Review<'_> {
     /// Extends a run that has ended during a slowdown, before that was long enough to count.
     fn with_longer_watch(&self) -> Option<Case> {
         let window = self.generator.pace_window(self.pace);
-        self.slowdown_after_last_heal(window / 2).filter(|slowdown| slowdown.lasts_to_end)?;
+        self.slowdown_after_last_heal(self.generator.shortest_slowdown(self.pace))
+            .filter(|slowdown| slowdown.lasts_to_end)?;
         let mut case = self.job.case.clone();
         let was_short = case.experiment.settle() <= window;
         case.experiment.settle = Some(window * 2);
