@@ -9,6 +9,7 @@
 //! * `generate/` draws the faults.
 //! * `smaller.rs` and `finding.rs` shrink a failure.
 //! * `trial.rs`, `finding.rs` and `search.rs` decide whether two failures are the same.
+//! * `history/review.rs` decides when a recovery is too doubtful for its verdict to count.
 //! * `retry_queue.rs` decides which Invalid runs get a second try.
 //! * `hangs.rs` and `silences.rs` decide when a node that hangs, before or after a fault, is a finding.
 //! * `storm_load.rs` chooses the load of storms.

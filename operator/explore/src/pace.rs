@@ -36,8 +36,8 @@ impl Pace {
         self.finality.median()
     }
 
-    /// Returns the usual time from a node's restart to its first new block. A bug can make this time long, so no
-    /// time limit may depend on it.
+    /// Returns the usual time from a node's restart to its first new block. A bug can make this time long, so
+    /// time limits depend only on the quickest restart.
     pub fn comeback(&self) -> Option<Duration> {
         self.comeback.median()
     }

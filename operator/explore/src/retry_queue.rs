@@ -1,10 +1,7 @@
 //! Retries an Invalid run once, alone on the host, if it may hide a failure or if other testnets may have
 //! disturbed it. A run in which a user's check failed on a busy host is retried in the same way.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_plan::experiment::Reason;
 use serde::{Deserialize, Serialize};
@@ -53,7 +50,7 @@ impl RetryQueue {
         // By the time of the retry, the finding may have moved on to another case, so this becomes a separate
         // experiment.
         if matches!(job.purpose, Purpose::Finding(_)) {
-            job.purpose = Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() };
+            job.purpose = Purpose::FOLLOW_UP;
         }
         self.waiting.push(Retry { job, hiding: Some(Reason::HostOverloaded.to_string()) });
     }

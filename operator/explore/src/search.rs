@@ -2,6 +2,7 @@
 //! stored, so that a search can continue after its process has exited.
 
 mod counts;
+mod job;
 mod programs;
 
 use std::{
@@ -16,7 +17,11 @@ use netsplit_plan::{
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-pub use self::{counts::Counts, programs::Programs};
+pub use self::{
+    counts::Counts,
+    job::{Job, Purpose},
+    programs::Programs,
+};
 use crate::{
     Case, Drawn, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
     concurrency::Concurrency,
@@ -46,25 +51,6 @@ pub struct Limits {
     pub time: Duration,
     /// The maximum number of testnets that run at a time.
     pub jobs: usize,
-}
-
-/// One run that a search asks its caller to perform.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Job {
-    pub case: Case,
-    pub purpose: Purpose,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Purpose {
-    /// A generated experiment.
-    Explore { style: Style, kinds: BTreeSet<Kind> },
-    /// A run of the experiment that is to be shrunk. It is repeated until it fails.
-    Reproduce,
-    /// A run that measures whether the chain can sustain a load.
-    Probe,
-    /// A repeat of the finding with this number, or a smaller case of it.
-    Finding(u32),
 }
 
 /// A change that a run has caused. The caller uses these events to maintain the files of the findings.

@@ -1,5 +1,5 @@
-//! Finds the nodes that do not keep up the chain's pace after a heal. `recover` asks for only one new block, so it
-//! also passes a node that then crawls, or stands still for a long time.
+//! Finds the nodes that do not keep up the chain's pace after a heal. `recover` asks for no particular speed,
+//! so it also passes a node that crawls, or that stands still for up to 10 s at a time.
 
 use std::{fmt, ops::Range, time::Duration};
 

@@ -1,7 +1,7 @@
 //! Reviews how the nodes of a run have recovered. The search chooses the limits, the length of the watch and some
 //! kills by itself, and none of these choices may turn a bad recovery into a pass, or a good one into a failure.
 
-use std::{collections::BTreeSet, ops::Range, time::Duration};
+use std::{ops::Range, time::Duration};
 
 use netsplit_plan::experiment::Reason;
 use netsplit_spec::{Expectation, Fault, format_duration};
@@ -48,11 +48,7 @@ impl Review<'_> {
     pub fn follow_ups(&self) -> impl Iterator<Item = Job> + use<> {
         let cases =
             (*self.trial == Trial::Passed).then(|| [self.without_needless_kill(), self.with_longer_watch()]);
-        // The first run has already counted its kinds.
-        let job = |case: Case| Job {
-            case,
-            purpose: Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() },
-        };
+        let job = |case: Case| Job { case, purpose: Purpose::FOLLOW_UP };
         cases.into_iter().flatten().flatten().map(job)
     }
 
@@ -214,9 +210,9 @@ impl Review<'_> {
 
 /// Detects a [follow-up](Review::follow_ups) that has shown nothing, while the run before it is the only test of a kind.
 pub(super) fn wasted_follow_up(job: &Job, trial: &Trial, tested: &Pairs) -> Option<Untested> {
-    let (Purpose::Explore { kinds, .. }, Trial::Invalid(reason)) = (&job.purpose, trial) else { return None };
+    let Trial::Invalid(reason) = trial else { return None };
     let mut own = job.case.experiment.faults.iter().filter_map(|fault| Kind::of(&fault.kind));
-    let is_needed = kinds.is_empty() && own.any(|kind| tested.runs(kind, kind) == 1);
+    let is_needed = job.purpose == Purpose::FOLLOW_UP && own.any(|kind| tested.runs(kind, kind) == 1);
     (is_needed && !trial.may_hide_failure()).then(|| Untested {
         reason: reason.clone(),
         why: "it has not shown the recovery that its last run left open".to_owned(),

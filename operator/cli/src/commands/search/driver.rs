@@ -282,7 +282,7 @@ fn label(job: &Job) -> String {
     const NAMED: usize = 3;
     let name = &job.case.experiment.name;
     match &job.purpose {
-        Purpose::Explore { kinds, .. } if kinds.is_empty() => {
+        Purpose::Explore { .. } if job.purpose == Purpose::FOLLOW_UP => {
             format!("{name} again, to see what its last run left open")
         }
         Purpose::Explore { style: Style::Storm, .. } => {

@@ -163,7 +163,7 @@ fn a_possible_replay_is_harmless_only_if_all_that_was_seen_fits_a_correct_chain(
 #[test]
 fn an_unproven_follow_up_does_not_clear_the_only_run_of_a_kind() {
     let case = Case { experiment: documents("", FOUR, DISK).1, load: None };
-    let job = Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds: BTreeSet::new() } };
+    let job = Job { case, purpose: Purpose::FOLLOW_UP };
     let mut tested = Pairs::default();
     for weight in [Some(Weight::Suspicious), None] {
         tested.count(&[Kind::FullDisk].into(), 1);
