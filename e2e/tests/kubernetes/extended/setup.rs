@@ -84,3 +84,18 @@ fn the_result_outlasts_faults_and_changes_that_need_another_are_refused() {
     let changed = up(json!({ "name": "f", "role": "full", "args": ["more"] }));
     assert_eq!(changed.code, Some(0), "{changed:#?}");
 }
+
+#[test]
+fn a_search_does_not_take_a_slow_ceremony_for_the_start_of_a_node() {
+    let Some(place) = Namespaced::new("setup-search") else { return };
+    let lab = place.lab();
+    let mut chain = chain(&place.here, &[json!("perl -e 'sleep 8'")]);
+    let node = concat!("mkdir 'data/started' or sleep 8;\n", include_str!("mock_node.pl"));
+    chain["files"]["node.pl"]["text"] = json!(node);
+    let file = lab.write("mock.yaml", &(document("Chain", &chain) + &document("Testnet", &testnet(1))));
+    let options = ["explore", &file, "--kinds=kill", "--lengths=1s", "--seed=1", "--for=1s", "--json"];
+    let ended = lab.start(&options).wait(place.limit() * 3);
+    let search: Value = serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:#?}"));
+    let time = |key: &str| search["pace"][key].as_u64().unwrap_or_else(|| panic!("{ended:#?}"));
+    assert!(time("startMs") < 7_000 && time("comebackMs") > 7_000, "{ended:#?}");
+}

@@ -7,10 +7,11 @@ use tokio::time::Instant;
 
 use super::start_timeout::time_to_genesis;
 
-/// The time excludes the ceremony, and the waits for the genesis and for finality, because a restart has none of them.
+/// The time excludes the ceremony, the start of pods, and the waits for the genesis and for finality, because a
+/// restart has none of them.
 #[derive(Debug, Default)]
 pub struct FirstStart {
-    /// The time so far. It stays `None` on Kubernetes, where the launch of a process is not seen.
+    /// The time so far, or `None` until all nodes are launched.
     pub lasted: Option<Duration>,
     /// The time of the previous state, if a node was starting in it.
     starting_at: Option<Instant>,
@@ -18,7 +19,8 @@ pub struct FirstStart {
 
 impl FirstStart {
     pub fn see(&mut self, state: &State, now: Instant) {
-        if state.nodes.iter().all(|node| node.pid == 0) {
+        if state.nodes.is_empty() || state.nodes.iter().any(|node| node.state != "running") {
+            self.starting_at = None;
             return;
         }
         *self.lasted.get_or_insert_default() += self.starting_at.map_or(Duration::ZERO, |at| now - at);
@@ -40,15 +42,17 @@ mod tests {
         let began = Instant::now();
         let mut first_start = FirstStart::default();
         let steps = [
-            (0, 0, 0, 0),
-            (10, 7, 0, FUTURE),
-            (13, 7, 1, FUTURE),
-            (30, 7, 1, 1),
-            (32, 7, 2, 1),
-            (90, 7, 9, 1),
+            (0, "starting", 0, 0),
+            (10, "running", 0, FUTURE),
+            (13, "running", 1, FUTURE),
+            (30, "running", 1, 1),
+            (32, "running", 2, 1),
+            (90, "running", 9, 1),
         ];
-        let seconds = steps.map(|(second, pid, height, genesis_time)| {
-            let nodes = vec![Node { pid, height, ..Node::default() }];
+        let seconds = steps.map(|(second, state, height, genesis_time)| {
+            let nodes = ["running", state]
+                .map(|state| Node { state: state.to_owned(), height, ..Node::default() })
+                .into();
             first_start
                 .see(&State { nodes, genesis_time, ..State::default() }, began + Duration::from_secs(second));
             first_start.lasted.map(|time| time.as_secs())

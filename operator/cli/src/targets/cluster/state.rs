@@ -72,9 +72,13 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         .collect();
     let experiments = cluster.list(&cluster.experiments()).await?;
     let faults = node_faults(&experiments, &spec);
-    // Nodes are queried only once the testnet is up. A suspended or silent node is skipped, because it would
+    // Nodes are queried only once all pods have started. A suspended or silent node is skipped, because it would
     // not respond.
-    let is_up = matches!(phase, "running" | "degraded");
+    let has_started = |node: &PlannedNode| {
+        pods.get(&pod_name(&name, &node.name)).map(pod_state) == Some(NodeState::Running)
+    };
+    let is_up = matches!(phase, "running" | "degraded")
+        || (phase == "starting" && plan.nodes.iter().all(has_started));
     let is_silent = |name: &str| status.hangs.iter().any(|hang| hang.silent && hang.node == name);
     let answers = |node: &PlannedNode| is_up && !faults.contains_key(&node.name) && !is_silent(&node.name);
     let network = cluster.network(&name);
