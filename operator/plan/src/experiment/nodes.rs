@@ -251,6 +251,7 @@ impl Nodes {
                         at_ms,
                         lag,
                         replayed: None,
+                        overtaken_at_ms: node.unseen.overtaken_at_ms,
                     });
                 }
             }

@@ -43,6 +43,10 @@ pub(crate) struct Unseen {
     has_exited: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
+    /// The last time at which the node was idle, and its peers had shown more blocks than it can have had. It has
+    /// hidden no block from before that time.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub overtaken_at_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -181,6 +185,11 @@ impl State {
                 node.unseen.allow_to_catch_up(unread, bounds.has_witness);
             }
             node.unseen.see(now_ms, seen, *suspension, depth);
+            let is_passed =
+                |replay: Replay| !replay.is_unbounded && bounds.chain_final > replay.highest_final;
+            if !node.unseen.is_running && is_silent && node.unseen.open_replay().is_some_and(is_passed) {
+                node.unseen.overtaken_at_ms = now_ms;
+            }
         }
     }
 }

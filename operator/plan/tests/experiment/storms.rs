@@ -162,3 +162,24 @@ fn a_short_backlog_after_a_slow_start_is_not_blamed_on_the_observer() {
         ends(&ended, Phase::Invalid, &reason, "full-0");
     }
 }
+
+#[test]
+fn a_node_that_returns_much_later_casts_no_doubt_on_an_earlier_recovery() {
+    let edit = Box::new(|now: u64, observed: &mut Observed| {
+        for (index, node) in observed.nodes.iter_mut().enumerate() {
+            node.read_until_ms = Some(EPOCH + if node.up { now } else { 5_000 });
+            for block in &mut node.new_blocks {
+                block.is_polled = true;
+                if index == 5 && (30_000..31_000).contains(&now) {
+                    block.at_ms = EPOCH + now;
+                    block.poll_lag_ms = now - 5_000;
+                }
+            }
+        }
+    });
+    let faults = "faults: [{name: a, at: 5s, for: 1s, kill: [full-0]}, {at: 5s, for: 25s, kill: [full-1]}]";
+    passed(run(
+        &mut World { edit, ..World::default() },
+        &expecting(faults, "recover: {within: 5s, after: a}"),
+    ));
+}

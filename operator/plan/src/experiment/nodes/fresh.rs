@@ -15,6 +15,8 @@ pub(crate) struct Fresh {
     /// How much too late `earliest_ms` and `at_ms` may be.
     pub lag: BlockLag,
     pub replayed: Option<Replayed>,
+    /// The node's [`overtaken_at_ms`](crate::experiment::unseen::Unseen::overtaken_at_ms).
+    pub overtaken_at_ms: u64,
 }
 
 impl Fresh {
@@ -25,7 +27,8 @@ impl Fresh {
 
     /// Returns how much too late the block may be dated for any reason, including a node's suspension.
     pub fn longest_lag_ms(&self) -> u64 {
-        self.lag.across_suspension_ms.max(self.replay_lag_ms())
+        let hidden_ms = self.lag.across_suspension_ms.min(self.at_ms.saturating_sub(self.overtaken_at_ms));
+        hidden_ms.max(self.replay_lag_ms())
     }
 
     /// Returns the node that may already have had the block during a fault, if read lag alone cannot place
@@ -49,7 +52,7 @@ impl Nodes {
             };
             let replayed = |&(index, node): &(usize, &NodeState)| {
                 let replay = node.unseen.replay_of(block.height)?;
-                let age_ms = block.at_ms.saturating_sub(replay.since_ms);
+                let age_ms = block.at_ms.saturating_sub(replay.since_ms.max(node.unseen.overtaken_at_ms));
                 Some(Replayed { node: index, age_ms, unseen_ms: replay.lasted_ms })
             };
             block.replayed =
