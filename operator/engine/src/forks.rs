@@ -192,10 +192,17 @@ impl Tree {
             branch.reverse();
             branch
         };
-        let won = self.tip.as_ref().map(&mut take).unwrap_or_default();
+        let mut won = self.tip.as_ref().map(&mut take).unwrap_or_default();
         // Below a gap in what was seen, the winner is not known.
         let floor = won.first().map_or(u64::MAX, |first| first.height);
         let mut lost: Vec<_> = self.blocks.keys().rev().map(take).collect();
+        // The tip is out of date if later blocks were final at once, or if the node that has them is down.
+        let extends_tip = |branch: &Vec<&MinedBlock>| {
+            branch.first().is_some_and(|first| Some((first.height - 1, first.parent)) == self.tip)
+        };
+        if let Some(place) = lost.iter().position(extends_tip) {
+            won.append(&mut lost[place]);
+        }
         lost.retain_mut(|branch| {
             branch.retain(|block| block.height >= floor);
             !branch.is_empty()
@@ -282,6 +289,15 @@ mod tests {
             tree.see(&[&node(&[1, 2, 13, 14, 15]), &node(&[1, 2, 13, 14])], &[]),
             Branches { top: 5, agreed: 4, mined: 6, stale: 2, deepest: 2, unseen: 0 }
         );
+    }
+
+    #[test]
+    fn the_descendants_of_an_outdated_tip_are_no_fork() {
+        let mut tree = Tree::default();
+        tree.see(&[&node(&[1])], &[]);
+        tree.see(&[&node(&[1, 2, 3, 4])], &[]);
+        let Branches { mined, stale, .. } = tree.see(&[&node(&[1, 2])], &[]);
+        assert_eq!((mined, stale), (3, 0));
     }
 
     #[test]
