@@ -396,7 +396,10 @@ impl Search {
                 .find(|(_, drawn)| self.has_time(&drawn.case, left) || self.needs_to_pass(drawn))?;
         self.drawn = number;
         self.history.tried.add(&drawn);
-        Some(Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } })
+        let job =
+            Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } };
+        self.history.follow_ups.repeat_if_interrupted(&job);
+        Some(job)
     }
 
     /// Returns whether this is the first try of a missing kind, in a search that may still pass.

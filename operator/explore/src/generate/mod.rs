@@ -86,7 +86,7 @@ pub(crate) struct Known {
     pub borne_load: Option<u32>,
     /// The kinds of which a single fault fails reliably.
     pub failing: Vec<Kind>,
-    /// The kinds that no judged run has had, for example because their first run was interrupted.
+    /// The kinds that no judged run has had, for example because their first run was Invalid.
     pub untested: Vec<Kind>,
     /// Whether the next run has to show if a node hangs without a fault.
     pub looks_for_hang: bool,

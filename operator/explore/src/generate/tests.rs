@@ -256,13 +256,14 @@ fn a_restart_does_not_cure_the_first_pause_of_a_search() {
 }
 
 #[test]
-fn a_search_whose_first_run_was_interrupted_watches_as_long_in_the_next() {
+fn a_search_repeats_the_run_that_was_interrupted() {
     let own = generator("", FOUR, &[Kind::Pause]).unwrap();
     let limits = crate::Limits { time: Duration::from_hours(1), jobs: 1 };
     let mut search = crate::Search::default();
     for _ in 0..2 {
         let experiment = search.next(Some(&own), limits).unwrap().case.experiment;
         assert_eq!((experiment.baseline(), experiment.settle()), (LONG_BASELINE, LONG_WATCH));
+        assert_eq!(experiment.name, "run-1");
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
     }
 }

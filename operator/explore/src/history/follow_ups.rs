@@ -18,6 +18,12 @@ impl FollowUps {
         self.jobs.extend(jobs);
     }
 
+    /// Keeps a new experiment while it runs. Users are most likely to interrupt a run in which a node hangs.
+    pub fn repeat_if_interrupted(&mut self, job: &Job) {
+        self.jobs.push(job.clone());
+        self.running.push(job.case.clone());
+    }
+
     /// Returns the experiment to start now.
     pub fn begin(&mut self) -> Option<Job> {
         let job = self.jobs.iter().rfind(|job| !self.running.contains(&job.case))?;
