@@ -282,9 +282,13 @@ impl<'a> Run<'a> {
         events: &mut Updates<ExperimentEvent>,
         signal: &str,
     ) -> Ended {
-        say(&format!(
-            "{signal}: healing faults, then writing the report; press Ctrl-C again to exit immediately"
-        ));
+        // One signal ends all runs of a search or a suite.
+        static NOTICE: std::sync::Once = std::sync::Once::new();
+        NOTICE.call_once(|| {
+            say(&format!(
+                "{signal}: healing faults, then writing the report; press Ctrl-C again to exit immediately"
+            ));
+        });
         let reason = format!("ended by {signal}");
         let judged = async {
             anyhow::ensure!(handle.end_run(&reason).await?, "an interrupted run has no verdict here");
