@@ -150,9 +150,10 @@ impl Surroundings {
                 && nodes[*other].last_final_at_ms > Some(pause.from_ms.midpoint(pause.to_ms))
         };
         let advancing: BTreeSet<NodeIndex> = (0..nodes.len()).filter(goes_on).collect();
+        let unusual_ms = record.fresh_ms();
         let has_kept_pace = |other: &NodeIndex| {
-            slow_until_ms.get(other) <= Some(&(pause.from_ms + record.fresh_ms()))
-                && nodes[*other].last_final_at_ms >= pause.to_ms.checked_sub(record.fresh_ms())
+            slow_until_ms.get(other) <= Some(&(pause.from_ms + unusual_ms))
+                && nodes[*other].last_final_at_ms >= pause.to_ms.checked_sub(unusual_ms)
         };
         let is_harmless = |fault: &FaultState| {
             let own: BTreeSet<NodeIndex> = nodes_of(fault).collect();
