@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use netsplit_backend::Evidence;
+use netsplit_backend::{Evidence, NodeStatus};
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
@@ -64,6 +64,9 @@ impl<'a> Snapshot<'a> {
 pub(crate) trait Collector: Send {
     /// Adds this collector's observations to `observed`. It is called before each step.
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed);
+
+    /// Receives the nodes' statuses once, between the verdict and the report.
+    fn finish(&mut self, _nodes: &[NodeStatus]) {}
 
     /// Adds the data that only appears in the report.
     fn report(&self, _session: &Session, _outcome: &mut RunOutcome) {}

@@ -176,8 +176,12 @@ async fn drive(
                         record_final_links(session, &valid.name, &mut recorder, started_ms, events).await;
                     }
                     let load = session.load.report().await;
+                    // The last heal may be more recent than the last regular read.
+                    session.read_nodes_early().await;
                     let mut outcome = outcome(session, valid, &state, recorder, verdict, load)?;
-                    for collector in &collectors {
+                    let nodes = session.state().await.nodes;
+                    for collector in &mut collectors {
+                        collector.finish(&nodes);
                         collector.report(session, &mut outcome);
                     }
                     events.send(Progress::Ended(Box::new(outcome))).await.ok();

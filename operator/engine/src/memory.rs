@@ -27,29 +27,46 @@ const SERIES: &str = "process_resident_memory_bytes";
 /// The memory usage in bytes, by node. A node that was never measured is absent.
 type Bytes = BTreeMap<String, u64>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Peaks {
     of_nodes: Bytes,
     /// The peaks of single processes, by node and process.
     of_processes: BTreeMap<String, Bytes>,
 }
 
-/// Measures memory in the background, from the run's first step until this is dropped.
+impl Peaks {
+    fn raise_processes(&mut self, nodes: &[NodeStatus]) {
+        for NodeStatus { name, runs, .. } in nodes {
+            let now = runs.processes.iter().map(|process| (process.name.clone(), process.resident_bytes));
+            raise(self.of_processes.entry(name.clone()).or_default(), now.collect());
+        }
+    }
+}
+
+/// Measures memory in the background, from the run's first step to its verdict.
 #[derive(Default)]
-pub(crate) struct PeakMemory(Option<watch::Receiver<Peaks>>);
+pub(crate) struct PeakMemory {
+    measuring: Option<watch::Receiver<Peaks>>,
+    result: Option<Peaks>,
+}
 
 impl Collector for PeakMemory {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, _: &mut Observed) {
         // Any number of experiments without expectations may be running, and `compare` does not use their
         // figures.
         if !snapshot.valid.expect.is_empty() {
-            self.0.get_or_insert_with(|| start(Arc::clone(snapshot.session)));
+            self.measuring.get_or_insert_with(|| start(Arc::clone(snapshot.session)));
         }
     }
 
+    fn finish(&mut self, nodes: &[NodeStatus]) {
+        let Some(measuring) = self.measuring.take() else { return };
+        // A process that a fault has kept down for most of a short run may be in none of the samples.
+        self.result.insert(measuring.borrow().clone()).raise_processes(nodes);
+    }
+
     fn report(&self, _: &Session, outcome: &mut RunOutcome) {
-        let Some(peaks) = &self.0 else { return };
-        let peaks = peaks.borrow();
+        let Some(peaks) = &self.result else { return };
         for node in &mut outcome.nodes {
             // A process that runs out of memory often grows too quickly for the samples.
             let exits = outcome.exits.iter().filter(|event| event.node == node.name);
@@ -72,11 +89,7 @@ fn start(session: Arc<Session>) -> watch::Receiver<Peaks> {
                 let now = measure(&session, &nodes).await;
                 sender.send_modify(|peaks| {
                     raise(&mut peaks.of_nodes, now);
-                    for NodeStatus { name, runs, .. } in nodes {
-                        let now =
-                            runs.processes.into_iter().map(|process| (process.name, process.resident_bytes));
-                        raise(peaks.of_processes.entry(name).or_default(), now.collect());
-                    }
+                    peaks.raise_processes(&nodes);
                 });
                 sleep(PAUSE).await;
             }
@@ -136,7 +149,37 @@ fn resident_bytes(scrape: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_backend::{NodeState, ProcessStatus, Runs};
+
     use super::*;
+
+    fn node_with(processes: [(&str, u64); 2]) -> NodeStatus {
+        let processes = processes.map(|(name, resident_bytes)| ProcessStatus {
+            name: name.to_owned(),
+            resident_bytes,
+            ..ProcessStatus::default()
+        });
+        NodeStatus {
+            name: "a".to_owned(),
+            state: NodeState::Running,
+            pid: None,
+            address: std::net::Ipv4Addr::LOCALHOST.into(),
+            restarts: 0,
+            paused: false,
+            suspension: None,
+            runs: Runs { processes: processes.into(), ..Runs::default() },
+        }
+    }
+
+    #[test]
+    fn a_process_that_was_down_in_every_sample_is_measured_at_the_end() {
+        let mut sampled = Peaks::default();
+        sampled.raise_processes(&[node_with([("app", 0), ("node", 9)])]);
+        let mut memory = PeakMemory { measuring: Some(watch::channel(sampled).1), result: None };
+        memory.finish(&[node_with([("app", 4), ("node", 5)])]);
+        let expected = Bytes::from([("app".to_owned(), 4), ("node".to_owned(), 9)]);
+        assert_eq!(memory.result.unwrap().of_processes["a"], expected);
+    }
 
     #[test]
     fn a_figure_that_is_missing_or_makes_no_sense_is_unknown() {

@@ -398,16 +398,21 @@ impl Session {
         Ok(left.map_or_else(|| observer.watch(), |left| observer.watch_after(|node| left.final_height(node))))
     }
 
+    /// Reads the nodes' statuses ahead of the next regular read. The previous ones remain if that fails or is slow.
+    pub(crate) async fn read_nodes_early(&self) {
+        if let Ok(Err(error)) = tokio::time::timeout(NODES_EVERY, self.read_nodes()).await {
+            tracing::warn!("cannot read the nodes: {error:#}");
+        }
+    }
+
     /// Returns the observations for an experiment's next step. `owner` is the owner of the experiment's
     /// faults.
     pub(crate) async fn observe(&self, watch: &mut Watch, views: &[NodeView], owner: &str) -> Observed {
         let faults = self.faults.observed(owner);
         // A fault may have been violated because a node exited. The verdict must then be about that exit, so
         // refresh the nodes.
-        if faults.iter().any(|fault| !fault.violations.is_empty())
-            && let Ok(Err(error)) = tokio::time::timeout(NODES_EVERY, self.read_nodes()).await
-        {
-            tracing::warn!("cannot read the nodes: {error:#}");
+        if faults.iter().any(|fault| !fault.violations.is_empty()) {
+            self.read_nodes_early().await;
         }
         let state = self.state.read().await;
         let process = |status: &NodeStatus| ProcessState {
