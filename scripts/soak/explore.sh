@@ -59,10 +59,10 @@ hunt() {
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.4.16 lodestar; do hunt $name; done ;;
         current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
-        test-node) search "$1" 'runs >= 100 and not sizes' 15m 3 e2e/chains/flawed.yaml ;;
+        test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
         etcd-debian)
             scripts/setup.sh chains
-            search "$1" 'runs >= 100 and not sizes' 15m 3 examples/etcd.yaml --load 30 ;;
+            search "$1" 'runs >= 100 and not sizes' 20m 3 examples/etcd.yaml --load 30 ;;
         etcd-3.5.4)
             NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.4)
             search "$1" 'runs and not sizes' 30m 2 $hunts/etcd.yaml --kinds kill --load 2000 ;;
