@@ -24,16 +24,17 @@ fn a_partition_a_dead_node_or_a_late_party_in_a_swap_costs_nobody_money() {
 }
 
 #[test]
-fn the_page_about_releases_works_as_it_is_written() {
+fn the_section_about_releases_works_as_it_is_written() {
     let lab = Lab::new();
     for version in ["old", "new"] {
         fs::create_dir(lab.work().join(version)).unwrap();
         let node = format!("exec {} \"$@\"", programs().join("netsplit-node").display());
         script(&lab, &format!("{version}/netsplit-node"), &node);
     }
-    let page = include_str!("../../../../docs/guides/gate-a-release.md");
+    let page = include_str!("../../../../docs/guides/ci.md");
+    let section = page.split("\n## ").find(|section| section.starts_with("Gate a release\n")).unwrap();
     let mut printed = String::new();
-    for line in page.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
+    for line in section.lines().filter_map(|line| line.strip_prefix("    netsplit ")) {
         let words: Vec<&str> = line.split(' ').map(|word| word.trim_matches('\'')).collect();
         printed = lab.ok(&words);
         if words[0] == "examples" {
