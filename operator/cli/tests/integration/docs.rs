@@ -123,16 +123,13 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
 }
 
 #[test]
-fn each_example_is_in_the_program_and_in_the_guide_and_works_alone() {
-    let guide = fs::read_to_string(repository().join("docs/guides/everyday-commands.md")).unwrap();
+fn each_example_is_listed_by_the_program_and_works_alone() {
+    let list = Folder::new().ok(["examples"]);
     for source in
         files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
     {
         let name = source.file_name().unwrap().to_str().unwrap();
-        assert!(
-            guide.contains(&format!("| [{name}](")),
-            "docs/guides/everyday-commands.md does not list {name}"
-        );
+        assert!(list.contains(&format!("\n{name} ")), "`netsplit examples` does not list {name}");
         let folder = Folder::new();
         folder.ok(["examples", name]);
         if source.extension().is_some_and(|extension| extension == "yaml") {
