@@ -33,7 +33,7 @@ impl Shared {
                 "spec.chain: pods need an image, but `{template}` in the Chain `{name}` is empty: set the parameters that it reads"
             ),
             None => format!(
-                "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one)"
+                "spec.chain: pods need `image` in the Chain `{name}`: add it there (`netsplit chain show` prints a bundled one), or give each group an `image`"
             ),
         })?;
         Ok(PodImage { image, user: chain.user })
