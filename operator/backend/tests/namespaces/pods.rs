@@ -85,11 +85,12 @@ pub(crate) struct Pods {
 }
 
 impl Pods {
-    /// Creates the pods. Returns `None` if this process may not enter the namespaces.
+    /// Creates the pods. If this process may not enter the namespaces, it reports the test as skipped and
+    /// returns `None`.
     pub(crate) async fn new(pods: usize) -> Option<Self> {
         let lab = Arc::new(Lab::new(pods + 1).await);
         if lab.backend.is_rootless() {
-            println!("rootless: entering the pods from outside was NOT RUN");
+            netsplit_testkit::skipped("only root can enter the pods from outside");
             return None;
         }
         let folder = tempfile::tempdir().unwrap();

@@ -165,7 +165,7 @@ async fn partition(lab: &Lab) {
 /// As root, also runs the first scenario as a user without privileges.
 async fn the_same_without_root() {
     if !geteuid().is_root() {
-        println!("not root: all scenarios run rootless already");
+        netsplit_testkit::skipped("without root, all other scenarios already run as an ordinary user");
         return;
     }
     // The user cannot read the program that root has built.
