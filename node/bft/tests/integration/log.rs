@@ -147,17 +147,13 @@ fn decisions_survive_a_kill() {
 /// The minimum number of blocks in the committed log of schema 1.
 const FIXTURE_BLOCKS: usize = 10;
 
+/// Returns the folder of a log that was written with schema 1, by 1.5 s of `run_alone`.
 fn fixture() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/log-v1")
 }
 
 #[test]
 fn a_log_written_with_schema_1_is_replayed() {
-    if !fixture().exists() {
-        // A new schema has no fixture yet: it is made once, and committed.
-        run_alone(&fixture(), new_app(), Duration::ZERO, 1500 * MS).unwrap();
-        panic!("wrote {}: commit it", fixture().display());
-    }
     let directory = tempfile::tempdir().unwrap();
     let log = only_segment(&fixture());
     fs::copy(&log, directory.path().join(log.file_name().unwrap())).unwrap();

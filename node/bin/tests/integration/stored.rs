@@ -6,13 +6,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::{Network, Node, key};
-use netsplit_config::NodeConfig;
 
 /// The storage formats that have a fixture. A new format gets its own folder, and an existing fixture is
 /// never rewritten. These commits wrote the fixtures:
 ///
 /// * `format-1`: the node of 4d9412f (store and log of schema 1).
-/// * `format-2`: store of schema 2, log of schema 1; docs/built-in-chain/node.md names the commit.
+/// * `format-2`: the node of 849b7e6 (store of schema 2, log of schema 1).
+///
+/// A fixture is the folder of a stopped node from `Network::new(1, 0, 2, 100)`, which has transferred 7 units
+/// to the key `receiver` and reached [`HEIGHT`].
 const FORMATS: [&str; 2] = ["format-1", "format-2"];
 /// The address on which the node in the fixtures listened.
 const STORED_IP: &str = "127.2.0.1";
@@ -38,7 +40,7 @@ async fn blocks(node: &Node) -> String {
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
+    for entry in fs::read_dir(from).unwrap_or_else(|error| panic!("{}: {error}", from.display())) {
         let path = entry.unwrap().path();
         let target = to.join(path.file_name().unwrap());
         if path.is_dir() {
@@ -53,9 +55,6 @@ fn copy(from: &Path, to: &Path) {
 async fn a_folder_of_each_format_opens_whole() {
     for format in FORMATS {
         let mut network = Network::new(1, 0, 2, 100);
-        if !fixture(format).exists() {
-            write_fixture(&mut network, &fixture(format)).await;
-        }
         let node = &mut network.nodes[0];
         copy(&fixture(format), &node.folder);
         let config = node.folder.join("node.toml");
@@ -68,35 +67,4 @@ async fn a_folder_of_each_format_opens_whole() {
         assert_eq!(node.account(&key("receiver", 0).public()).await.balance, 7, "{format}");
         node.reach(node.status().await.final_height + 2).await;
     }
-}
-
-/// Writes the fixture for a new format. This happens once, and the result has to be committed.
-async fn write_fixture(network: &mut Network, fixture: &Path) {
-    let transfer = network.transfer(0, &key("receiver", 0).public(), 0, 7);
-    let node = &mut network.nodes[0];
-    node.start();
-    node.submit(&[transfer]).await;
-    node.reach(HEIGHT).await;
-    let held = blocks(node).await;
-    assert!(node.terminate().success());
-
-    fs::create_dir_all(fixture).unwrap();
-    fs::write(fixture.join(BLOCKS), held).unwrap();
-    let config =
-        NodeConfig::from_toml(&fs::read_to_string(node.folder.join("node.toml")).unwrap(), Path::new("x"));
-    // Write the configuration as netsplit does, with every field that this release knows.
-    fs::write(fixture.join("node.toml"), config.unwrap().to_toml().replace(&node.ip, STORED_IP)).unwrap();
-    for file in ["genesis.json", "node.key", "validator.key"] {
-        fs::copy(node.folder.join(file), fixture.join(file)).unwrap();
-    }
-    copy(&node.folder.join("data"), &fixture.join("data"));
-    // Remove the database's auxiliary files, which contain no data and are larger than the data.
-    for entry in fs::read_dir(fixture.join("data/db")).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_name().unwrap().to_string_lossy().into_owned();
-        if name == "LOG" || name == "LOCK" || name.starts_with("OPTIONS") {
-            fs::remove_file(path).unwrap();
-        }
-    }
-    panic!("wrote {}: commit it", fixture.display());
 }

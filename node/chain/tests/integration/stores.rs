@@ -201,7 +201,7 @@ mod disk {
         }
     }
 
-    /// Commits the blocks of the fixture, whose folder `write_fixture` creates.
+    /// Commits the same blocks that the fixture contains.
     fn fill<S: Store>(chain: &Chain<S>) {
         for nonce in chain.height()..6 {
             advance(chain, vec![transfer(0, nonce, 1, 1), transfer(1, nonce, 20 + nonce, 2)]);
@@ -210,9 +210,6 @@ mod disk {
 
     #[test]
     fn a_store_written_with_schema_1_is_opened() {
-        if !fixture().exists() {
-            write_fixture();
-        }
         let folder = tempfile::tempdir().unwrap();
         copy(&fixture(), folder.path());
         let chain = Chain::open(open(folder.path()), &genesis(10)).unwrap();
@@ -232,14 +229,5 @@ mod disk {
         advance(chain, (6..106).map(|nonce| transfer(0, nonce, 1, 1)).collect());
         while chain.prune(Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
         Column::ALL.map(|column| chain.store().scan(column, &[], &[0xFF; 64], usize::MAX).unwrap()).into()
-    }
-
-    /// Writes the fixture for a new schema. This is done once, and the result is committed.
-    fn write_fixture() {
-        std::fs::create_dir_all(fixture()).unwrap();
-        let chain = Chain::open(open(&fixture()), &genesis(10)).unwrap();
-        fill(&chain);
-        chain.sync().unwrap();
-        panic!("wrote {}: commit it", fixture().display());
     }
 }
