@@ -5,7 +5,7 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{
     Api, Client, Resource,
-    core::{ApiResource, Object},
+    core::{ApiResource, Object, PartialObjectMeta},
     runtime::{
         controller::Action,
         events::EventType,
@@ -83,6 +83,14 @@ impl Context {
         match &self.args.namespace {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
             None => Api::all(self.client.clone()),
+        }
+    }
+
+    /// Works like [`Self::watched`], for the metadata of a kind that is given as a value.
+    pub fn watched_with(&self, kind: &ApiResource) -> Api<PartialObjectMeta> {
+        match &self.args.namespace {
+            Some(namespace) => Api::namespaced_with(self.client.clone(), namespace, kind),
+            None => Api::all_with(self.client.clone(), kind),
         }
     }
 

@@ -38,6 +38,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use clap::Args;
+use futures::future::LocalBoxFuture;
 use kube::{Client, Config};
 use netsplit_backend_kubernetes::{Images, TableHub, TablesAddress, TablesTls, tables::ApiReviewer};
 use netsplit_chain_api::Catalog;
@@ -147,36 +148,39 @@ impl OperatorArgs {
 }
 
 /// Runs the operator until it receives SIGTERM or SIGINT.
-pub async fn run(args: OperatorArgs, catalog: Catalog) -> Result<()> {
-    let shutdown = Shutdown::on_signals()?;
-    let mut config =
-        Config::infer().await.context("cannot reach a cluster: run it in a pod, or set KUBECONFIG")?;
-    let client = Client::try_from(config.clone()).context("cannot create a client for the cluster")?;
-    // Only the tenure's client may retry a leader's writes, because it checks before each attempt that this
-    // operator is still the leader.
-    config.default_retry = false;
-    let once = Client::try_from(config).context("cannot create a client for the cluster")?;
-    let leadership = Leadership::new(Metrics::new()?);
-    let hub = TableHub::new(Arc::new(ApiReviewer::new(client.clone())));
-    let owner = owner::find(&client, &args.pod_namespace, args.deployment.as_deref()).await;
-    let (tls, token) =
-        certificate::get_or_make(&client, &args.pod_namespace, &args.tables_dns(), owner.as_ref()).await?;
-    let tables = TablesAddress {
-        service_dns: args.tables_dns(),
-        port: args.listen_tables.port(),
-        ca_pem: tls.ca_pem.clone(),
-    };
-    let identity = format!("{}-{:x}", args.pod_name, unix_ms());
-    let election = Election::new(once.clone(), &args.pod_namespace, identity, owner);
-    let (tables_at, http_at) = (args.listening(args.listen_tables), args.listening(args.listen_http));
-    tracing::info!(tables = %tables_at, http = %http_at, "the operator runs");
-    let _page = AbortOnDropHandle::new(tokio::spawn(page::serve(leadership.clone(), token)));
-    let resources = TermResources { args: &args, catalog, client: once, hub: &hub, tables };
-    tokio::select! {
-        ended = http::serve(http_at, leadership.clone()) => ended,
-        ended = serve_tables(tables_at, &hub, &tls) => ended,
-        () = lead_when_elected(resources, election, &leadership, &shutdown) => Ok(()),
-    }
+pub fn run(args: OperatorArgs, catalog: Catalog) -> LocalBoxFuture<'static, Result<()>> {
+    Box::pin(async move {
+        let shutdown = Shutdown::on_signals()?;
+        let mut config =
+            Config::infer().await.context("cannot reach a cluster: run it in a pod, or set KUBECONFIG")?;
+        let client = Client::try_from(config.clone()).context("cannot create a client for the cluster")?;
+        // Only the tenure's client may retry a leader's writes, because it checks before each attempt that this
+        // operator is still the leader.
+        config.default_retry = false;
+        let once = Client::try_from(config).context("cannot create a client for the cluster")?;
+        let leadership = Leadership::new(Metrics::new()?);
+        let hub = TableHub::new(Arc::new(ApiReviewer::new(client.clone())));
+        let owner = owner::find(&client, &args.pod_namespace, args.deployment.as_deref()).await;
+        let (tls, token) =
+            certificate::get_or_make(&client, &args.pod_namespace, &args.tables_dns(), owner.as_ref())
+                .await?;
+        let tables = TablesAddress {
+            service_dns: args.tables_dns(),
+            port: args.listen_tables.port(),
+            ca_pem: tls.ca_pem.clone(),
+        };
+        let identity = format!("{}-{:x}", args.pod_name, unix_ms());
+        let election = Election::new(once.clone(), &args.pod_namespace, identity, owner);
+        let (tables_at, http_at) = (args.listening(args.listen_tables), args.listening(args.listen_http));
+        tracing::info!(tables = %tables_at, http = %http_at, "the operator runs");
+        let _page = AbortOnDropHandle::new(tokio::spawn(page::serve(leadership.clone(), token)));
+        let resources = TermResources { args: &args, catalog, client: once, hub: &hub, tables };
+        tokio::select! {
+            ended = http::serve(http_at, leadership.clone()) => ended,
+            ended = serve_tables(tables_at, &hub, &tls) => ended,
+            () = lead_when_elected(resources, election, &leadership, &shutdown) => Ok(()),
+        }
+    })
 }
 
 /// The resources from which the operator builds the context of each term.

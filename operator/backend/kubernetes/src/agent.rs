@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use futures::future::LocalBoxFuture;
 use netsplit_links::{PeerPorts, pod};
 use tokio::sync::watch;
 
@@ -76,32 +77,34 @@ pub enum PodAgentError {
 }
 
 /// Runs the agent until it meets an error that only a restart can fix. Dropping the future stops the agent.
-pub async fn run(options: AgentOptions) -> Result<(), PodAgentError> {
-    let (ready, readiness) = watch::channel(false);
-    let (announced, leader) = watch::channel(None);
-    let startup = startup::serve(options.startup, readiness, announced).await?;
-    let AgentOptions { address, ports, .. } = options;
-    let opened = Links::start(pod::Options { address, ports, renewal: None }).await;
-    // If the agent cannot cut or shape links, the testnet still runs. The operator reports the reason when
-    // such a fault is requested.
-    let (links, limitations) = match opened {
-        Ok((links, cannot_shape)) => {
-            if let Some(why) = &cannot_shape {
-                tracing::error!(%why, "this pod's links cannot be shaped");
+pub fn run(options: AgentOptions) -> LocalBoxFuture<'static, Result<(), PodAgentError>> {
+    Box::pin(async move {
+        let (ready, readiness) = watch::channel(false);
+        let (announced, leader) = watch::channel(None);
+        let startup = startup::serve(options.startup, readiness, announced).await?;
+        let AgentOptions { address, ports, .. } = options;
+        let opened = Links::start(pod::Options { address, ports, renewal: None }).await;
+        // If the agent cannot cut or shape links, the testnet still runs. The operator reports the reason when
+        // such a fault is requested.
+        let (links, limitations) = match opened {
+            Ok((links, cannot_shape)) => {
+                if let Some(why) = &cannot_shape {
+                    tracing::error!(%why, "this pod's links cannot be shaped");
+                }
+                (Some(links), Limitations { unable: None, cannot_shape })
             }
-            (Some(links), Limitations { unable: None, cannot_shape })
+            Err(links::StartError::Unable(why)) => {
+                tracing::error!(%why, "this pod's links cannot be cut");
+                (None, Limitations { unable: Some(why.clone()), cannot_shape: Some(why) })
+            }
+            Err(links::StartError::Thread(source)) => return Err(PodAgentError::Thread(source)),
+        };
+        let shim = NodeShim::follow(options.shim.clone());
+        let setting = PodSetting::follow(&options);
+        let follower = Follower::new(&options, links, shim, setting, limitations, ready, leader)?;
+        tokio::select! {
+            error = follower.run() => Err(error),
+            error = startup => Err(error),
         }
-        Err(links::StartError::Unable(why)) => {
-            tracing::error!(%why, "this pod's links cannot be cut");
-            (None, Limitations { unable: Some(why.clone()), cannot_shape: Some(why) })
-        }
-        Err(links::StartError::Thread(source)) => return Err(PodAgentError::Thread(source)),
-    };
-    let shim = NodeShim::follow(options.shim.clone());
-    let setting = PodSetting::follow(&options);
-    let follower = Follower::new(&options, links, shim, setting, limitations, ready, leader)?;
-    tokio::select! {
-        error = follower.run() => Err(error),
-        error = startup => Err(error),
-    }
+    })
 }

@@ -5,7 +5,7 @@ pub(crate) mod holder;
 
 use std::{collections::BTreeSet, fmt::Debug};
 
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use k8s_openapi::{
     NamespaceResourceScope,
     api::{
@@ -17,15 +17,16 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client, Resource, ResourceExt as _,
-    api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions},
+    api::{Patch, PatchParams},
 };
 use netsplit_backend::BackendError;
 use serde::{Serialize, de::DeserializeOwned};
 
-use self::holder::{Holder, find, holder};
+use self::holder::{Holder, holder};
 pub use self::holder::{Names, names, recorded_rules};
 use super::{
     config::{KubernetesConfig, MANAGER, SETUP_LABEL, TESTNET_LABEL},
+    metadata::MetadataApi,
     render::Objects,
     versions::{Version, Versions, version_of},
 };
@@ -56,40 +57,44 @@ pub struct Applied {
 ///
 /// If an object with one of these names already exists and does not belong to the testnet, this fails with an
 /// error that names the object.
-pub async fn apply(client: &Client, objects: &Objects) -> Result<Applied, BackendError> {
-    let Some(namespace) = objects.service.namespace() else {
-        return Err(BackendError::Invalid("the objects of a testnet have no namespace".to_owned()));
-    };
-    let Some(owner) = objects.service.owner_references().first() else {
-        return Err(BackendError::Invalid("the objects of a testnet have no owner".to_owned()));
-    };
-    let services: Api<Service> = Api::namespaced(client.clone(), &namespace);
-    let config_maps: Api<ConfigMap> = Api::namespaced(client.clone(), &namespace);
-    let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
-    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &namespace);
+pub fn apply<'a>(client: &'a Client, objects: &'a Objects) -> BoxFuture<'a, Result<Applied, BackendError>> {
+    Box::pin(async move {
+        let Some(namespace) = objects.service.namespace() else {
+            return Err(BackendError::Invalid("the objects of a testnet have no namespace".to_owned()));
+        };
+        let Some(owner) = objects.service.owner_references().first() else {
+            return Err(BackendError::Invalid("the objects of a testnet have no owner".to_owned()));
+        };
+        let services: Api<Service> = Api::namespaced(client.clone(), &namespace);
+        let config_maps: Api<ConfigMap> = Api::namespaced(client.clone(), &namespace);
+        let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+        let sets: Api<StatefulSet> = Api::namespaced(client.clone(), &namespace);
 
-    // Everything that pods mount must exist before the first pod.
-    let (service, config_map, mut versions) = tokio::try_join!(
-        put(&services, owner, &objects.service),
-        put(&config_maps, owner, &objects.config_map),
-        put_secrets(&secrets, owner, &objects.secrets),
-    )?;
-    versions.extend([version_of(&service), version_of(&config_map)]);
-    // A StatefulSet replaces its pods one at a time, but independently of other sets. Here the sets wait for
-    // each other, so that a testnet with several groups of validators keeps finalizing.
-    let mut rolling = false;
-    for set in &objects.stateful_sets {
-        let applied = put(&sets, owner, &with_rollout_partition(set, rolling)).await?;
-        versions.push(version_of(&applied));
-        rolling |= !is_settled(&applied);
-    }
-    // The budget comes last, since nodes can run without it.
-    let budgets: Api<PodDisruptionBudget> = Api::namespaced(client.clone(), &namespace);
-    versions.push(version_of(&put(&budgets, owner, &objects.budget).await?));
+        // Everything that pods mount must exist before the first pod.
+        let (service, config_map, mut versions) = tokio::try_join!(
+            put(&services, owner, &objects.service),
+            put(&config_maps, owner, &objects.config_map),
+            put_secrets(&secrets, owner, &objects.secrets),
+        )?;
+        versions.extend([version_of(&service), version_of(&config_map)]);
+        // A StatefulSet replaces its pods one at a time, but independently of other sets. Here the sets wait for
+        // each other, so that a testnet with several groups of validators keeps finalizing.
+        let mut rolling = false;
+        for set in &objects.stateful_sets {
+            let applied = put(&sets, owner, &with_rollout_partition(set, rolling)).await?;
+            versions.push(version_of(&applied));
+            rolling |= !is_settled(&applied);
+        }
+        // The budget comes last, since nodes can run without it.
+        let budgets: Api<PodDisruptionBudget> = Api::namespaced(client.clone(), &namespace);
+        versions.push(version_of(&put(&budgets, owner, &objects.budget).await?));
 
-    let mut deleted = delete_others(&sets, owner, &objects.stateful_sets).await?;
-    deleted.extend(delete_others(&secrets, owner, &objects.secrets).await?);
-    Ok(Applied { versions: versions.into_iter().collect(), deleted, rolling })
+        let kept = objects.stateful_sets.iter().map(StatefulSet::name_any).collect();
+        let mut deleted = delete_others(&MetadataApi::of(&sets), owner, kept).await?;
+        let kept = objects.secrets.iter().map(Secret::name_any).collect();
+        deleted.extend(delete_others(&MetadataApi::of(&secrets), owner, kept).await?);
+        Ok(Applied { versions: versions.into_iter().collect(), deleted, rolling })
+    })
 }
 
 async fn put_secrets(
@@ -129,14 +134,15 @@ fn is_settled(set: &StatefulSet) -> bool {
 
 pub(super) async fn put<K>(api: &Api<K>, owner: &OwnerReference, object: &K) -> Result<K, BackendError>
 where
-    K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + Serialize + DeserializeOwned,
 {
     let (kind, name) = (K::kind(&()), object.name_any());
     let params = PatchParams::apply(MANAGER).force();
     let mut attempts = 1;
     loop {
         let mut object = object.clone();
-        match find(api, &name).await?.map(|found| holder(&found, owner)) {
+        match MetadataApi::of(api).find(&name).await?.map(|found| holder(&found, owner)) {
             None => object.meta_mut().resource_version = Some(NONEXISTENT_VERSION.to_owned()),
             // The UID makes the patch fail if another object has replaced this one.
             Some(Holder::Ours(uid)) => object.meta_mut().uid = Some(uid),
@@ -166,35 +172,28 @@ fn not_ours(kind: &str, name: &str, owner: Option<String>) -> BackendError {
 }
 
 /// Deletes this testnet's objects that are not in `kept`, except those of its ceremony, which are not rendered.
-async fn delete_others<K>(
-    api: &Api<K>,
+async fn delete_others(
+    api: &MetadataApi,
     owner: &OwnerReference,
-    kept: &[K],
-) -> Result<Vec<String>, BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    let kept: BTreeSet<String> = kept.iter().map(kube::ResourceExt::name_any).collect();
+    kept: BTreeSet<String>,
+) -> Result<Vec<String>, BackendError> {
     let ours = format!("{TESTNET_LABEL}={},!{SETUP_LABEL}", owner.name);
     delete_ours(api, owner, &ours, &kept).await
 }
 
 /// Deletes this testnet's objects that match the selector, except those in `kept`. Returns each as
 /// `Kind/name`.
-pub(super) async fn delete_ours<K>(
-    api: &Api<K>,
+pub(super) async fn delete_ours(
+    api: &MetadataApi,
     owner: &OwnerReference,
     selector: &str,
     kept: &BTreeSet<String>,
-) -> Result<Vec<String>, BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
+) -> Result<Vec<String>, BackendError> {
     let is_ours = |meta: &ObjectMeta| {
         matches!(holder(meta, owner), Holder::Ours(_))
             && !meta.name.as_ref().is_some_and(|name| kept.contains(name))
     };
-    delete_matching(api, selector, is_ours).await
+    api.delete_matching(selector, is_ours).await
 }
 
 /// Deletes the objects of an earlier testnet with the same name. The caller must have made sure that the
@@ -203,61 +202,13 @@ where
 /// Kubernetes' garbage collector would delete these objects too, but it can take up to a minute if the kind
 /// `Testnet` was registered only recently.
 pub async fn delete_earlier(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError> {
-    async fn delete_kind<K>(client: &Client, config: &KubernetesConfig) -> Result<(), BackendError>
-    where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-    {
-        let is_earlier = |meta: &ObjectMeta| {
-            meta.deletion_timestamp.is_none() && holder(meta, &config.owner) == Holder::Earlier
-        };
-        let api = Api::<K>::namespaced(client.clone(), &config.namespace);
-        delete_matching(&api, &config.selector(), is_earlier).await.map(drop)
+    let is_earlier = |meta: &ObjectMeta| {
+        meta.deletion_timestamp.is_none() && holder(meta, &config.owner) == Holder::Earlier
+    };
+    for api in MetadataApi::of_testnet(client, &config.namespace) {
+        api.delete_matching(&config.selector(), is_earlier).await?;
     }
-    delete_kind::<StatefulSet>(client, config).await?;
-    delete_kind::<PodDisruptionBudget>(client, config).await?;
-    delete_kind::<Secret>(client, config).await?;
-    delete_kind::<ConfigMap>(client, config).await?;
-    delete_kind::<Service>(client, config).await
-}
-
-/// Deletes the objects that match the selector and the predicate. Returns each as `Kind/name`.
-async fn delete_matching<K>(
-    api: &Api<K>,
-    selector: &str,
-    should_delete: impl Fn(&ObjectMeta) -> bool,
-) -> Result<Vec<String>, BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    let kind = K::kind(&());
-    let found = api.list_metadata(&ListParams::default().labels(selector)).await;
-    let found = found.map_err(|error| api_error(format!("list every {kind}"), error))?;
-    let mut deleted = Vec::new();
-    for meta in found.items.into_iter().map(|object| object.metadata).filter(|meta| should_delete(meta)) {
-        let (name, uid) = (meta.name.unwrap_or_default(), meta.uid.unwrap_or_default());
-        delete(api, &name, &with_uid_precondition(&uid, DeleteParams::background())).await?;
-        deleted.push(format!("{kind}/{name}"));
-    }
-    Ok(deleted)
-}
-
-/// Restricts a deletion to the object with this UID.
-fn with_uid_precondition(uid: &str, params: DeleteParams) -> DeleteParams {
-    let preconditions = Preconditions { uid: Some(uid.to_owned()), ..Preconditions::default() };
-    DeleteParams { preconditions: Some(preconditions), ..params }
-}
-
-/// Deletes an object. Succeeds if it does not exist any more or was replaced by another one.
-pub(super) async fn delete<K>(api: &Api<K>, name: &str, params: &DeleteParams) -> Result<(), BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    match api.delete(name, params).await {
-        Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
-        result => {
-            result.map(drop).map_err(|error| api_error(format!("delete the {} {name}", K::kind(&())), error))
-        }
-    }
+    Ok(())
 }
 
 /// Maps an error of the API server to a [`BackendError`].

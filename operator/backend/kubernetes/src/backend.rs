@@ -19,11 +19,8 @@ use std::{
 };
 
 use async_trait::async_trait;
-use k8s_openapi::api::{
-    apps::v1::StatefulSet,
-    core::v1::{ConfigMap, Pod, Secret, Service},
-    policy::v1::PodDisruptionBudget,
-};
+use futures::future::BoxFuture;
+use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::{Api, Client, api::DeleteParams};
 use netsplit_backend::{
     Applier, Backend, BackendError, Desired, Ends, ExecExit, ExecStdio, LinksEvidence, LogAsks, LogSink,
@@ -41,8 +38,9 @@ pub use self::{
 };
 use self::{missing::Missing, trouble::Debounce, upgrades::Upgrades};
 use super::{
-    apply::{Applied, apply, delete, delete_ours},
+    apply::{Applied, apply, delete_ours},
     config::KubernetesConfig,
+    metadata::MetadataApi,
     render::render,
     tables::{AgentStatus, TableHub, TestnetLinks},
     versions::{Versions, versions},
@@ -174,12 +172,14 @@ impl KubernetesBackend {
 
     /// Returns the problem that keeps the first affected pod, in node order, from running its node. This must
     /// be called several times per second.
-    pub async fn trouble(&self, seen: &mut Troubles) -> Option<Trouble> {
-        let missing = self.missing(&mut seen.missing).await;
-        let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
-        let trouble = self.lost_machine().map(lost).or(missing);
-        let trouble = trouble.or_else(|| self.pods.borrow().trouble(&self.config()));
-        seen.debounce.see(trouble, Instant::now())
+    pub fn trouble<'a>(&'a self, seen: &'a mut Troubles) -> BoxFuture<'a, Option<Trouble>> {
+        Box::pin(async move {
+            let missing = self.missing(&mut seen.missing).await;
+            let lost = |lost: LostMachine| Trouble { reason: "MachineLost", message: lost.to_string() };
+            let trouble = self.lost_machine().map(lost).or(missing);
+            let trouble = trouble.or_else(|| self.pods.borrow().trouble(&self.config()));
+            seen.debounce.see(trouble, Instant::now())
+        })
     }
 
     /// Returns a machine on which none of the testnet's pods answers, whatever status Kubernetes reports for
@@ -239,7 +239,7 @@ impl KubernetesBackend {
     /// would vote with one key.
     async fn replace(&self, node: &str) -> Result<(), BackendError> {
         self.ensure_not_suspended(node).await?;
-        delete(&self.pod_api(), &self.config().pod_name(node), &DeleteParams::default()).await
+        MetadataApi::of(&self.pod_api()).delete(&self.config().pod_name(node), &DeleteParams::default()).await
     }
 }
 
@@ -407,15 +407,9 @@ impl Backend for KubernetesBackend {
     async fn stop(&self) -> Result<(), BackendError> {
         let KubernetesConfig { namespace, owner, .. } = &self.config();
         let (ours, none) = (self.config().selector(), BTreeSet::new());
-        let sets: Api<StatefulSet> = Api::namespaced(self.client.clone(), namespace);
-        let secrets: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
-        let services: Api<Service> = Api::namespaced(self.client.clone(), namespace);
-        let config_maps: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
-        let budgets: Api<PodDisruptionBudget> = Api::namespaced(self.client.clone(), namespace);
-        delete_ours(&budgets, owner, &ours, &none).await?;
-        delete_ours(&sets, owner, &ours, &none).await?;
-        delete_ours(&secrets, owner, &ours, &none).await?;
-        delete_ours(&services, owner, &ours, &none).await?;
-        delete_ours(&config_maps, owner, &ours, &none).await.map(drop)
+        for api in MetadataApi::of_testnet(&self.client, namespace) {
+            delete_ours(&api, owner, &ours, &none).await?;
+        }
+        Ok(())
     }
 }

@@ -16,6 +16,7 @@ use netsplit_backend::BackendError;
 use crate::{
     KubernetesConfig, Objects, Trouble,
     apply::{api_error, delete_ours, put},
+    metadata::MetadataApi,
     render::pull_pod,
     setup::{create, suffix},
 };
@@ -106,7 +107,7 @@ impl GenesisObjects {
         setup_images: &[&str],
     ) -> Result<Option<Trouble>, BackendError> {
         let existing: BTreeSet<String> = self.current_pods().await?.iter().map(Pod::name_any).collect();
-        delete_ours(&self.pods, &self.owner, &self.selector(), &existing).await?;
+        delete_ours(&MetadataApi::of(&self.pods), &self.owner, &self.selector(), &existing).await?;
         for (number, group) in config.groups.iter().enumerate() {
             let mut images = images_of(objects, &config.set_name(&group.name));
             images.remove(config.images.agent.as_str());
@@ -131,7 +132,9 @@ impl GenesisObjects {
     }
 
     pub async fn delete_pulls(&self) -> Result<(), BackendError> {
-        delete_ours(&self.pods, &self.owner, &self.selector(), &BTreeSet::new()).await.map(drop)
+        delete_ours(&MetadataApi::of(&self.pods), &self.owner, &self.selector(), &BTreeSet::new())
+            .await
+            .map(drop)
     }
 
     async fn current_pods(&self) -> Result<Vec<Pod>, BackendError> {

@@ -28,6 +28,7 @@ mod config;
 mod dry_run;
 pub mod echo;
 pub mod genesis;
+mod metadata;
 pub mod parts;
 pub mod patcher;
 mod render;

@@ -27,6 +27,7 @@ use crate::{
     AGENT_PORT, KubernetesConfig, Trouble,
     apply::{api_error, delete_ours},
     config::SETUP_LABEL,
+    metadata::MetadataApi,
     setup_pod,
 };
 
@@ -127,7 +128,7 @@ impl Setup {
     }
 
     async fn delete_pod(&self) -> Result<Stage, BackendError> {
-        delete_ours(&self.pods, &self.owner, &self.selector(), &BTreeSet::new()).await?;
+        delete_ours(&MetadataApi::of(&self.pods), &self.owner, &self.selector(), &BTreeSet::new()).await?;
         Ok(Stage::Interrupted)
     }
 
@@ -137,8 +138,8 @@ impl Setup {
     }
 
     async fn delete_all_except(&self, kept: &BTreeSet<String>) -> Result<(), BackendError> {
-        delete_ours(&self.pods, &self.owner, &self.selector(), kept).await?;
-        delete_ours(&self.secrets, &self.owner, &self.selector(), kept).await.map(drop)
+        delete_ours(&MetadataApi::of(&self.pods), &self.owner, &self.selector(), kept).await?;
+        delete_ours(&MetadataApi::of(&self.secrets), &self.owner, &self.selector(), kept).await.map(drop)
     }
 }
 

@@ -1,20 +1,16 @@
 //! Tracks the versions of a testnet's objects, to find those that other managers have changed.
 
-use std::{collections::BTreeMap, fmt::Debug};
+use std::collections::BTreeMap;
 
+use futures::future::try_join_all;
 use k8s_openapi::{
-    api::{
-        apps::v1::StatefulSet,
-        core::v1::{ConfigMap, Secret, Service},
-        policy::v1::PodDisruptionBudget,
-    },
+    api::apps::v1::StatefulSet,
     apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta},
 };
-use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
+use kube::{Client, Resource, api::ListParams};
 use netsplit_backend::BackendError;
-use serde::de::DeserializeOwned;
 
-use super::{apply::api_error, config::MANAGER};
+use super::{config::MANAGER, metadata::MetadataApi};
 
 /// The versions of objects, by kind and name.
 pub type Versions = BTreeMap<String, Version>;
@@ -41,10 +37,13 @@ pub struct PutBack {
 
 /// Returns an object's key in [`Versions`], and its version.
 pub(super) fn version_of<K: Resource<DynamicType = ()>>(object: &K) -> (String, Version) {
-    let meta = object.meta();
+    version_in(&K::kind(&()), object.meta())
+}
+
+fn version_in(kind: &str, meta: &ObjectMeta) -> (String, Version) {
     // The resource version also changes with the status, so the generation is preferred.
     let number = meta.generation.map(|number| number.to_string()).or_else(|| meta.resource_version.clone());
-    let name = format!("{} {}", K::kind(&()), object.name_any());
+    let name = format!("{kind} {}", meta.name.as_deref().unwrap_or_default());
     (name, Version { number: number.unwrap_or_default(), uid: meta.uid.clone(), by: changed_by(meta) })
 }
 
@@ -64,31 +63,10 @@ pub(super) async fn versions(
     namespace: &str,
     selector: &str,
 ) -> Result<Versions, BackendError> {
-    let (services, config_maps, secrets, budgets, sets) = tokio::try_join!(
-        found::<Service>(client, namespace, selector),
-        found::<ConfigMap>(client, namespace, selector),
-        found::<Secret>(client, namespace, selector),
-        found::<PodDisruptionBudget>(client, namespace, selector),
-        found::<StatefulSet>(client, namespace, selector),
-    )?;
-    Ok(services.into_iter().chain(config_maps).chain(secrets).chain(budgets).chain(sets).collect())
-}
-
-async fn found<K>(
-    client: &Client,
-    namespace: &str,
-    selector: &str,
-) -> Result<Vec<(String, Version)>, BackendError>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + Debug
-        + DeserializeOwned,
-{
-    let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let listed = api.list_metadata(&ListParams::default().labels(selector)).await;
-    let listed = listed.map_err(|error| api_error(format!("list every {}", K::kind(&())), error))?;
-    Ok(listed.items.iter().map(version_of).collect())
+    let apis = MetadataApi::of_testnet(client, namespace);
+    let found = try_join_all(apis.iter().map(|api| api.list(ListParams::default().labels(selector)))).await?;
+    let kinds = apis.iter().zip(&found);
+    Ok(kinds.flat_map(|(api, found)| found.iter().map(|meta| version_in(&api.kind, meta))).collect())
 }
 
 /// Checks whether every applied object still exists and is unchanged.
@@ -128,6 +106,8 @@ pub fn put_back(applied: &Versions, found: &Versions, after: &Versions, rolling:
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::api::core::v1::ConfigMap;
+
     use super::*;
 
     fn versions(all: &[(&str, &str, Option<&str>)]) -> Versions {

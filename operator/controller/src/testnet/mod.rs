@@ -39,6 +39,7 @@ use k8s_openapi::api::{
 };
 use kube::{
     Resource as _, ResourceExt as _,
+    core::ApiResource,
     runtime::{Controller, controller::Action, reflector::Store},
 };
 use netsplit_backend::BackendError;
@@ -80,11 +81,15 @@ pub enum Error {
 /// Runs the controllers of testnets and of their chains until the future is dropped.
 pub async fn controller(context: &Arc<Context>, experiments: Store<Guarded<Experiment>>) {
     let mut controller = Controller::new(context.watched::<Guarded<Testnet>>(), watching());
-    controller = owned::watch::<StatefulSet>(controller, context);
-    controller = owned::watch::<Service>(controller, context);
-    controller = owned::watch::<ConfigMap>(controller, context);
-    controller = owned::watch::<Secret>(controller, context);
-    controller = owned::watch::<PodDisruptionBudget>(controller, context);
+    for kind in [
+        ApiResource::erase::<StatefulSet>(&()),
+        ApiResource::erase::<Service>(&()),
+        ApiResource::erase::<ConfigMap>(&()),
+        ApiResource::erase::<Secret>(&()),
+        ApiResource::erase::<PodDisruptionBudget>(&()),
+    ] {
+        controller = owned::watch(controller, context, kind);
+    }
     context.fleet.watch_objects(controller.store(), experiments.clone());
     let shared = || Shared { context: Arc::clone(context), experiments: experiments.clone() };
     tokio::select! {

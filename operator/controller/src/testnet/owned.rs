@@ -2,17 +2,16 @@
 //! also reconciled after each write of its own status, and the count shows that nothing needs to be listed
 //! then.
 
-use std::{collections::BTreeSet, fmt::Debug, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 
-use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
-    Resource,
-    core::PartialObjectMeta,
+    Api, Resource as _,
+    core::{ApiResource, PartialObjectMeta},
     runtime::{Controller, reflector::ObjectRef},
 };
 use netsplit_backend_kubernetes::TESTNET_LABEL;
 use netsplit_spec::crd::Testnet;
-use serde::de::DeserializeOwned;
 
 use crate::{
     context::{Context, long_watch},
@@ -21,16 +20,12 @@ use crate::{
 
 type Testnets = Controller<Guarded<Testnet>>;
 
-/// Makes the controller reconcile a testnet whenever one of its objects of kind `K` changes. Only the objects'
-/// metadata is read.
-pub fn watch<K>(controller: Testnets, context: &Arc<Context>) -> Testnets
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    K: Clone + Debug + DeserializeOwned + Send + 'static,
-{
-    let api = context.watched::<PartialObjectMeta<K>>();
+/// Makes the controller reconcile a testnet whenever one of its objects of this kind changes. Only the
+/// objects' metadata is read. The kind is a value, so that the watch is compiled only once.
+pub fn watch(controller: Testnets, context: &Arc<Context>, kind: ApiResource) -> Testnets {
+    let api: Api<PartialObjectMeta> = context.watched_with(&kind);
     let context = Arc::clone(context);
-    controller.watches(api, long_watch().labels(TESTNET_LABEL), move |object| {
+    controller.watches_with(api, kind, long_watch().labels(TESTNET_LABEL), move |object| {
         let testnets = testnets_of(&object.metadata);
         for followed in testnets.iter().filter_map(|key| context.fleet.testnet(key)) {
             followed.facts.send_modify(|facts| facts.changes += 1);

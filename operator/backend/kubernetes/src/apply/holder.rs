@@ -1,10 +1,9 @@
 //! Finds out who owns the objects whose names a testnet needs. Objects of other owners are neither changed
 //! nor deleted. Leftover objects of an earlier testnet with the same name do not count as this testnet's.
 
-use std::{collections::BTreeSet, fmt::Debug};
+use std::collections::BTreeSet;
 
 use k8s_openapi::{
-    NamespaceResourceScope,
     api::{
         apps::v1::StatefulSet,
         core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
@@ -12,18 +11,15 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kube::{Api, Client, Resource, ResourceExt as _, api::ListParams};
+use kube::{Client, ResourceExt as _, api::ListParams};
 use netsplit_backend::{BackendError, first_few};
-use serde::de::DeserializeOwned;
 
-use super::api_error;
 use crate::{
     config::{APP, APP_LABEL, KubernetesConfig, MANAGER, RULES_LABEL, TESTNET_LABEL},
+    metadata::MetadataApi,
     render::Objects,
 };
 
-/// The number of objects per page of a listing. A namespace may have very many unrelated pods.
-const PAGE: u32 = 500;
 /// The maximum number of names in a message.
 const MAX_LISTED: usize = 5;
 /// The prefix that, followed by a pod's name, gives the name of the pod's volume claim.
@@ -105,35 +101,6 @@ fn is_applied(meta: &ObjectMeta) -> bool {
     managers.any(|one| one.manager.as_deref() == Some(MANAGER) && one.operation.as_deref() == Some("Apply"))
 }
 
-/// Returns the metadata of the object with this name, if it exists. This needs only the permission to list.
-pub(super) async fn find<K>(api: &Api<K>, name: &str) -> Result<Option<ObjectMeta>, BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    let by_name = ListParams::default().fields(&format!("metadata.name={name}"));
-    let found = api.list_metadata(&by_name).await;
-    let found = found.map_err(|error| api_error(format!("look up the {} {name}", K::kind(&())), error))?;
-    Ok(found.items.into_iter().next().map(|object| object.metadata))
-}
-
-/// Returns the metadata of all matching objects of a kind, which it reads page by page.
-async fn all<K>(api: &Api<K>, which: ListParams) -> Result<Vec<ObjectMeta>, BackendError>
-where
-    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-{
-    let mut all = Vec::new();
-    let mut page = which.limit(PAGE);
-    loop {
-        let found = api.list_metadata(&page).await;
-        let found = found.map_err(|error| api_error(format!("list every {}", K::kind(&())), error))?;
-        all.extend(found.items.into_iter().map(|object| object.metadata));
-        match found.metadata.continue_.filter(|more| !more.is_empty()) {
-            Some(more) => page = page.continue_token(&more),
-            None => return Ok(all),
-        }
-    }
-}
-
 /// Objects that use names which the testnet needs.
 #[derive(Debug, Default)]
 struct Conflicts {
@@ -211,16 +178,25 @@ pub async fn names(
     let own = [config.testnet.clone()];
     let of_groups: Vec<String> = config.groups.iter().map(|group| config.set_name(&group.name)).collect();
     let mut survey = Survey::default();
-    add_holders::<Service>(client, config, &own, &mut survey).await?;
-    add_holders::<ConfigMap>(client, config, &own, &mut survey).await?;
-    add_holders::<PodDisruptionBudget>(client, config, &own, &mut survey).await?;
     let secrets: Vec<String> = objects.secrets.iter().map(Secret::name_any).collect();
-    add_holders::<Secret>(client, config, &secrets, &mut survey).await?;
-    add_holders::<StatefulSet>(client, config, &of_groups, &mut survey).await?;
+    let namespace = &config.namespace;
+    for (api, names) in [
+        (MetadataApi::new::<Service>(client, namespace), &own[..]),
+        (MetadataApi::new::<ConfigMap>(client, namespace), &own),
+        (MetadataApi::new::<PodDisruptionBudget>(client, namespace), &own),
+        (MetadataApi::new::<Secret>(client, namespace), &secrets),
+        (MetadataApi::new::<StatefulSet>(client, namespace), &of_groups),
+    ] {
+        for name in names {
+            if let Some(meta) = api.find(name).await? {
+                survey.add(&api.kind, name, holder(&meta, &config.owner));
+            }
+        }
+    }
 
     // This includes groups that are about to be removed, since their pods belong to the testnet.
     let marked = ListParams::default().labels(&config.selector());
-    let found = all(&namespaced::<StatefulSet>(client, config), marked).await?;
+    let found = MetadataApi::new::<StatefulSet>(client, namespace).list(marked).await?;
     let ours = found.iter().filter_map(|meta| match holder(meta, &config.owner) {
         Holder::Ours(uid) => Some(uid),
         _ => None,
@@ -228,10 +204,10 @@ pub async fn names(
     let sets: BTreeSet<String> = ours.collect();
     let pods: BTreeSet<String> = config.node_names().map(|node| config.pod_name(&node)).collect();
     let mut created =
-        vec![("Pod", all(&namespaced::<Pod>(client, config), ListParams::default()).await?, "")];
+        vec![("Pod", MetadataApi::new::<Pod>(client, namespace).list(ListParams::default()).await?, "")];
     if config.storage.is_some() {
-        let claims = namespaced::<PersistentVolumeClaim>(client, config);
-        let claims = all(&claims, ListParams::default()).await?;
+        let claims = MetadataApi::new::<PersistentVolumeClaim>(client, namespace);
+        let claims = claims.list(ListParams::default()).await?;
         created.push(("PersistentVolumeClaim", claims, CLAIM));
     }
     for (kind, found, prefix) in created {
@@ -246,7 +222,7 @@ pub async fn names(
             }
         }
     }
-    Ok(survey.names(&config.namespace, &config.testnet))
+    Ok(survey.names(namespace, &config.testnet))
 }
 
 /// Returns the revision of the rules that is recorded on a testnet's shared files or volumes, including those
@@ -257,8 +233,8 @@ pub async fn recorded_rules(
     testnet: &OwnerReference,
 ) -> Result<Option<u32>, BackendError> {
     let marked = ListParams::default().labels(&format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", testnet.name));
-    let mut found = all(&Api::<ConfigMap>::namespaced(client.clone(), namespace), marked.clone()).await?;
-    found.extend(all(&Api::<PersistentVolumeClaim>::namespaced(client.clone(), namespace), marked).await?);
+    let mut found = MetadataApi::new::<ConfigMap>(client, namespace).list(marked.clone()).await?;
+    found.extend(MetadataApi::new::<PersistentVolumeClaim>(client, namespace).list(marked).await?);
     let belongs_to_testnet = |meta: &&ObjectMeta| {
         meta.deletion_timestamp.is_none()
             && matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored)
@@ -271,32 +247,6 @@ pub async fn recorded_rules(
             "the label {RULES_LABEL} of {name} is `{label}`, which is not a number"
         ))
     })
-}
-
-fn namespaced<K>(client: &Client, config: &KubernetesConfig) -> Api<K>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-{
-    Api::namespaced(client.clone(), &config.namespace)
-}
-
-/// Adds the owners of the objects with these names to the survey.
-async fn add_holders<K>(
-    client: &Client,
-    config: &KubernetesConfig,
-    names: &[String],
-    survey: &mut Survey,
-) -> Result<(), BackendError>
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-{
-    let api = namespaced::<K>(client, config);
-    for name in names {
-        if let Some(meta) = find(&api, name).await? {
-            survey.add(&K::kind(&()), name, holder(&meta, &config.owner));
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

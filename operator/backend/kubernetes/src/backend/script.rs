@@ -28,8 +28,8 @@ use super::{
     pulls::{self, FailedPulls},
 };
 use crate::{
-    apply::delete,
     config::{APP_LABEL, KubernetesConfig, MANAGER},
+    metadata::MetadataApi,
 };
 
 const APP: &str = "netsplit-script";
@@ -84,7 +84,7 @@ fn manage_pod(
         // The caller may have been cancelled. The pod may exist even after an error.
         drop(created_sender.send(api.create(&PostParams::default(), &pod).await.map(drop)));
         finished.cancelled().await;
-        if let Err(error) = delete(&api, &pod.name_any(), &DeleteParams::default()).await {
+        if let Err(error) = MetadataApi::of(&api).delete(&pod.name_any(), &DeleteParams::default()).await {
             tracing::warn!(pod = pod.name_any(), %error, "cannot delete a script's pod");
         }
     })
@@ -97,7 +97,8 @@ pub(super) async fn delete_leftovers(api: Api<Pod>, testnet_uid: String) {
     let once = async || {
         for pod in api.list(&left).await.map_err(|error| error_chain(&error))? {
             if pod.owner_references().iter().any(|owner| owner.uid == testnet_uid) {
-                delete(&api, &pod.name_any(), &DeleteParams::default())
+                MetadataApi::of(&api)
+                    .delete(&pod.name_any(), &DeleteParams::default())
                     .await
                     .map_err(|error| error_chain(&error))?;
             }
@@ -330,7 +331,8 @@ fn render(config: &KubernetesConfig, script: &ScriptRequest) -> Result<Pod, Back
             }],
         },
     });
-    serde_json::from_value(pod)
+    // Kubernetes' responses are parsed from text. `from_value` would compile the large parser of pods again.
+    serde_json::from_str(&pod.to_string())
         .map_err(|error| BackendError::Invalid(format!("the script cannot be a pod: {error}")))
 }
 

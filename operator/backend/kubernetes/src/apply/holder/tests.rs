@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use kube::client::Body;
+use kube::{Api, client::Body};
 use serde_json::{Value, json};
 use tonic::codegen::http::{Method, Request, Response};
 
