@@ -21,6 +21,7 @@ mod unread;
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::stream;
 use netsplit_proto::node::node_server::{self, Node, NodeServer};
 use tokio::net::TcpListener;
@@ -93,52 +94,65 @@ fn reflection(others: &Others) -> Builder<'static> {
 }
 
 /// Serves the gRPC API until `stop` is cancelled. Open calls then get one second to finish.
-pub async fn serve(
+pub fn serve(
     listener: TcpListener,
     service: impl Node,
-    others: Others,
+    mut others: Others,
     health: HealthReporter,
     stop: CancellationToken,
-) -> anyhow::Result<()> {
+) -> BoxFuture<'static, anyhow::Result<()>> {
     let node = NodeServer::new(service)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_ANSWER_BYTES);
-    let health =
-        health_server::HealthServer::new(tonic_health::server::HealthService::from_health_reporter(health))
-            .max_decoding_message_size(MAX_QUESTION_BYTES);
-    let reflection_v1 = reflection(&others).build_v1()?.max_decoding_message_size(MAX_QUESTION_BYTES);
-    // The Python client supports only this version of reflection.
-    let reflection_v1alpha =
-        reflection(&others).build_v1alpha()?.max_decoding_message_size(MAX_QUESTION_BYTES);
-    let limited = Limited::new(listener, MAX_CONNECTIONS, Deadline::Http2(TIMEOUT));
-    let incoming = Box::pin(stream::unfold(limited, |limited| async move {
-        let (io, _) = limited.next().await;
-        Some((Ok::<_, std::io::Error>(io), limited))
-    }));
-    let server = tonic::transport::Server::builder()
-        .layer(MapResponseLayer::new(unread::hold))
-        .timeout(CALL_TIME)
-        .concurrency_limit_per_connection(MAX_CALLS)
-        .max_concurrent_streams(MAX_STREAMS)
-        .http2_max_header_list_size(MAX_HEADER_BYTES)
-        .http2_max_pending_accept_reset_streams(Some(32))
-        .http2_keepalive_interval(Some(TIMEOUT))
-        .http2_keepalive_timeout(Some(TIMEOUT))
-        .initial_stream_window_size(STREAM_WINDOW)
-        .initial_connection_window_size(MAX_STREAMS * STREAM_WINDOW)
-        .add_routes(others.routes)
-        .add_service(node)
-        .add_service(health)
-        .add_service(reflection_v1)
-        .add_service(reflection_v1alpha)
-        .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
-    let linger = async {
-        stop.cancelled().await;
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    };
-    tokio::select! {
-        result = server => result?,
-        () = linger => {}
-    }
-    Ok(())
+    others.routes = others.routes.add_service(node);
+    serve_routes(listener, others, health, stop)
+}
+
+/// Does the part of [`serve`] that is the same for full and light nodes, so that it is compiled only once.
+fn serve_routes(
+    listener: TcpListener,
+    others: Others,
+    health: HealthReporter,
+    stop: CancellationToken,
+) -> BoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(async move {
+        let health = health_server::HealthServer::new(
+            tonic_health::server::HealthService::from_health_reporter(health),
+        )
+        .max_decoding_message_size(MAX_QUESTION_BYTES);
+        let reflection_v1 = reflection(&others).build_v1()?.max_decoding_message_size(MAX_QUESTION_BYTES);
+        // The Python client supports only this version of reflection.
+        let reflection_v1alpha =
+            reflection(&others).build_v1alpha()?.max_decoding_message_size(MAX_QUESTION_BYTES);
+        let limited = Limited::new(listener, MAX_CONNECTIONS, Deadline::Http2(TIMEOUT));
+        let incoming = Box::pin(stream::unfold(limited, |limited| async move {
+            let (io, _) = limited.next().await;
+            Some((Ok::<_, std::io::Error>(io), limited))
+        }));
+        let server = tonic::transport::Server::builder()
+            .layer(MapResponseLayer::new(unread::hold))
+            .timeout(CALL_TIME)
+            .concurrency_limit_per_connection(MAX_CALLS)
+            .max_concurrent_streams(MAX_STREAMS)
+            .http2_max_header_list_size(MAX_HEADER_BYTES)
+            .http2_max_pending_accept_reset_streams(Some(32))
+            .http2_keepalive_interval(Some(TIMEOUT))
+            .http2_keepalive_timeout(Some(TIMEOUT))
+            .initial_stream_window_size(STREAM_WINDOW)
+            .initial_connection_window_size(MAX_STREAMS * STREAM_WINDOW)
+            .add_routes(others.routes)
+            .add_service(health)
+            .add_service(reflection_v1)
+            .add_service(reflection_v1alpha)
+            .serve_with_incoming_shutdown(incoming, stop.clone().cancelled_owned());
+        let linger = async {
+            stop.cancelled().await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        };
+        tokio::select! {
+            result = server => result?,
+            () = linger => {}
+        }
+        Ok(())
+    })
 }

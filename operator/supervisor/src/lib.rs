@@ -30,6 +30,7 @@ use std::{path::Path, sync::Arc};
 use anyhow::{Context as _, Result};
 pub use ceremony::CeremonyCache;
 pub use exec::{ExecAnswer, ExecRequest};
+use futures::future::LocalBoxFuture;
 use netsplit_chain_api::Catalog;
 use netsplit_engine::Shutdown;
 use netsplit_host::{lock, paths::TestnetDir};
@@ -38,52 +39,54 @@ use self::testnet::Testnet;
 
 /// Runs the supervisor until the testnet is taken down. That happens on request, on a signal, or when the
 /// testnet's owner or its network is gone.
-pub async fn run(root: &Path, catalog: Catalog) -> Result<()> {
-    let cache = CeremonyCache::take_from_stdin().context("cannot take the cache of `setup`")?;
-    let dir = TestnetDir::at(root)?;
-    let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;
-    let spec = std::fs::read(dir.spec_file())
-        .with_context(|| format!("cannot read {}", dir.spec_file().display()))?;
-    let spec = netsplit_spec::Testnet::from_stored(&spec)
-        .with_context(|| format!("{} is malformed", dir.spec_file().display()))?;
-    let shutdown = Shutdown::on_signals()?;
-    let testnet = Testnet::create(dir, spec, catalog).await?;
+pub fn run(root: &Path, catalog: Catalog) -> LocalBoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        let cache = CeremonyCache::take_from_stdin().context("cannot take the cache of `setup`")?;
+        let dir = TestnetDir::at(root)?;
+        let _lock = lock::take(&dir.lock_file())?.context("another supervisor owns this testnet")?;
+        let spec = std::fs::read(dir.spec_file())
+            .with_context(|| format!("cannot read {}", dir.spec_file().display()))?;
+        let spec = netsplit_spec::Testnet::from_stored(&spec)
+            .with_context(|| format!("{} is malformed", dir.spec_file().display()))?;
+        let shutdown = Shutdown::on_signals()?;
+        let testnet = Testnet::create(dir, spec, catalog).await?;
 
-    let control = tokio::spawn(control::serve(Arc::clone(&testnet), shutdown.clone()));
-    exec::serve(&testnet)?;
-    let mut prometheus = None;
-    let start = async {
-        testnet.listen_for_nodes(&testnet.members()).await?;
-        prometheus = web::start(&testnet).await?;
-        testnet.start(cache).await
-    };
-    tokio::select! {
-        started = start => match started {
-            Ok(()) => {
-                let lost = testnet.watch_backend();
-                tokio::select! {
-                    () = shutdown.asked() => {}
-                    reason = lost => {
-                        tracing::error!(reason, "the testnet is lost");
-                        testnet.session().fail(reason).await;
-                        shutdown.asked_within(testnet::FAILED_LINGER).await;
+        let control = tokio::spawn(control::serve(Arc::clone(&testnet), shutdown.clone()));
+        exec::serve(&testnet)?;
+        let mut prometheus = None;
+        let start = async {
+            testnet.listen_for_nodes(&testnet.members()).await?;
+            prometheus = web::start(&testnet).await?;
+            testnet.start(cache).await
+        };
+        tokio::select! {
+            started = start => match started {
+                Ok(()) => {
+                    let lost = testnet.watch_backend();
+                    tokio::select! {
+                        () = shutdown.asked() => {}
+                        reason = lost => {
+                            tracing::error!(reason, "the testnet is lost");
+                            testnet.session().fail(reason).await;
+                            shutdown.asked_within(testnet::FAILED_LINGER).await;
+                        }
                     }
                 }
-            }
-            Err(error) => {
-                tracing::error!("{error:#}");
-                testnet.session().fail(format!("{error:#}")).await;
-                // The command line has to read the reason before the socket closes.
-                shutdown.asked_within(testnet::FAILED_LINGER).await;
-            }
-        },
-        () = shutdown.asked() => {}
-    }
-    metrics_stack::targets::remove(&testnet.dir);
-    let stopped = testnet.stop().await;
-    if let Some(prometheus) = prometheus {
-        prometheus.stop().await?;
-    }
-    control.abort();
-    stopped
+                Err(error) => {
+                    tracing::error!("{error:#}");
+                    testnet.session().fail(format!("{error:#}")).await;
+                    // The command line has to read the reason before the socket closes.
+                    shutdown.asked_within(testnet::FAILED_LINGER).await;
+                }
+            },
+            () = shutdown.asked() => {}
+        }
+        metrics_stack::targets::remove(&testnet.dir);
+        let stopped = testnet.stop().await;
+        if let Some(prometheus) = prometheus {
+            prometheus.stop().await?;
+        }
+        control.abort();
+        stopped
+    })
 }
