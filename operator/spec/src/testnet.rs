@@ -140,7 +140,9 @@ impl Testnet {
 
     /// Reads the JSON that is stored in a testnet's folder.
     pub fn from_stored(json: &[u8]) -> serde_json::Result<Self> {
-        Ok(serde_json::from_slice::<Self>(json)?.or_rules(Some(Self::FIRST_RULES)))
+        // All other callers parse text, and `from_slice` would compile the large parser a second time.
+        let json = str::from_utf8(json).map_err(serde::de::Error::custom)?;
+        Ok(serde_json::from_str::<Self>(json)?.or_rules(Some(Self::FIRST_RULES)))
     }
 
     /// Returns the configured seed, or else one derived from the name, so that a rerun creates the same

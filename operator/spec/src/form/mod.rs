@@ -187,7 +187,7 @@ pub(crate) struct Object {
 }
 
 impl Object {
-    fn of(describe: impl FnOnce(&mut Self)) -> Json {
+    fn of(describe: fn(&mut Self)) -> Json {
         let mut object = Self::default();
         describe(&mut object);
         let mut schema = Json::Object(object.further);
@@ -227,13 +227,9 @@ impl Object {
     }
 }
 
+// A form is passed as a function pointer, because a closure would compile these once for every field.
 impl Fields<'_> {
-    pub fn optional<T: 'static>(
-        &self,
-        report: &mut Report,
-        name: &str,
-        form: impl FnOnce() -> Form<T>,
-    ) -> Option<T> {
+    pub fn optional<T: 'static>(&self, report: &mut Report, name: &str, form: fn() -> Form<T>) -> Option<T> {
         let node = self.get(name)?;
         form().read(report, node, &self.path(name))
     }
@@ -243,7 +239,7 @@ impl Fields<'_> {
         report: &mut Report,
         name: &str,
         example: &str,
-        form: impl FnOnce() -> Form<T>,
+        form: fn() -> Form<T>,
     ) -> Option<T> {
         if self.need(report, name, example).is_none() {
             report.not_read(&self.path(name));
