@@ -29,7 +29,9 @@ fetch() {
     esac
     getconf GNU_LIBC_VERSION >/dev/null 2>&1 || compile "the published library needs glibc"
     [ -n "${sha256[$version]-}" ] || compile "scripts/rocksdb.sh does not know version $version"
-    command -v mvn >/dev/null || compile "mvn (Debian package maven), which would fetch it, is not installed"
+    command -v mvn >/dev/null || compile "Maven, which would download it instead, is not installed.
+To save that time, press Ctrl-C, run this, and try again:
+  sudo apt-get update && sudo apt-get install -y maven"
     mkdir -p "$folder"
     work=$(mktemp -d "$folder.XXXXXX")
     # shellcheck disable=SC2064

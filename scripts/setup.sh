@@ -19,8 +19,12 @@ for_build() {
     has_libclang || missing+=(libclang-dev)
 }
 
-# mvn fetches the published RocksDB; without it RocksDB is compiled (scripts/rocksdb.sh).
-for_rocksdb() { [ "$(id -u)" != 0 ] || [ -n "${NETSPLIT_COMPILE_ROCKSDB-}" ] || need mvn maven; }
+# mvn fetches the published RocksDB; without it RocksDB is compiled, and scripts/rocksdb.sh says so. Only root gets it
+# unasked. Other users are not stopped for it, but find it in any command that they have to run anyway.
+for_rocksdb() {
+    [ -z "${NETSPLIT_COMPILE_ROCKSDB-}" ] || return 0
+    if [ "$(id -u)" = 0 ] || [ ${#missing[@]} != 0 ]; then need mvn maven; fi
+}
 
 # Kubernetes itself comes from conda-forge or from its Go modules (e2e/cluster/programs.sh).
 for_cluster() {

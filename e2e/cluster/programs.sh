@@ -71,6 +71,7 @@ build_with_go() { # FOLDER
     # Each compiler process ends within seconds, so it need not save memory.
     export CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false GOGC=400
     say "building the test cluster's programs, once (Kubernetes $release: about 10 minutes on two cores, 0.6 GB)"
+    command -v micromamba >/dev/null || say "with micromamba installed, they are downloaded in seconds instead"
     build_module kubernetes "$kubernetes_flags" "$1"
     build_module tools "$tools_flags" "$1"
 }
