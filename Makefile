@@ -8,7 +8,7 @@ PREFIX ?= /usr/local
 CACHE  := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/netsplit
 TOOLS  := $(CACHE)/tools
 CARGO  ?= cargo
-# What people run is built as a release; tests and lints have the profile that is quick to build (Cargo.toml).
+# What people install is built as a release; the demo, tests and lints have the profile that is quick to build (Cargo.toml).
 RELEASE := --release --locked
 # Tools are built together with these: alone, their dependencies would get other features and be compiled again.
 PROGRAMS := --package netsplit --package netsplit-node
@@ -17,6 +17,7 @@ FLAGGED := scripts/release.sh
 TARGET  := $(or $(CARGO_TARGET_DIR),target)
 DIST    := $(TARGET)/dist
 BIN     := $(TARGET)/release
+DEV_BIN := $(TARGET)/debug
 IMAGES  := $(BIN)/images
 
 PIP     := $(TOOLS)/python/bin/pip
@@ -66,7 +67,7 @@ bitcoin: ## unpack Bitcoin Knots and build btcd with Go unless they are cached, 
 	@folder=$$(scripts/btcd.sh) && echo "NETSPLIT_BTCD=$$folder/btcd"
 
 build: setup ## build netsplit and netsplit-node
-	@echo "building (the first time: 11 to 24 minutes on two cores)"
+	@echo "building the optimized programs; the first build takes about twice as long as that of \`make demo\`"
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
 
 install: build ## put netsplit and netsplit-node under PREFIX/bin (default /usr/local)
@@ -87,11 +88,14 @@ release: ## upload target/dist to GitHub as a draft release for the tag TAG (nee
 allow-namespaces: ## on Ubuntu, let unprivileged users run testnets until the next boot (needs root)
 	sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
 
-demo: build ## launch a testnet, split it, heal it, print the verdict, write a report
-	@scripts/demo.sh $(BIN) $(TARGET)/demo-report
+demo-build: setup
+	@CARGO=$(CARGO) scripts/demo-build.py
 
-demo-kubernetes: build setup-cluster ## run the demo on a local Kubernetes cluster (needs root; NETSPLIT_CLUSTER_VERSION=1.29 selects a version)
-	@scripts/demo-kubernetes.sh $(BIN)
+demo: demo-build ## launch a testnet, split it, heal it, print the verdict, write a report
+	@scripts/demo.sh $(DEV_BIN) $(TARGET)/demo-report
+
+demo-kubernetes: demo-build setup-cluster ## run the demo on a local Kubernetes cluster (needs root; NETSPLIT_CLUSTER_VERSION=1.29 selects a version)
+	@scripts/demo-kubernetes.sh $(DEV_BIN)
 
 images: build ## build the container images as OCI archives in target/release/images (needs no registry or Docker)
 	@e2e/cluster/images.sh $(BIN) $(IMAGES)
@@ -177,7 +181,7 @@ test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tie
 
 test-chains: setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
 	$(CARGO) build --locked --workspace --all-targets
-	NETSPLIT_BIN=$(abspath $(TARGET))/debug $(CARGO) nextest run --locked --workspace --profile chains
+	NETSPLIT_BIN=$(abspath $(DEV_BIN)) $(CARGO) nextest run --locked --workspace --profile chains
 
 test-quick: setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
@@ -224,4 +228,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean
+.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean

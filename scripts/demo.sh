@@ -15,3 +15,4 @@ cd "$work"
 say netsplit doctor
 say netsplit init
 say netsplit run split-brain.yaml --report "$report"
+printf '\nThe program is %s. To call it by its name, run:\n    export PATH=%q:"$%s"\n' "$bin/netsplit" "$bin" PATH

@@ -61,7 +61,12 @@ await_installer() {
 
 gates() { make --no-print-directory check; }
 
-build() { "$cargo" build --locked --workspace --all-targets; }
+compile() { "$cargo" build --locked --workspace --all-targets; }
+
+build() {
+    compile
+    CARGO=$cargo scripts/demo-build.py --check
+}
 
 # One Kubernetes for all tests. Its script takes it down when its input closes, however this script ends.
 hold_cluster() {
@@ -81,7 +86,7 @@ tests() {
     local hold holder='' code=0 results=target/nextest/$tier/junit.xml
     rm -f "$results"
     # The images are packed from these programs, so pods would otherwise run an earlier build.
-    is_asked build || build
+    is_asked build || compile
     exec {hold}>/dev/null
     [ -n "${NETSPLIT_KUBECONFIG-}" ] || hold_cluster
     # The tests do not inherit the pipe, or a process that outlives them would keep the cluster up.
