@@ -15,10 +15,11 @@ mod searches;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand};
 use netsplit_controller::OperatorArgs;
 
 pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*, searches::*};
+pub use crate::targets::Place;
 
 #[derive(Debug, Parser)]
 #[command(
@@ -43,12 +44,6 @@ pub struct PlaceArgs {
     /// The namespace to use with `--on kubernetes` [default: the one in the kubeconfig]
     #[arg(long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Place {
-    Machine,
-    Kubernetes,
 }
 
 #[derive(Debug, Subcommand)]

@@ -15,8 +15,8 @@ use netsplit_spec::{
 };
 
 use crate::{
+    cluster::{AppliedChains, ChainLookup},
     problem::Usage,
-    targets::{AppliedChains, ChainLookup},
 };
 
 /// The path that stands for standard input.

@@ -3,7 +3,7 @@
 //! # Where to change what
 //!
 //! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
-//!   the testnet runs are in `targets/local/` and `targets/cluster/`.
+//!   the testnet runs are in `local/` and `cluster/`.
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
 //! * `preflight.rs` checks this machine before a testnet starts.
@@ -14,45 +14,47 @@
 //! * `overrides.rs` decides when a `--set` counts as unused.
 //! * `report_folder.rs` decides when a command withdraws the earlier report.
 //! * `problem.rs` chooses the exit code.
-//! * `output.rs` processes text on its way to the terminal.
-//! * `targets/cluster/doctor/machines.rs` tests UDP between two machines for `netsplit doctor`.
+//! * [`netsplit_cli_base`] defines the traits of the targets, prints text, and listens for signals.
+//! * `cluster/doctor/machines.rs` tests UDP between two machines for `netsplit doctor`.
 
 // The standard library's print macros panic on write errors, and do not escape control characters.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
-// This module comes first, because the modules after it use its macros.
+// This replaces the standard library's print macros in every module.
 #[macro_use]
-mod output;
+extern crate netsplit_cli_base;
 
 mod chains;
 mod checks;
 mod cli;
+mod cluster;
 mod commands;
 mod documents;
 mod examples;
 mod folders;
+mod local;
 mod overrides;
 mod pod_agent;
 mod pod_setup;
 mod preflight;
 mod problem;
 mod report_folder;
-mod shutdown;
 mod tail;
-mod targets;
-mod units;
 
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::Parser as _;
 use netsplit_backend_kubernetes::echo;
+use netsplit_cli_base::{output, shutdown, targets, units};
 use tracing_subscriber::EnvFilter;
 
 use crate::{
     cli::{ChainCommand, Cli, Command, Place, PlaceArgs},
+    cluster::{AppliedChains, Kubernetes},
+    local::Local,
     problem::Usage,
-    targets::{AppliedChains, Kubernetes, Local, Target},
+    targets::Target,
 };
 
 fn main() -> ExitCode {

@@ -6,9 +6,10 @@ use anyhow::{Result, bail};
 use netsplit_plan::plan_testnet;
 use netsplit_spec::{Role, Testnet};
 
-use super::{start, status};
+use super::status;
 use crate::{
     cli::{ScaleArgs, StatusArgs},
+    output::spinner,
     problem::Usage,
     targets::{self, Found, Target},
 };
@@ -28,7 +29,7 @@ pub async fn run(target: &dyn Target, args: &ScaleArgs) -> Result<()> {
     let wanted = with_counts(current.clone(), &args.counts, &netsplit)?;
     ensure_idle(&found, &netsplit)?;
 
-    let (plan, spinner) = (plan_testnet(&wanted), start::spinner());
+    let (plan, spinner) = (plan_testnet(&wanted), spinner());
     let height = found.state.nodes.iter().map(|node| node.final_height).max().unwrap_or(0);
     let scale = async {
         spinner.set_message("starting the nodes");

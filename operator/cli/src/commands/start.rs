@@ -1,10 +1,10 @@
 //! `netsplit start`, and the wait for a testnet's first final block, which `up` and `run` share.
 
-use std::{io::IsTerminal as _, time::Duration};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use netsplit_plan::experiment::Reason;
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     cli::StartArgs,
+    output::spinner,
     shutdown::Interrupt,
     targets::{Launched, Target},
     units,
@@ -190,17 +191,6 @@ fn progress(state: &State) -> String {
         None => format!("{with_block} have a new final block"),
     };
     format!("{}: {running} of {total} nodes run, {awaited}", state.name)
-}
-
-pub fn spinner() -> ProgressBar {
-    if !std::io::stderr().is_terminal() {
-        return ProgressBar::hidden();
-    }
-    let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})")
-        .unwrap_or_else(|_| ProgressStyle::default_spinner());
-    let bar = ProgressBar::new_spinner().with_style(style);
-    bar.enable_steady_tick(Duration::from_millis(100));
-    bar
 }
 
 pub async fn spinning<T>(message: &'static str, work: impl Future<Output = T>) -> T {

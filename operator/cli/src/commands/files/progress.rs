@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use indicatif::ProgressBar;
 
-use crate::{commands::start, output};
+use crate::output;
 
 /// A progress display. It updates one line in a terminal, and otherwise prints a new line every two seconds.
 pub struct Progress {
@@ -14,7 +14,7 @@ pub struct Progress {
 
 impl Progress {
     pub fn new() -> Self {
-        Self { spinner: start::spinner(), last_line: Instant::now() }
+        Self { spinner: output::spinner(), last_line: Instant::now() }
     }
 
     pub fn update(&mut self, text: &str) {

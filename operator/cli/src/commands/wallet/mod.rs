@@ -24,8 +24,8 @@ use self::{
     accounts::{Accounts, READY},
     args::{Change, Command, Read, SwapStep},
 };
-use super::start;
 use crate::{
+    output,
     problem::{ChainFailed, Usage},
     targets::{self, Found, Target},
 };
@@ -110,7 +110,7 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
 /// Shows a spinner while `work` waits for a transaction. The lines that `work` reports are printed to
 /// standard error, above the spinner.
 pub async fn with_spinner<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
-    let spinner = start::spinner().with_message("waiting for its block");
+    let spinner = output::spinner().with_message("waiting for its block");
     let done = work(&|line| spinner.suspend(|| eprintln!("{line}"))).await;
     spinner.finish_and_clear();
     done

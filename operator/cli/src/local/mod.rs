@@ -35,7 +35,9 @@ use netsplit_supervisor::{CeremonyCache, options::Observe};
 use tonic::{Response, Streaming};
 
 use self::client::Client;
-use super::{Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates};
+use crate::targets::{
+    Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
+};
 use crate::{
     problem::{self, Usage},
     shutdown::Interrupt,

@@ -1,9 +1,6 @@
 //! The places where testnets run. Each command is written once against [`Target`] and [`Handle`], using the
 //! types of the control protocol. Both traits are implemented for this machine and for Kubernetes.
 
-mod cluster;
-mod local;
-
 use std::{
     process::ExitCode,
     time::{Duration, Instant},
@@ -11,11 +8,13 @@ use std::{
 
 use anyhow::Result;
 use async_trait::async_trait;
+use clap::ValueEnum;
 use futures::stream::BoxStream;
 use jiff::Timestamp;
-use netsplit_backend_local::Check;
+pub use netsplit_backend_local::{Check, CheckStatus};
 use netsplit_chain_api::Connector;
 use netsplit_engine::changes::Difference;
+use netsplit_host::Usage;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, Link, LoadProgress, Node, RestartRequest,
     RunLoadRequest, Testnet as State,
@@ -24,16 +23,18 @@ use netsplit_spec::{Experiment, Testnet};
 use netsplit_supervisor::options::Observe;
 use serde::Serialize;
 
-use crate::{problem::Usage, shutdown::Interrupt};
-
-pub use self::{
-    cluster::{AppliedChains, ChainLookup, Kubernetes},
-    local::Local,
-};
+use crate::shutdown::Interrupt;
 
 /// A stream of states or events. Dropping the stream stops the activity that it reports on, if only the
 /// caller needed that activity.
 pub type Updates<T> = BoxStream<'static, Result<T>>;
+
+/// The kind of a [`Target`], which `--on` selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Place {
+    Machine,
+    Kubernetes,
+}
 
 /// A place that runs testnets: this machine, or a namespace of a cluster.
 #[async_trait(?Send)]
@@ -42,7 +43,7 @@ pub trait Target {
     fn place(&self) -> String;
 
     /// Returns whether this target is the machine or Kubernetes.
-    fn kind(&self) -> crate::cli::Place;
+    fn kind(&self) -> Place;
 
     /// Returns the start of a command line for this target, for use in hints. It includes the options that
     /// select the target, because the same name may refer to a different testnet elsewhere.
@@ -188,6 +189,7 @@ pub trait Handle {
 /// so do not rename them.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(missing_debug_implementations, reason = "a connector is a closure")]
 pub struct Page {
     pub url: String,
     /// The token that authorizes changes, or `None` if the caller may not read it.
@@ -208,7 +210,7 @@ pub struct Page {
 }
 
 impl Page {
-    fn new(url: String, token: Option<String>, testnet: String, connect: Connector) -> Self {
+    pub fn new(url: String, token: Option<String>, testnet: String, connect: Connector) -> Self {
         Self {
             url,
             token,
@@ -249,6 +251,7 @@ impl Links {
 }
 
 /// A running testnet, with its state at the time it was found.
+#[allow(missing_debug_implementations, reason = "a handle has nothing to show")]
 pub struct Found {
     pub state: State,
     /// Whether the testnet stops with the `netsplit run` that started it, in which case no other command may
@@ -269,6 +272,7 @@ impl Found {
 }
 
 /// A testnet that this command has started.
+#[allow(missing_debug_implementations, reason = "a handle and a stream have nothing to show")]
 pub struct Launched {
     /// The name under which the testnet runs.
     pub name: String,

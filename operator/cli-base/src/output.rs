@@ -1,32 +1,39 @@
-//! The only way in which this crate writes to standard output and standard error.
+//! The only way in which the command line writes to standard output and standard error.
 //!
-//! In this crate, `print!`, `println!`, `eprint!` and `eprintln!` are the macros below, and clippy rejects
+//! In its crates, `print!`, `println!`, `eprint!` and `eprintln!` are the macros below, and clippy rejects
 //! those of the standard library. These macros never panic. They also escape control characters, so that a
 //! file, a node's log or a token's name cannot control the terminal.
 
 use std::{
     borrow::Cow,
     fmt::Arguments,
-    io::{self, StdoutLock, Write},
+    io::{self, IsTerminal as _, StdoutLock, Write},
     sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
 };
 
+use indicatif::{ProgressBar, ProgressStyle};
+
+#[macro_export]
 macro_rules! print {
     ($($text:tt)*) => { $crate::output::print(format_args!($($text)*)) };
 }
 
+#[macro_export]
 macro_rules! println {
-    () => { print!("\n") };
-    ($($text:tt)*) => { print!("{}\n", format_args!($($text)*)) };
+    () => { $crate::print!("\n") };
+    ($($text:tt)*) => { $crate::print!("{}\n", format_args!($($text)*)) };
 }
 
+#[macro_export]
 macro_rules! eprint {
     ($($text:tt)*) => { $crate::output::eprint(format_args!($($text)*)) };
 }
 
+#[macro_export]
 macro_rules! eprintln {
-    () => { eprint!("\n") };
-    ($($text:tt)*) => { eprint!("{}\n", format_args!($($text)*)) };
+    () => { $crate::eprint!("\n") };
+    ($($text:tt)*) => { $crate::eprint!("{}\n", format_args!($($text)*)) };
 }
 
 /// The exit code that shells report for a command that was killed by SIGPIPE.
@@ -81,6 +88,18 @@ pub fn replace_line(text: &str) {
     to_standard_error(&format!("\r{}\x1b[K", printable(text)));
 }
 
+/// Returns a spinner on standard error, which is hidden unless that is a terminal.
+pub fn spinner() -> ProgressBar {
+    if !io::stderr().is_terminal() {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})")
+        .unwrap_or_else(|_| ProgressStyle::default_spinner());
+    let bar = ProgressBar::new_spinner().with_style(style);
+    bar.enable_steady_tick(Duration::from_millis(100));
+    bar
+}
+
 fn to_standard_error(text: &str) {
     // There is no other place to report the error.
     io::stderr().write_all(text.as_bytes()).ok();
@@ -115,6 +134,7 @@ fn is_terminal_control(character: char) -> bool {
 
 /// A writer that calls [`try_print`], for text that is too long to keep in memory. Each write must consist of
 /// complete characters.
+#[derive(Debug)]
 pub struct Text;
 
 impl Write for Text {
@@ -129,6 +149,7 @@ impl Write for Text {
 
 /// Standard output without any escaping, for output that must stay unchanged, such as that of the program
 /// that `exec` runs.
+#[derive(Debug)]
 pub struct Verbatim(StdoutLock<'static>);
 
 impl Verbatim {

@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     fn testnet() -> Testnet {
-        let text = include_str!("../../../../../examples/quickstart.yaml");
+        let text = include_str!("../../../../examples/quickstart.yaml");
         match netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0) {
             Document::Testnet(testnet) => testnet,
             _ => panic!("quickstart.yaml starts with its testnet"),

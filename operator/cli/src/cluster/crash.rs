@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_crash_is_a_valid_experiment() {
-        let text = include_str!("../../../../../examples/quickstart.yaml");
+        let text = include_str!("../../../../examples/quickstart.yaml");
         let Document::Testnet(testnet) = netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0)
         else {
             panic!("quickstart.yaml starts with its testnet")

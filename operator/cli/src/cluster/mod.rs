@@ -37,7 +37,7 @@ use netsplit_supervisor::options::Observe;
 
 pub use self::applied_chains::{AppliedChains, ChainLookup};
 use self::{api::Cluster, early_exits::EarlyExits, handle::Applied, operator::FirstReconcile};
-use super::{Found, Launched, LogEntry, Logged, Target, Updates, runs_already};
+use crate::targets::{Found, Launched, LogEntry, Logged, Target, Updates, runs_already};
 use crate::{problem::Usage, shutdown::Interrupt};
 
 /// The polling intervals for a testnet that is starting and for one that is running.
