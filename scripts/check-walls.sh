@@ -38,7 +38,7 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -65,7 +65,7 @@ forbid_in() { # FOLDER NAME...
     done
 }
 # These know any chain by operator/chains/api alone.
-for package in netsplit-{spec,plan,explore,chain-api,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base}; do
+for package in netsplit-{spec,plan,explore,chain-api,observe,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes}; do
     forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
@@ -76,6 +76,9 @@ if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src
     echo "wall broken: these lines branch on a chain's name" >&2
     failed=1
 fi
+# The command line reaches a cluster only through operator/cli-kubernetes.
+forbid_in operator/cli kube k8s-openapi
+forbid_in operator/cli-kubernetes netsplit-backend-local
 # The engine drives any backend, by the Backend trait.
 forbid_in operator/engine kube k8s-openapi nix tonic netsplit-proto
 # A testnet looks the same on every backend.

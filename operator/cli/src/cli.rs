@@ -258,7 +258,7 @@ pub enum Command {
     InstallShim { folder: PathBuf },
     /// Run the link agent of a pod (started by Kubernetes)
     #[command(name = netsplit_backend_kubernetes::agent::COMMAND, hide = true)]
-    PodAgent(crate::pod_agent::PodAgentArgs),
+    PodAgent(netsplit_cli_kubernetes::pod_agent::PodAgentArgs),
     /// Echo UDP packets at a pod's address, or request an echo from another pod (started by `doctor`)
     #[command(name = netsplit_backend_kubernetes::echo::COMMAND, hide = true)]
     PodEcho {

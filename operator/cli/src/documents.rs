@@ -9,15 +9,13 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use netsplit_cli_kubernetes::{AppliedChains, ChainLookup};
 use netsplit_spec::{
     Declaration, Document, Experiment, Files, MAX_NAMED_BYTES, NamedFile, Overrides, Problem, Problems,
     Testnet, text::decode,
 };
 
-use crate::{
-    cluster::{AppliedChains, ChainLookup},
-    problem::Usage,
-};
+use crate::problem::Usage;
 
 /// The path that stands for standard input.
 const STANDARD_INPUT: &str = "-";

@@ -3,7 +3,7 @@
 //! # Where to change what
 //!
 //! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
-//!   the testnet runs are in `local/` and `cluster/`.
+//!   the testnet runs are in `local/` and in [`netsplit_cli_kubernetes`].
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
 //! * `preflight.rs` checks this machine before a testnet starts.
@@ -15,7 +15,6 @@
 //! * `report_folder.rs` decides when a command withdraws the earlier report.
 //! * `problem.rs` chooses the exit code.
 //! * [`netsplit_cli_base`] defines the traits of the targets, prints text, and listens for signals.
-//! * `cluster/doctor/machines.rs` tests UDP between two machines for `netsplit doctor`.
 
 // The standard library's print macros panic on write errors, and do not escape control characters.
 #![deny(clippy::print_stdout, clippy::print_stderr)]
@@ -27,15 +26,12 @@ extern crate netsplit_cli_base;
 mod chains;
 mod checks;
 mod cli;
-mod cluster;
 mod commands;
 mod documents;
 mod examples;
 mod folders;
 mod local;
 mod overrides;
-mod pod_agent;
-mod pod_setup;
 mod preflight;
 mod problem;
 mod report_folder;
@@ -47,11 +43,11 @@ use anyhow::{Context as _, Result};
 use clap::Parser as _;
 use netsplit_backend_kubernetes::echo;
 use netsplit_cli_base::{output, shutdown, targets, units};
+use netsplit_cli_kubernetes::{AppliedChains, Kubernetes, pod_agent, pod_setup};
 use tracing_subscriber::EnvFilter;
 
 use crate::{
     cli::{ChainCommand, Cli, Command, Place, PlaceArgs},
-    cluster::{AppliedChains, Kubernetes},
     local::Local,
     problem::Usage,
     targets::Target,
@@ -146,7 +142,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
             Command::Explore(args) => args.dry_run.is_some(),
             _ => false,
         };
-        documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), is_dry_run));
+        documents::use_applied_chains(AppliedChains::new(place.namespace.clone(), chains::of, is_dry_run));
     }
     match command {
         // These commands need no target.
@@ -183,7 +179,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
             netsplit_supervisor::lease::here()?;
             Box::new(Local::default())
         }
-        (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone()).await?),
+        (Place::Kubernetes, namespace) => Box::new(Kubernetes::connect(namespace.clone(), chains::of).await?),
     };
     let target = &*target;
     match command {

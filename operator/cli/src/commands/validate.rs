@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use netsplit_cli_kubernetes::kubernetes_error;
 use netsplit_spec::{Document, Experiment, Origin, Overrides, Problem, Testnet};
 use serde::Serialize;
 use serde_json::json;
@@ -96,8 +97,9 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
             Document::Testnet(testnet) => {
                 let name = format!("Testnet/{}", testnet.name);
                 let is_for_a_cluster = matches!(place, Place::Kubernetes);
-                let refusal = chain_error(testnet)
-                    .or_else(|| is_for_a_cluster.then(|| kubernetes_error(testnet)).flatten());
+                let refusal = chain_error(testnet).or_else(|| {
+                    is_for_a_cluster.then(|| kubernetes_error(testnet, crate::chains::of)).flatten()
+                });
                 // The problem names its document, and so do some of the errors.
                 let refusal = refusal.map(|why| why.trim_start_matches(&format!("{name}: ")).to_owned());
                 checked
@@ -141,20 +143,6 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
 fn chain_error(testnet: &Testnet) -> Option<String> {
     let checked = crate::chains::validate(testnet).and_then(|()| crate::chains::programs(testnet));
     checked.err().map(|mistake| mistake.to_string())
-}
-
-/// Returns why a testnet that is valid on one machine cannot run on any Kubernetes cluster, or `None` if it
-/// can.
-pub fn kubernetes_error(testnet: &Testnet) -> Option<String> {
-    if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
-        return Some(
-            "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
-        );
-    }
-    if let Err(why) = netsplit_controller::object_size::check(testnet) {
-        return Some(why);
-    }
-    crate::chains::of(&netsplit_plan::plan_testnet(testnet)).ok()?.pods().err()
 }
 
 /// Validates an experiment against its testnet. Uses the testnet that `run` would find in a sibling file, or

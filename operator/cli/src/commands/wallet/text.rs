@@ -1,6 +1,6 @@
 //! Formats blocks, transactions and the other objects of the ledger for the terminal.
 
-use k8s_openapi::jiff::Timestamp;
+use jiff::Timestamp;
 use netsplit_builtin::wallet::{Found, Pending};
 use netsplit_engine::table;
 use netsplit_proto::ledger::{Amount, Event, Holdings, Lock, Offer, Token, Transaction};

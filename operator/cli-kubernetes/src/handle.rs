@@ -9,8 +9,10 @@ use std::{
 use anyhow::{Context as _, Result, anyhow, bail};
 use async_trait::async_trait;
 use netsplit_chain_api::Connector;
+use netsplit_cli_base::targets::{Handle, Links, Page, RequestedExperiment, Updates};
 use netsplit_controller::object_size;
 use netsplit_engine::changes::Difference;
+use netsplit_host::Usage;
 use netsplit_proto::control::{
     AddFaultRequest, ExperimentEvent, Fault, HealRequest, LoadProgress, Node, RestartRequest, RunLoadRequest,
 };
@@ -23,10 +25,6 @@ use super::{
     exec, faults, has_another_chain, links, load,
     log_history::Recorder,
     operator, page, run,
-};
-use crate::{
-    problem::Usage,
-    targets::{Handle, Links, Page, RequestedExperiment, Updates},
 };
 
 /// How long the operator may take to accept or refuse a change.

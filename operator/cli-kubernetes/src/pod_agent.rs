@@ -9,9 +9,8 @@ use std::{
 use anyhow::{Context as _, Result};
 use clap::Args;
 use netsplit_backend_kubernetes::{AGENT_PORT, SHIM_PROGRAM, SHIM_SOCKET, agent};
+use netsplit_cli_base::shutdown::{Interrupt, Signal};
 use netsplit_links::{Family, PeerPorts};
-
-use crate::shutdown::{Interrupt, Signal};
 
 /// The link agent's arguments, which [`netsplit_backend_kubernetes::render`] writes into the pod's spec.
 #[derive(Clone, Debug, Args)]

@@ -9,9 +9,9 @@ use futures::{
 use jiff::Timestamp;
 use kube::api::LogParams;
 use netsplit_backend_kubernetes::NODE_CONTAINER;
+use netsplit_cli_base::targets::{LogEntry, Logged, Updates};
 
 use super::api::{Cluster, pod_name};
-use crate::targets::{LogEntry, Logged, Updates};
 
 const REOPEN_AFTER: Duration = Duration::from_secs(1);
 

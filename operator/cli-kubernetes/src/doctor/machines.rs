@@ -14,7 +14,7 @@ use kube::{
     api::{DeleteParams, ListParams},
 };
 use netsplit_backend_kubernetes::{Trouble, echo, pod_address};
-use netsplit_backend_local::{Check, CheckStatus};
+use netsplit_cli_base::targets::{Check, CheckStatus};
 use netsplit_engine::unix_ms;
 use serde_json::json;
 use tokio::time::{Instant, sleep};

@@ -10,10 +10,10 @@ use kube::{
     api::{DeleteParams, PostParams, Preconditions},
 };
 use netsplit_controller::plain::MADE_BY;
+use netsplit_host::Usage;
 use netsplit_spec::{Declaration, crd};
 
 use super::api::Cluster;
-use crate::problem::Usage;
 
 /// The prefix of a reservation's annotation. The testnet's name follows it, and the value is the time.
 const RESERVED_FOR: &str = "reserved-for.netsplit.dev/";

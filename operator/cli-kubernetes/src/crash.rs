@@ -8,11 +8,11 @@ use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
 use netsplit_controller::plain;
+use netsplit_host::Usage;
 use netsplit_spec::Testnet;
 use tokio::time::timeout;
 
 use super::{api::Cluster, run::object};
-use crate::problem::Usage;
 
 /// How long to wait for the node to run again.
 const BACK_DEADLINE: Duration = Duration::from_mins(1);
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_crash_is_a_valid_experiment() {
-        let text = include_str!("../../../../examples/quickstart.yaml");
+        let text = include_str!("../../../examples/quickstart.yaml");
         let Document::Testnet(testnet) = netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0)
         else {
             panic!("quickstart.yaml starts with its testnet")

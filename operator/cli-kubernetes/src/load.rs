@@ -7,8 +7,13 @@ use anyhow::{Result, bail};
 use futures::StreamExt as _;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::{Patch, PatchParams};
+use netsplit_cli_base::{
+    shutdown::{Interrupt, Interrupted, Signal},
+    targets::Updates,
+};
 use netsplit_controller::by_hand::{LEASE, LOAD_MADE_WAY, MARK, Mark};
 use netsplit_engine::LoadSlot;
+use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
 use netsplit_proto::control::{LoadProgress, RunLoadRequest};
 use netsplit_spec::{Testnet, crd};
@@ -22,11 +27,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{
     api::{Cluster, pod_name},
     operator,
-};
-use crate::{
-    problem::Usage,
-    shutdown::{Interrupt, Interrupted, Signal},
-    targets::Updates,
 };
 
 /// The number of progress reports that can be queued for a slow reader.
@@ -54,7 +54,7 @@ pub async fn begin(
     let genesis_time = status.and_then(|status| status.genesis_time).map_or(0, i64::unsigned_abs);
     let plan = plan_testnet(testnet).with_genesis_time(genesis_time);
     netsplit_chain_api::extras::until_genesis(&plan).await;
-    let chain = crate::chains::of(&plan)?;
+    let chain = (cluster.catalog)(&plan)?;
     let first = plan.nodes.iter().find(|node| node.serves_honestly());
     let port = chain.ports(first.map_or(0, |node| node.index)).api;
     may_forward(cluster, &pod_name(&testnet.name, first.map_or("", |node| &node.name)), port).await?;

@@ -7,7 +7,7 @@
 
 use anyhow::{Context as _, Result};
 use kube::{Client, Resource as _};
-use netsplit_backend_local::{Check, CheckStatus};
+use netsplit_cli_base::targets::{Check, CheckStatus};
 use netsplit_spec::crd;
 use serde_json::Value;
 

@@ -12,7 +12,7 @@ use kube::{
     Api,
     api::{ListParams, PostParams},
 };
-use netsplit_backend_local::{Check, CheckStatus};
+use netsplit_cli_base::targets::{Check, CheckStatus};
 
 use super::{
     api::{Cluster, minor},

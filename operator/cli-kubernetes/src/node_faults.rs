@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn only_proven_faults_that_are_not_over_count() {
-        let text = include_str!("../../../../examples/quickstart.yaml");
+        let text = include_str!("../../../examples/quickstart.yaml");
         let Document::Testnet(testnet) = netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0)
         else {
             panic!("quickstart.yaml starts with its testnet")

@@ -13,6 +13,7 @@ use futures::SinkExt as _;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::api::{AttachParams, AttachedProcess, TerminalSize};
 use netsplit_backend_kubernetes::NODE_CONTAINER;
+use netsplit_cli_base::output::Verbatim;
 use nix::{
     poll::{PollFd, PollFlags, PollTimeout, poll},
     sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr},
@@ -26,7 +27,6 @@ use tokio::{
 use tokio_util::task::AbortOnDropHandle;
 
 use super::api::{Cluster, minor, pod_name};
-use crate::output::Verbatim;
 
 /// The maximum number of bytes to read, send or buffer at a time.
 const CHUNK: usize = 16 << 10;

@@ -1,5 +1,22 @@
-//! The Kubernetes target. Testnets and experiments are objects in one namespace, and an operator reconciles
-//! them.
+//! The parts of the command line that are specific to Kubernetes.
+//!
+//! * [`Kubernetes`] is the [`Target`] of `--on kubernetes`. It communicates only with the API server: testnets and
+//!   experiments are objects in one namespace, and an operator reconciles them. `api.rs` makes the requests,
+//!   `handle.rs` has the operations on one testnet, and `doctor.rs` checks a cluster.
+//! * [`AppliedChains`] reads the Chains that users have applied to a namespace.
+//! * [`pod_agent`] and [`pod_setup`] are the entry points of the helper containers in a testnet's pods.
+//!
+//! This crate knows no particular chain. The program passes in its [`Catalog`].
+//!
+//! This crate uses `anyhow` although it is a library, because it is only a part of the program `netsplit`. That
+//! program prints an error, and downcasts it to choose the exit code.
+
+// The standard library's print macros panic on write errors, and do not escape control characters.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
+// This replaces the standard library's print macros in every module.
+#[macro_use]
+extern crate netsplit_cli_base;
 
 mod api;
 mod applied_chains;
@@ -20,6 +37,8 @@ mod mock;
 mod node_faults;
 mod operator;
 mod page;
+pub mod pod_agent;
+pub mod pod_setup;
 mod run;
 mod state;
 
@@ -29,16 +48,20 @@ use anyhow::{Result, bail};
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
 use netsplit_backend_kubernetes::TESTNET_LABEL;
-use netsplit_backend_local::Check;
+use netsplit_chain_api::{ArtifactsError, Catalog};
+use netsplit_cli_base::{
+    shutdown::Interrupt,
+    targets::{Check, Found, Launched, LogEntry, Logged, Place, Target, Updates, runs_already},
+};
 use netsplit_controller::object_size;
+use netsplit_host::Usage;
+use netsplit_plan::plan_testnet;
 use netsplit_proto::control::Testnet as State;
 use netsplit_spec::{Testnet, crd};
 use netsplit_supervisor::options::Observe;
 
 pub use self::applied_chains::{AppliedChains, ChainLookup};
 use self::{api::Cluster, early_exits::EarlyExits, handle::Applied, operator::FirstReconcile};
-use crate::targets::{Found, Launched, LogEntry, Logged, Target, Updates, runs_already};
-use crate::{problem::Usage, shutdown::Interrupt};
 
 /// The polling intervals for a testnet that is starting and for one that is running.
 const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
@@ -47,13 +70,14 @@ const LOOK_EVERY: (Duration, Duration) = (Duration::from_millis(250), Duration::
 const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// The testnets of one namespace of a cluster.
+#[allow(missing_debug_implementations, reason = "the client of kube has none")]
 pub struct Kubernetes(Cluster);
 
 impl Kubernetes {
     /// Connects to the cluster of the kubeconfig's current context. Uses the context's namespace if
     /// `namespace` is `None`.
-    pub async fn connect(namespace: Option<String>) -> Result<Self> {
-        Cluster::connect(namespace).await.map(Self)
+    pub async fn connect(namespace: Option<String>, catalog: Catalog) -> Result<Self> {
+        Cluster::connect(namespace, catalog).await.map(Self)
     }
 
     /// Returns the error for `stop` and `start`, which are not supported on Kubernetes. It names the
@@ -76,8 +100,8 @@ impl Kubernetes {
 
 #[async_trait(?Send)]
 impl Target for Kubernetes {
-    fn kind(&self) -> crate::cli::Place {
-        crate::cli::Place::Kubernetes
+    fn kind(&self) -> Place {
+        Place::Kubernetes
     }
 
     fn place(&self) -> String {
@@ -122,8 +146,8 @@ impl Target for Kubernetes {
     }
 
     async fn check(&self, testnet: &Testnet) -> Result<()> {
-        check_chain(testnet)?;
-        if let Some(why) = crate::commands::validate::kubernetes_error(testnet) {
+        check_chain(testnet, self.0.catalog)?;
+        if let Some(why) = kubernetes_error(testnet, self.0.catalog) {
             return Err(Usage(format!("testnet `{}` cannot start: {why}", testnet.name)).into());
         }
         operator::ensure(&self.0).await
@@ -132,7 +156,7 @@ impl Target for Kubernetes {
     async fn launch(&self, testnet: &Testnet, _own: bool, interrupt: &Interrupt) -> Result<Launched> {
         let since = Instant::now();
         let name = testnet.name.clone();
-        check_chain(testnet)?;
+        check_chain(testnet, self.0.catalog)?;
         let there = interrupt.unless_signalled(self.get(&name)).await??;
         if there.as_ref().is_some_and(Found::is_alive) {
             bail!(runs_already(&self.command(), &name));
@@ -218,16 +242,32 @@ impl Target for Kubernetes {
     }
 }
 
+/// Returns why a testnet that is valid on one machine cannot run on any Kubernetes cluster, or `None` if it
+/// can.
+pub fn kubernetes_error(testnet: &Testnet, catalog: Catalog) -> Option<String> {
+    if testnet.name.starts_with(|first: char| first.is_ascii_digit()) {
+        return Some(
+            "metadata.name: on Kubernetes it names a Service, and must begin with a letter".to_owned(),
+        );
+    }
+    if let Err(why) = object_size::check(testnet) {
+        return Some(why);
+    }
+    catalog(&plan_testnet(testnet)).ok()?.pods().err()
+}
+
 /// Rejects a chain that has errors or cannot run in pods, and files that are too large.
-fn check_chain(testnet: &Testnet) -> Result<()> {
+fn check_chain(testnet: &Testnet, catalog: Catalog) -> Result<()> {
     let name = &testnet.name;
     netsplit_spec::fits(netsplit_spec::Place::Pods, testnet, None)
         .map_err(|problems| Usage(problems.to_string()))?;
-    crate::chains::programs(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
-    crate::chains::validate(testnet).map_err(|mistake| Usage(mistake.to_string()))?;
+    let usage = |mistake: ArtifactsError| Usage(mistake.to_string());
+    let plan = plan_testnet(testnet);
+    let chain = catalog(&plan).map_err(usage)?;
+    chain.programs(&plan).map_err(usage)?;
+    chain.validate().map_err(usage)?;
     if testnet.declaration.is_some() {
-        let pods = crate::chains::of(&netsplit_plan::plan_testnet(testnet))?.pods();
-        pods.map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
+        chain.pods().map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")))?;
     }
     object_size::check(testnet).map_err(|why| Usage(format!("testnet `{name}` cannot start: {why}")).into())
 }

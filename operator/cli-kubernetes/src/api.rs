@@ -16,15 +16,15 @@ use kube::{
 };
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{TESTNET_LABEL, pod_state};
-use netsplit_chain_api::{Connector, Io, Network};
+use netsplit_chain_api::{Catalog, Connector, Io, Network};
 use netsplit_controller::plain::MADE_BY;
+use netsplit_host::Usage;
 use netsplit_proto::control::RestartRequest;
 use netsplit_spec::{Testnet, crd};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep};
 
 use super::{log_history::RecordedLogs, node_faults::node_faults, operator};
-use crate::problem::Usage;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a deleted object to disappear, which includes the grace period of pods.
@@ -41,6 +41,7 @@ const POLL: Duration = Duration::from_millis(200);
 pub struct Cluster {
     pub client: Client,
     pub namespace: String,
+    pub catalog: Catalog,
     pub recorded_logs: RecordedLogs,
 }
 
@@ -71,18 +72,18 @@ pub fn forwarded(pods: Api<Pod>, pod: String, port: u16) -> Connector {
 }
 
 impl Cluster {
-    pub fn new(client: Client, namespace: String) -> Self {
-        Self { client, namespace, recorded_logs: RecordedLogs::default() }
+    pub fn new(client: Client, namespace: String, catalog: Catalog) -> Self {
+        Self { client, namespace, catalog, recorded_logs: RecordedLogs::default() }
     }
 
-    pub async fn connect(namespace: Option<String>) -> Result<Self> {
+    pub async fn connect(namespace: Option<String>, catalog: Catalog) -> Result<Self> {
         let mut config = Config::infer()
             .await
             .map_err(|error| Usage(format!("no cluster is configured: {error} (set KUBECONFIG)")))?;
         config.connect_timeout = Some(CONNECT_TIMEOUT);
         let namespace = namespace.unwrap_or_else(|| config.default_namespace.clone());
         let client = Client::try_from(config).context("cannot create a client for the cluster")?;
-        Ok(Self::new(client, namespace))
+        Ok(Self::new(client, namespace, catalog))
     }
 
     /// Returns a network that reaches a testnet's nodes through the API server.

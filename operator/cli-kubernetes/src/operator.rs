@@ -15,11 +15,11 @@ use k8s_openapi::{
 };
 use kube::{Api, Resource, ResourceExt as _, api::ListParams};
 use netsplit_backend_kubernetes::Trouble;
+use netsplit_host::Usage;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
 use super::api::Cluster;
-use crate::problem::Usage;
 
 /// The name of the Lease for leader election.
 const LEADER_LEASE: &str = "netsplit-operator";

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, ResourceExt as _, api::ListParams};
-use netsplit_backend_local::{Check, CheckStatus};
+use netsplit_cli_base::targets::{Check, CheckStatus};
 
 use super::{super::api::Cluster, check, machines::is_schedulable};
 

@@ -12,6 +12,7 @@ use kube::{
 };
 use netsplit_controller::plain::{UNTIL_HEALED, is_over, made_by_hand, of_shape, shape_of};
 use netsplit_engine::faults::Shape;
+use netsplit_host::Usage;
 use netsplit_plan::Effect;
 use netsplit_proto::control::{AddFaultRequest, Fault, HealRequest};
 use netsplit_spec::{Cut, FaultKind, LinkChange, Testnet, crd};
@@ -19,7 +20,6 @@ use netsplit_supervisor::selector;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{api::Cluster, operator, run::object, state::faults_of};
-use crate::problem::Usage;
 
 /// How long to wait for the proof of a fault, or for the confirmation that its links are open again.
 const PROOF_DEADLINE: Duration = Duration::from_secs(15);
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     fn testnet() -> Testnet {
-        let text = include_str!("../../../../examples/quickstart.yaml");
+        let text = include_str!("../../../examples/quickstart.yaml");
         match netsplit_spec::parse(text, "quickstart.yaml").unwrap().remove(0) {
             Document::Testnet(testnet) => testnet,
             _ => panic!("quickstart.yaml starts with its testnet"),

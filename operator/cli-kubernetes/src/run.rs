@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, pin::pin, time::Duration};
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
 use kube::runtime::{WatchStreamExt as _, watcher::watch_object};
+use netsplit_cli_base::targets::{RequestedExperiment, Updates};
 use netsplit_controller::plain::{BEGINS_WITH_TESTNET, MADE_BY};
+use netsplit_host::Usage;
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::{Testnet, crd};
 use tokio::{sync::mpsc, time::sleep};
@@ -15,10 +17,6 @@ use super::{
     api::Cluster,
     follow::Follower,
     operator::{self, FirstReconcile},
-};
-use crate::{
-    problem::Usage,
-    targets::{RequestedExperiment, Updates},
 };
 
 /// The number of events that can be queued for a slow reader.

@@ -63,7 +63,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     let plan = plan_testnet(&spec).with_genesis_time(state.genesis_time);
     let ip_family = spec.ip_family.map(family);
     // A declared chain is unknown until the operator has accepted the testnet.
-    let Ok(chain) = crate::chains::of(&plan) else { return Ok(state) };
+    let Ok(chain) = (cluster.catalog)(&plan) else { return Ok(state) };
     let pods: HashMap<String, Pod> = cluster
         .pods_of(&name)
         .await?

@@ -2,13 +2,13 @@
 
 use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome, Series};
+use netsplit_host::Usage;
 use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, State, TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use netsplit_supervisor::progress::to_event;
 
 use super::state::of_rfc3339;
-use crate::problem::Usage;
 
 /// A reader of an Experiment's successive states, which returns each event only once.
 #[derive(Debug, Default)]

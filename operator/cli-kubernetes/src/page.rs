@@ -2,6 +2,7 @@
 
 use anyhow::{Result, bail};
 use kube::Api;
+use netsplit_cli_base::targets::Page;
 use netsplit_controller::{PAGE_PORT, page_token};
 use netsplit_web::TestnetId;
 
@@ -9,7 +10,6 @@ use super::{
     api::{Cluster, forwarded},
     operator::{self, State},
 };
-use crate::targets::Page;
 
 pub async fn find(cluster: &Cluster, name: &str) -> Result<Page> {
     let (holder, namespace) = match operator::state(cluster).await {

@@ -4,6 +4,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use kube::ResourceExt as _;
+use netsplit_chain_api::Catalog;
 use netsplit_controller::plain::MADE_BY;
 use netsplit_spec::{Declaration, bundled};
 use parking_lot::Mutex;
@@ -21,16 +22,18 @@ pub enum ChainLookup {
 }
 
 /// The Chains of one namespace. The cluster is not contacted until one of them is needed.
+#[derive(Debug)]
 pub struct AppliedChains {
     namespace: Option<String>,
+    catalog: Catalog,
     is_dry_run: bool,
     /// Each Chain is read once, so that all runs of a command use the same version.
     known: Mutex<HashMap<String, ChainLookup>>,
 }
 
 impl AppliedChains {
-    pub fn new(namespace: Option<String>, is_dry_run: bool) -> Self {
-        Self { namespace, is_dry_run, known: Mutex::default() }
+    pub fn new(namespace: Option<String>, catalog: Catalog, is_dry_run: bool) -> Self {
+        Self { namespace, catalog, is_dry_run, known: Mutex::default() }
     }
 
     /// Looks for a Chain, and blocks until the cluster answers. Returns `None` if the name needs no lookup.
@@ -53,7 +56,7 @@ impl AppliedChains {
 
     fn read(&self, name: &str) -> Result<ChainLookup> {
         tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-            let cluster = Cluster::connect(self.namespace.clone()).await?;
+            let cluster = Cluster::connect(self.namespace.clone(), self.catalog).await?;
             let found = tokio::time::timeout(READ_LIMIT, look_up(&cluster, name)).await;
             found.context("the API server does not answer")?
         })

@@ -43,7 +43,7 @@ impl Server {
             async move { Ok::<_, Infallible>(answer.expect("it is an answer")) }
         };
         let client = Client::new(tower::service_fn(answer), "default");
-        state(&Cluster::new(client, "default".to_owned())).await
+        state(&crate::mock::with_client(client)).await
     }
 }
 

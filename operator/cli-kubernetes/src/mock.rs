@@ -24,7 +24,12 @@ pub fn cluster(answer: impl Fn(&str, &str, Value) -> Answer + Send + Sync + 'sta
             Ok::<_, Infallible>(Response::builder().status(code).body(Body::from(body)).unwrap())
         }
     };
-    Cluster::new(Client::new(tower::service_fn(serve), "default"), "default".to_owned())
+    with_client(Client::new(tower::service_fn(serve), "default"))
+}
+
+/// Returns a cluster that makes its requests with this client.
+pub fn with_client(client: Client) -> Cluster {
+    Cluster::new(client, "default".to_owned(), |_| unreachable!("no unit test needs a testnet's chain"))
 }
 
 pub fn ok(body: &Value) -> Answer {
