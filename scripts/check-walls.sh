@@ -38,7 +38,7 @@ forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store 
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
 forbid netsplit-interposer netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
-for package in netsplit-{spec,plan,explore,chain-api,builtin,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
+for package in netsplit-{spec,plan,explore,chain-api,builtin,builtin-cli,declared,signing,links,observe,node-shim,interposer,backend,backend-local,backend-kubernetes,engine,live-view,web,controller,host,supervisor,report,cli-base,cli-kubernetes} netsplit; do
     forbid "$package" netsplit-net netsplit-store netsplit-chain netsplit-bft netsplit-pow netsplit-vm netsplit-files netsplit-discovery netsplit-node
 done
 # An experiment is driven without a command line, a report page and metrics: those belong to the crates above.
@@ -51,7 +51,9 @@ done
 forbid netsplit-backend-local kube kube-client netsplit-backend-kubernetes
 forbid netsplit-backend-kubernetes netsplit-backend-local
 # These parts of the command line compile while the crates for Kubernetes do.
-forbid netsplit-cli-base kube kube-client netsplit-backend-kubernetes netsplit-controller
+for package in netsplit-{cli-base,builtin-cli}; do
+    forbid "$package" kube kube-client netsplit-backend-kubernetes netsplit-controller
+done
 
 # What a crate must not name itself, though crates below it may.
 forbid_in() { # FOLDER NAME...
@@ -69,8 +71,9 @@ for package in netsplit-{spec,plan,explore,chain-api,observe,backend,backend-loc
     forbid "$package" netsplit-builtin netsplit-declared netsplit-signing netsplit-config netsplit-core
 done
 forbid netsplit-declared netsplit-builtin netsplit-config netsplit-core netsplit-backend
-# Only the built-in chain may use its node's configuration.
-forbid_in operator/cli netsplit-config
+# Only the built-in chain may use its node's configuration and types.
+forbid_in operator/cli netsplit-config netsplit-core
+forbid_in operator/chains/builtin-cli netsplit-config
 # What a chain can do is asked of its capabilities, never of its name.
 if grep -rn --include='*.rs' 'Chain::Netsplit' operator/{spec/src/check,spec/src/topology,{plan,explore,observe,backend/{api,local,kubernetes},engine,live-view,web,controller,host,supervisor,report,cli-base}/src} >&2; then
     echo "wall broken: these lines branch on a chain's name" >&2

@@ -4,6 +4,7 @@
 //! * [`output`] is the only way to print. A crate imports its macros with `#[macro_use] extern crate`.
 //! * [`shutdown`] is the only listener for Ctrl-C and SIGTERM.
 //! * [`units`] parses the values of options, such as `20s`.
+//! * [`errors`] has the errors that commands in several crates return.
 //!
 //! This crate uses `anyhow` although it is a library, because it is only a part of the program `netsplit`. That
 //! program prints an error, and downcasts it to choose the exit code.
@@ -15,6 +16,7 @@
 #[macro_use]
 pub mod output;
 
+pub mod errors;
 pub mod shutdown;
 pub mod targets;
 pub mod units;

@@ -16,6 +16,7 @@ mod searches;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
+use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArgs};
 use netsplit_controller::OperatorArgs;
 
 pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*, searches::*};
@@ -191,9 +192,9 @@ pub enum Command {
     )]
     Stake(StakeArgs),
     /// Use accounts, tokens, contracts, the market and swaps on the built-in chain
-    Wallet(Box<crate::commands::wallet::WalletArgs>),
+    Wallet(Box<WalletArgs>),
     /// Share files between the nodes of the built-in chain
-    Files(crate::commands::files::FilesArgs),
+    Files(FilesArgs),
     /// Print the logs of one or more nodes, merged by time
     #[command(
         after_help = "Examples:\n  netsplit logs validator-0\n  netsplit logs validator full-0 -n 20 --follow"

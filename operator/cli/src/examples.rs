@@ -137,8 +137,3 @@ pub fn write(dir: &Path, examples: &[&Example]) -> Result<()> {
 fn write_file(path: &Path, bytes: &[u8], mode: u32) -> std::io::Result<()> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(mode).open(path)?.write_all(bytes)
 }
-
-/// Returns the error for a file that already exists and would be overwritten.
-pub fn is_there(path: &Path) -> Usage {
-    Usage(format!("{} already exists: use --force to overwrite it", path.display()))
-}

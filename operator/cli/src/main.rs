@@ -4,6 +4,7 @@
 //!
 //! * `cli.rs` and `cli/` define the commands, and `commands/` implements them. The parts that depend on where
 //!   the testnet runs are in `local/` and in [`netsplit_cli_kubernetes`].
+//! * [`netsplit_builtin_cli`] has the commands of the built-in chain.
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
 //! * `preflight.rs` checks this machine before a testnet starts.
@@ -42,6 +43,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 use clap::Parser as _;
 use netsplit_backend_kubernetes::echo;
+use netsplit_builtin_cli::{files, init_contract, stake, wallet};
 use netsplit_cli_base::{output, shutdown, targets, units};
 use netsplit_cli_kubernetes::{AppliedChains, Kubernetes, pod_agent, pod_setup};
 use tracing_subscriber::EnvFilter;
@@ -146,7 +148,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     }
     match command {
         // These commands need no target.
-        Command::Init(args) if args.contract => commands::init_contract::run(&args)?,
+        Command::Init(args) if args.contract => init_contract::run(&args.dir, args.force)?,
         Command::Init(args) => commands::init::run(&args)?,
         Command::Examples(args) => commands::examples::run(&args)?,
         Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),
@@ -212,9 +214,9 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Load(args) => commands::load::run(target, &args).await?,
         Command::Restart(args) => commands::restart::run(target, &args).await?,
         Command::Scale(args) => commands::scale::run(target, &args).await?,
-        Command::Stake(args) => commands::stake::run(target, &args).await?,
-        Command::Wallet(args) => Box::pin(commands::wallet::run(target, &args)).await?,
-        Command::Files(args) => commands::files::run(target, &args).await?,
+        Command::Stake(args) => stake::run(target, &args).await?,
+        Command::Wallet(args) => Box::pin(wallet::run(target, &args)).await?,
+        Command::Files(args) => files::run(target, &args).await?,
         Command::Logs(args) => commands::logs::run(target, &args).await?,
         Command::Down(args) => commands::down::run(target, &args).await?,
         Command::Operator(_)

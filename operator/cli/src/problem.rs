@@ -1,22 +1,9 @@
 //! Classifies errors. This is the only module that decides which exit code an error results in.
 
-use std::fmt;
-
 use netsplit_backend::Refusal;
+pub use netsplit_cli_base::errors::ChainFailed;
 pub use netsplit_host::Usage;
 use netsplit_plan::experiment::ExitCode;
-
-/// The error for a chain that was tested and failed. It results in exit code 1.
-#[derive(Debug)]
-pub struct ChainFailed(pub String);
-
-impl fmt::Display for ChainFailed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for ChainFailed {}
 
 /// Returns the exit code for an error. An error that is neither a usage error nor [`ChainFailed`] comes from
 /// netsplit or the machine, and proves nothing about the chain.

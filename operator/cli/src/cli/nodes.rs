@@ -1,6 +1,6 @@
 //! The arguments of the commands that act on the nodes of a running testnet.
 
-use clap::{Args, Subcommand};
+use clap::Args;
 
 use super::{NameArg, TestnetArg};
 use crate::units::{Duration, Rate};
@@ -55,46 +55,4 @@ pub struct ScaleArgs {
     /// Print the testnet's status as JSON
     #[arg(long)]
     pub json: bool,
-}
-
-#[derive(Debug, Args)]
-pub struct StakeArgs {
-    #[command(subcommand)]
-    pub change: Option<StakeChange>,
-    /// Act as the testnet's delegator account instead of the validator's own account
-    #[arg(long, global = true)]
-    pub delegator: bool,
-    /// The name of the testnet, which you can omit if only one is running
-    #[arg(short = 't', long, global = true, value_name = "NAME")]
-    pub testnet: Option<String>,
-    /// Print the result as JSON
-    #[arg(long, global = true)]
-    pub json: bool,
-}
-
-#[derive(Debug, Subcommand)]
-pub enum StakeChange {
-    /// Add coins to a validator's stake
-    ///
-    /// A validator that was set aside for inactivity can be elected again after it bonds stake from its own
-    /// account.
-    Bond {
-        /// The validator to bond the coins to
-        node: String,
-        /// The number of coins, which must be at least 100
-        #[arg(value_parser = clap::value_parser!(u64).range(100..))]
-        amount: u64,
-    },
-    /// Remove coins from a stake, so that they can be withdrawn after the unbonding time
-    Unbond {
-        /// The validator that the coins are bonded to
-        node: String,
-        /// The number of coins
-        amount: u64,
-    },
-    /// Move the coins that have finished unbonding back to the account
-    Withdraw {
-        /// The validator that the coins were bonded to
-        node: String,
-    },
 }

@@ -1,6 +1,7 @@
 //! `netsplit examples`: lists the examples, or writes some of them to a directory.
 
 use anyhow::Result;
+use netsplit_cli_base::errors::already_exists;
 use netsplit_engine::table;
 use serde_json::{Value, json};
 
@@ -27,7 +28,7 @@ pub fn run(args: &ExamplesArgs) -> Result<()> {
         if !path.exists() || is_named && args.force {
             new.push(example);
         } else if is_named && !std::fs::read(&path).is_ok_and(|there| there == *example.contents()) {
-            return Err(examples::is_there(&path).into());
+            return Err(already_exists(&path).into());
         } else {
             // Keep the existing file. If the user has edited a testnet, the new experiment runs on the edited
             // version.

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use netsplit_builtin::wallet::Written;
+use netsplit_cli_base::units::Duration;
 use netsplit_core::Hash;
 
 use super::accounts::READY;
-use crate::units::Duration;
 
 const HELP: &str = "\
 Write an amount as `100` for coins, or as `12.5GOLD` for a token. Refer to an account by its name or its \

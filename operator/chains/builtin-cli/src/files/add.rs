@@ -9,11 +9,11 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use indicatif::DecimalBytes;
 use netsplit_builtin::files::{CHUNK_BYTES, File, Files};
+use netsplit_host::Usage;
 use tokio::{io::AsyncReadExt as _, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{HeldFile, explained, is_standard, progress::Progress};
-use crate::problem::Usage;
 
 /// The file to upload.
 pub struct Source {

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-
-use crate::units::Duration;
+use netsplit_cli_base::units::Duration;
 
 #[derive(Debug, Args)]
 #[command(

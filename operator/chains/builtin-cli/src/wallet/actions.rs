@@ -14,12 +14,12 @@ use netsplit_core::{
         Amount, COIN, Call, ContractAction, LockAction, MarketAction, Offer, Token, TokenAction, Value,
     },
 };
+use netsplit_host::Usage;
 
 use super::{
     User,
     args::{Arguments, CallArgs, Change},
 };
-use crate::problem::Usage;
 
 impl User<'_> {
     pub(super) async fn action(&self, change: &Change) -> Result<Action> {

@@ -5,8 +5,7 @@ use std::{env, io::IsTerminal as _, path::PathBuf};
 use anyhow::{Result, ensure};
 use netsplit_builtin::wallet::keys::{Account, Keys};
 use netsplit_core::{Address, SecretKey};
-
-use crate::problem::Usage;
+use netsplit_host::Usage;
 
 /// The name of the account that every testnet funds. Its key is derived from the testnet's seed, and is not
 /// stored in the wallet.

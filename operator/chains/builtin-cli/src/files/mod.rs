@@ -12,17 +12,15 @@ use futures::future::try_join_all;
 use indicatif::DecimalBytes;
 use netsplit_builtin::files::{File, Files, ask_all};
 use netsplit_chain_api::ClientError;
+use netsplit_cli_base::targets::{self, Target};
 use netsplit_engine::table;
+use netsplit_host::Usage;
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_spec::{Chain, Role};
 use serde::Serialize;
 
 pub use self::args::FilesArgs;
 use self::{add::Source, args::Command, get::Download};
-use crate::{
-    problem::Usage,
-    targets::{self, Target},
-};
 
 /// A file on one node. The field names are the keys of `--json`, so do not rename them.
 #[derive(Serialize)]

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use netsplit_cli_base::errors::already_exists;
+use netsplit_host::Usage;
 use netsplit_host::shell::quoted;
-
-use crate::{cli::InitArgs, examples, problem::Usage};
 
 /// The placeholder for the crate's name in the template.
 const NAME: &str = "CONTRACT_NAME";
@@ -34,21 +34,20 @@ const FILES: &[File] = &[
     embed!("netsplit-contract/src/storage.rs", "src/storage.rs"),
 ];
 
-pub fn run(args: &InitArgs) -> Result<()> {
-    let name = crate_name(&args.dir)?;
-    if !args.force
-        && let Some(there) = FILES.iter().map(|file| args.dir.join(file.path)).find(|path| path.exists())
-    {
-        return Err(examples::is_there(&there).into());
+/// Writes the crate into `dir`. Existing files are overwritten only if `force` is set.
+pub fn run(dir: &Path, force: bool) -> Result<()> {
+    let name = crate_name(dir)?;
+    if !force && let Some(there) = FILES.iter().map(|file| dir.join(file.path)).find(|path| path.exists()) {
+        return Err(already_exists(&there).into());
     }
     for file in FILES {
-        let path = args.dir.join(file.path);
+        let path = dir.join(file.path);
         write(&path, &file.text.replace(NAME, &name))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
-    println!("wrote the crate {name}; the contract is {}", args.dir.join("src/lib.rs").display());
+    println!("wrote the crate {name}; the contract is {}", dir.join("src/lib.rs").display());
     println!("once: rustup target add wasm32-unknown-unknown");
-    println!("next: cd {} && cargo build --release", quoted(&args.dir.to_string_lossy()));
+    println!("next: cd {} && cargo build --release", quoted(&dir.to_string_lossy()));
     // Cargo replaces hyphens with underscores in the name of the output file.
     println!(
         "then: netsplit wallet deploy target/wasm32-unknown-unknown/release/{}.wasm 0",

@@ -3,18 +3,58 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use clap::{Args, Subcommand};
 use netsplit_builtin::wallet::Tell;
 use netsplit_builtin::wallet::stake::{Candidate, StakeAction, Staker};
+use netsplit_cli_base::targets::{self, Target};
 use netsplit_engine::table;
+use netsplit_host::Usage;
 use netsplit_plan::plan_testnet;
 use netsplit_spec::Consensus;
 
 use super::wallet::with_spinner;
-use crate::{
-    cli::{StakeArgs, StakeChange},
-    problem::Usage,
-    targets::{self, Target},
-};
+
+#[derive(Debug, Args)]
+pub struct StakeArgs {
+    #[command(subcommand)]
+    pub change: Option<StakeChange>,
+    /// Act as the testnet's delegator account instead of the validator's own account
+    #[arg(long, global = true)]
+    pub delegator: bool,
+    /// The name of the testnet, which you can omit if only one is running
+    #[arg(short = 't', long, global = true, value_name = "NAME")]
+    pub testnet: Option<String>,
+    /// Print the result as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum StakeChange {
+    /// Add coins to a validator's stake
+    ///
+    /// A validator that was set aside for inactivity can be elected again after it bonds stake from its own
+    /// account.
+    Bond {
+        /// The validator to bond the coins to
+        node: String,
+        /// The number of coins, which must be at least 100
+        #[arg(value_parser = clap::value_parser!(u64).range(100..))]
+        amount: u64,
+    },
+    /// Remove coins from a stake, so that they can be withdrawn after the unbonding time
+    Unbond {
+        /// The validator that the coins are bonded to
+        node: String,
+        /// The number of coins
+        amount: u64,
+    },
+    /// Move the coins that have finished unbonding back to the account
+    Withdraw {
+        /// The validator that the coins were bonded to
+        node: String,
+    },
+}
 
 pub async fn run(target: &dyn Target, args: &StakeArgs) -> Result<()> {
     let found = targets::find(target, args.testnet.as_deref()).await?;

@@ -3,8 +3,7 @@
 use std::time::Instant;
 
 use indicatif::ProgressBar;
-
-use crate::output;
+use netsplit_cli_base::output;
 
 /// A progress display. It updates one line in a terminal, and otherwise prints a new line every two seconds.
 pub struct Progress {

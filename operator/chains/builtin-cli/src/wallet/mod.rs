@@ -13,8 +13,14 @@ use netsplit_builtin::wallet::{
     Ledger, Sender, Tell,
     swap::{Amounts, Ending, Swap},
 };
+use netsplit_cli_base::{
+    errors::ChainFailed,
+    output,
+    targets::{self, Found, Target},
+};
 use netsplit_core::{Action, Address, Hash, ledger::LockState};
 use netsplit_engine::table;
+use netsplit_host::Usage;
 use netsplit_plan::{PlannedNode, TestnetPlan, plan_testnet};
 use serde::Serialize;
 use serde_json::json;
@@ -23,11 +29,6 @@ pub use self::args::WalletArgs;
 use self::{
     accounts::{Accounts, READY},
     args::{Change, Command, Read, SwapStep},
-};
-use crate::{
-    output,
-    problem::{ChainFailed, Usage},
-    targets::{self, Found, Target},
 };
 
 pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
@@ -78,7 +79,7 @@ pub async fn run(target: &dyn Target, args: &WalletArgs) -> Result<()> {
 }
 
 /// Connects to the ledger through the testnet's honest full nodes. `pinned` selects one of them.
-pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> Result<Ledger> {
+pub(crate) async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> Result<Ledger> {
     ensure!(
         plan.chain == netsplit_spec::Chain::Netsplit,
         Usage(format!("testnet `{}` does not run the built-in chain", plan.name))
@@ -109,7 +110,7 @@ pub async fn ledger(found: &Found, plan: &TestnetPlan, pinned: Option<&str>) -> 
 
 /// Shows a spinner while `work` waits for a transaction. The lines that `work` reports are printed to
 /// standard error, above the spinner.
-pub async fn with_spinner<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
+pub(crate) async fn with_spinner<T>(work: impl AsyncFnOnce(Tell<'_>) -> T) -> T {
     let spinner = output::spinner().with_message("waiting for its block");
     let done = work(&|line| spinner.suspend(|| eprintln!("{line}"))).await;
     spinner.finish_and_clear();

@@ -14,14 +14,14 @@ use futures::TryStreamExt as _;
 use indicatif::DecimalBytes;
 use netsplit_builtin::files::{File, Files, ask_all};
 use netsplit_chain_api::ClientError;
+use netsplit_cli_base::{
+    output::Verbatim,
+    shutdown::{Interrupt, Signal},
+};
+use netsplit_host::Usage;
 use netsplit_spec::format_duration;
 
 use super::{HeldFile, explained, is_standard, progress::Progress, state};
-use crate::{
-    output::Verbatim,
-    problem::Usage,
-    shutdown::{Interrupt, Signal},
-};
 
 const POLL: Duration = Duration::from_millis(200);
 /// The time after which an unresponsive node is skipped, unless the user named it.
