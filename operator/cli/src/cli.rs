@@ -1,11 +1,12 @@
 //! The definition of the command line. This file lists the commands, and its modules define their arguments.
 //!
 //! The doc comments of commands and arguments are their help texts. After you change one, run `make gen` to
-//! update docs/reference/command-line.md.
+//! update docs/reference/command-line.md. A new command also needs a place in `cli/groups.rs`.
 
 mod after_help;
 mod documents;
 mod faults;
+mod groups;
 mod lifecycle;
 mod looking;
 mod nodes;
@@ -15,7 +16,7 @@ mod searches;
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArgs};
 use netsplit_controller::OperatorArgs;
 
@@ -34,6 +35,15 @@ pub struct Cli {
     pub place: PlaceArgs,
     #[command(subcommand)]
     pub command: Command,
+}
+
+impl Cli {
+    /// Parses the command line of this process. Unlike [`Parser::try_parse`], its help groups the commands.
+    pub fn read() -> Result<Self, clap::Error> {
+        let mut netsplit = groups::with_grouped_help(Self::command());
+        let mut matches = netsplit.try_get_matches_from_mut(std::env::args_os())?;
+        Self::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut netsplit))
+    }
 }
 
 /// Where testnets run.

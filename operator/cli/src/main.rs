@@ -41,7 +41,6 @@ mod tail;
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
-use clap::Parser as _;
 use netsplit_backend_kubernetes::echo;
 use netsplit_builtin_cli::{files, init_contract, stake, wallet};
 use netsplit_cli_base::{output, shutdown, targets, units};
@@ -58,7 +57,7 @@ use crate::{
 fn main() -> ExitCode {
     netsplit_backend_local::raise_open_files();
     netsplit_declared::use_workers();
-    let ended = match Cli::try_parse() {
+    let ended = match Cli::read() {
         Ok(cli) => dispatch(cli),
         Err(answer) => Ok(print_answer(&answer)),
     };

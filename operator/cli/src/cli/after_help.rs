@@ -1,6 +1,8 @@
 //! The longer texts that `--help` prints after the options of a command: exit codes, notes and examples.
 
 pub const NETSPLIT: &str = "\
+To see the options of a command, run `netsplit help COMMAND`.
+
 Exit codes:
   0  The command succeeded, or the experiment passed.
   1  The chain failed.

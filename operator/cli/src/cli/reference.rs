@@ -1,11 +1,19 @@
-//! Generates the reference of the command line, docs/reference/command-line.md, from its definition.
+//! Generates the reference of the command line from its definition: docs/reference/command-line.md, and
+//! docs/built-in-chain/commands.md for the commands of the built-in chain.
 //!
-//! The page is built from clap's data rather than from the output of `--help`, so it does not depend on the
+//! The pages are built from clap's data rather than from the output of `--help`, so they do not depend on the
 //! width of the terminal or on the environment.
 
 use clap::{Arg, ArgAction, Command, CommandFactory as _, Parser as _};
 
-use super::Cli;
+use super::{
+    Cli,
+    groups::{self, BUILT_IN, GENERAL, Group},
+};
+
+/// The pages, relative to `docs`.
+const GENERAL_PAGE: &str = "reference/command-line.md";
+const BUILT_IN_PAGE: &str = "built-in-chain/commands.md";
 
 /// A visible command.
 #[derive(Clone)]
@@ -24,8 +32,37 @@ impl<'a> Entry<'a> {
         self.command.get_bin_name().unwrap_or(self.command.get_name())
     }
 
-    fn link(&self) -> String {
-        format!("[`{}`](#{})", self.name(), self.name().replace(' ', "-"))
+    /// Returns a link to this command's section. `page` is empty for a link within one page.
+    fn link(&self, page: &str) -> String {
+        format!("[`{}`]({page}#{})", self.name(), self.name().replace(' ', "-"))
+    }
+
+    /// Returns the subcommands that are in this group, in the group's order.
+    fn members(&self, group: &Group) -> Vec<Self> {
+        let all = self.subcommands();
+        let find = |name: &&str| all.iter().find(|entry| entry.command.get_name() == *name).unwrap().clone();
+        group.commands.iter().map(find).collect()
+    }
+
+    /// Returns the sections of a group's commands and of all commands below them.
+    fn sections_of(&self, group: &Group, level: usize) -> Vec<String> {
+        let entries: Vec<Self> = self.members(group).iter().flat_map(Self::with_descendants).collect();
+        entries.iter().flat_map(|entry| entry.section(level)).collect()
+    }
+
+    /// Returns the tables of the subcommands. `netsplit` itself has one table for each group.
+    fn command_tables(&self) -> Vec<String> {
+        if self.parent.is_some() {
+            return command_table(&self.subcommands(), "").into_iter().collect();
+        }
+        let mut blocks = Vec::new();
+        for group in groups::all() {
+            let is_built_in = group.heading == BUILT_IN.heading;
+            let page = if is_built_in { format!("../{BUILT_IN_PAGE}") } else { String::new() };
+            blocks.push(format!("{}:", group.heading));
+            blocks.extend(command_table(&self.members(group), &page));
+        }
+        blocks
     }
 
     fn subcommands(&self) -> Vec<Self> {
@@ -43,7 +80,7 @@ impl<'a> Entry<'a> {
     }
 
     /// Returns the commands above this one, nearest first, except for `netsplit` itself.
-    fn groups(&self) -> Vec<&Self> {
+    fn ancestors(&self) -> Vec<&Self> {
         let ancestors = std::iter::successors(self.parent.as_deref(), |entry| entry.parent.as_deref());
         ancestors.filter(|entry| entry.parent.is_some()).collect()
     }
@@ -61,21 +98,21 @@ impl<'a> Entry<'a> {
         arguments
     }
 
-    /// Returns the Markdown blocks of this command's section.
-    fn section(&self) -> Vec<String> {
-        let level = if self.groups().is_empty() { "##" } else { "###" };
+    /// Returns the Markdown blocks of this command's section. Its heading has this level, or the next one for a
+    /// subcommand such as `wallet send`.
+    fn section(&self, level: usize) -> Vec<String> {
+        let level = "#".repeat(level + usize::from(!self.ancestors().is_empty()));
         let mut blocks = vec![format!("{level} {}", self.name())];
         let about = self.command.get_long_about().or(self.command.get_about()).unwrap().to_string();
         blocks.extend(about.split("\n\n").map(sentence));
 
         let usage = self.command.clone().render_usage().to_string();
         blocks.push(format!("```text\n{}\n```", usage.strip_prefix("Usage: ").unwrap()));
-        let row = |entry: &Self| [entry.link(), sentence(&entry.command.get_about().unwrap().to_string())];
-        blocks.extend(table(["command", "description"], self.subcommands().iter().map(row).collect()));
+        blocks.extend(self.command_tables());
         blocks.extend(argument_tables(&self.own_arguments()));
-        for group in self.groups() {
-            if group.own_arguments().into_iter().any(Arg::is_global_set) {
-                blocks.push(format!("This command also accepts the options of {}.", group.link()));
+        for ancestor in self.ancestors() {
+            if ancestor.own_arguments().into_iter().any(Arg::is_global_set) {
+                blocks.push(format!("This command also accepts the options of {}.", ancestor.link("")));
             }
         }
         blocks.extend(self.after_help().split_terminator("\n\n").filter_map(after_help_block));
@@ -109,6 +146,13 @@ fn table(head: [&str; 2], rows: Vec<[String; 2]>) -> Option<String> {
         lines.push(format!("| {} |", row.map(|cell| cell.replace('|', "\\|")).join(" | ")));
     }
     Some(lines.join("\n"))
+}
+
+/// Returns a table of commands whose sections are on `page`.
+fn command_table(entries: &[Entry<'_>], page: &str) -> Option<String> {
+    let row =
+        |entry: &Entry<'_>| [entry.link(page), sentence(&entry.command.get_about().unwrap().to_string())];
+    table(["command", "description"], entries.iter().map(row).collect())
 }
 
 /// Returns a table of the positional arguments, one of the options, and one for each custom heading.
@@ -187,11 +231,22 @@ fn after_help_block(paragraph: &str) -> Option<String> {
 #[test]
 fn the_generated_docs_describe_every_command() {
     let definition = definition();
-    let entries = Entry::root(&definition).with_descendants();
-    let blocks: Vec<String> = entries.iter().flat_map(Entry::section).collect();
-    let page = blocks.join("\n\n") + "\n";
-    assert!(page.contains("### netsplit wallet swap offer\n") && !page.contains("__outer"), "{page}");
-    netsplit_testkit::assert_generated("docs/reference/command-line.md", "commands", &page);
+    let root = Entry::root(&definition);
+    let mut general = root.section(2);
+    for group in &GENERAL {
+        general.push(format!("## {}", group.heading));
+        general.extend(root.sections_of(group, 3));
+    }
+    let mut built_in = Vec::from_iter(command_table(&root.members(&BUILT_IN), ""));
+    built_in.extend(root.sections_of(&BUILT_IN, 2));
+    for (file, blocks, heading) in [
+        (GENERAL_PAGE, general, "\n#### netsplit chain check\n"),
+        (BUILT_IN_PAGE, built_in, "\n### netsplit wallet swap offer\n"),
+    ] {
+        let page = blocks.join("\n\n") + "\n";
+        assert!(page.contains(heading) && !page.contains("__outer"), "{page}");
+        netsplit_testkit::assert_generated(&format!("docs/{file}"), "commands", &page);
+    }
 }
 
 #[test]

@@ -71,8 +71,7 @@ fn help() {
     session.run("netsplit --version");
     session.run("netsplit up -h");
     let help = session.run("netsplit help");
-    let commands =
-        help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let commands = help.lines().take_while(|line| *line != "Options:");
     // The continuation of a wrapped description is indented further, and so yields an empty name.
     for command in commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()) {
         if !command.is_empty() {
