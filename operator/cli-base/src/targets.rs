@@ -55,7 +55,7 @@ pub trait Target {
     fn default_timeout(&self) -> Duration;
 
     /// Checks whether testnets can run here. Each failed check says what to do.
-    async fn doctor(&self) -> Result<Vec<Check>>;
+    async fn doctor(&self) -> Result<Vec<DoctorEntry>>;
 
     /// Returns the testnet with this name if it is running, or if it has failed and can still report why.
     async fn get(&self, name: &str) -> Result<Option<Found>>;
@@ -183,6 +183,22 @@ pub trait Handle {
 
     /// Runs a command for a node, attached to the caller's terminal, and returns its exit code.
     async fn exec(&self, node: &str, command: &[String]) -> Result<ExitCode>;
+}
+
+/// An entry of `netsplit doctor --json`.
+#[derive(Debug, Serialize)]
+pub struct DoctorEntry {
+    #[serde(flatten)]
+    pub check: Check,
+    /// The name of a bundled chain, if the check is about a program of that chain which is not installed.
+    #[serde(skip)]
+    pub absent_for: Option<&'static str>,
+}
+
+impl From<Check> for DoctorEntry {
+    fn from(check: Check) -> Self {
+        Self { check, absent_for: None }
+    }
 }
 
 /// The addresses at which a testnet can be watched. The field names are the keys of `netsplit page --json`,

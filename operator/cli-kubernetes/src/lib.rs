@@ -51,7 +51,7 @@ use netsplit_backend_kubernetes::TESTNET_LABEL;
 use netsplit_chain_api::{ArtifactsError, Catalog};
 use netsplit_cli_base::{
     shutdown::Interrupt,
-    targets::{Check, Found, Launched, LogEntry, Logged, Place, Target, Updates, runs_already},
+    targets::{DoctorEntry, Found, Launched, LogEntry, Logged, Place, Target, Updates, runs_already},
 };
 use netsplit_controller::object_size;
 use netsplit_host::Usage;
@@ -116,8 +116,8 @@ impl Target for Kubernetes {
         Duration::from_mins(5)
     }
 
-    async fn doctor(&self) -> Result<Vec<Check>> {
-        Ok(doctor::examine(&self.0).await)
+    async fn doctor(&self) -> Result<Vec<DoctorEntry>> {
+        Ok(doctor::examine(&self.0).await.into_iter().map(DoctorEntry::from).collect())
     }
 
     async fn get(&self, name: &str) -> Result<Option<Found>> {

@@ -12,7 +12,7 @@ use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Declaration, Document, Testnet, bundled};
 use netsplit_supervisor::programs::find_and_try;
 
-use crate::problem::Usage;
+use crate::{problem::Usage, targets::DoctorEntry};
 
 /// Returns the chain that a plan runs. This function is the program's [`netsplit_chain_api::Catalog`].
 pub fn of(plan: &TestnetPlan) -> Result<Arc<dyn Chain>, ArtifactsError> {
@@ -78,28 +78,37 @@ pub fn trial(chain: &Arc<Declaration>) -> Result<Testnet> {
 }
 
 /// Returns one `doctor` check for each program. Only the built-in chain's program is required.
-pub fn checks(config: &LocalConfig) -> Result<Vec<Check>> {
+pub fn checks(config: &LocalConfig) -> Result<Vec<DoctorEntry>> {
     let own = netsplit_builtin::program();
-    let mut checks = vec![match find_and_try(&own, config) {
+    let required = match find_and_try(&own, config) {
         Ok(file) => fine(&own, file.display().to_string()),
         Err(error) => {
             Check { status: CheckStatus::Fail, fix: format!("{error:#}"), ..fine(&own, "absent".to_owned()) }
         }
-    }];
+    };
+    let mut checks = vec![DoctorEntry::from(required)];
     // The programs of a chain with required parameters are not known without a testnet.
     for chain in bundled::ALL.iter().filter(|chain| chain.declaration().example_parameters().is_empty()) {
         for program in programs(&trial(&chain.declaration())?)? {
-            if checks.iter().any(|check| check.name == program.name) {
+            if checks.iter().any(|entry| entry.check.name == program.name) {
                 continue;
             }
             let detail = match find_and_try(&program, config) {
                 Ok(file) => file.display().to_string(),
                 Err(error) => format!("absent; needed only for `chain: {{name: {}}}`: {error:#}", chain.name),
             };
-            checks.push(fine(&program, detail));
+            // A program that the user has provided keeps its own row, which says why it does not work.
+            let is_absent = !has_path_in_environment(&program) && config.program(&program.name).is_none();
+            let absent_for = is_absent.then_some(chain.name);
+            checks.push(DoctorEntry { check: fine(&program, detail), absent_for });
         }
     }
     Ok(checks)
+}
+
+/// Returns whether the user has set the environment variable that holds the program's path.
+pub fn has_path_in_environment(program: &Program) -> bool {
+    program.variable.as_ref().and_then(std::env::var_os).is_some_and(|path| !path.is_empty())
 }
 
 fn fine(program: &Program, detail: String) -> Check {

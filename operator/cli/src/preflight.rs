@@ -52,8 +52,7 @@ fn program(testnet: &Testnet, state: &Path) -> Result<()> {
 /// Adds to an error the file and line, or the option, that names the program. There is no such source if a
 /// bundled chain names the program, or if its path comes from an environment variable.
 fn with_source(testnet: &Testnet, program: &Program, error: anyhow::Error) -> anyhow::Error {
-    let is_set = |variable: &String| std::env::var_os(variable).is_some_and(|path| !path.is_empty());
-    if program.variable.as_ref().is_some_and(is_set) {
+    if crate::chains::has_path_in_environment(program) {
         return error;
     }
     let name = program.name.as_str();

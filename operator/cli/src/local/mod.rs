@@ -19,7 +19,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
-use netsplit_backend_local::{Check, LocalConfig};
+use netsplit_backend_local::LocalConfig;
 use netsplit_chain_api::Connector;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_host::{
@@ -36,7 +36,7 @@ use tonic::{Response, Streaming};
 
 use self::client::Client;
 use crate::targets::{
-    Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
+    DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
 };
 use crate::{
     problem::{self, Usage},
@@ -68,10 +68,11 @@ impl Target for Local {
         Duration::from_mins(1)
     }
 
-    async fn doctor(&self) -> Result<Vec<Check>> {
+    async fn doctor(&self) -> Result<Vec<DoctorEntry>> {
         let scratch = std::env::temp_dir().join(format!("netsplit-doctor-{}", std::process::id()));
         let config = LocalConfig::new(scratch.clone())?;
-        let mut checks = netsplit_backend_local::doctor(config.clone()).await;
+        let machine = netsplit_backend_local::doctor(config.clone()).await;
+        let mut checks: Vec<_> = machine.into_iter().map(DoctorEntry::from).collect();
         checks.extend(crate::chains::checks(&config)?);
         match std::fs::remove_dir_all(&scratch) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
