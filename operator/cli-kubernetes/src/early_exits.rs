@@ -87,7 +87,11 @@ impl EarlyExits {
             format!("{node} exited ({cause}), and Kubernetes restarts it{lines}")
         };
         // The problem of a pod that has not started may be the cause of the exit.
-        let is_only_problem = have_all_started || exits.is_persistent() || state.problem.is_empty();
+        let is_only_problem = have_all_started
+            || exits.is_persistent()
+            || state.problem.is_empty()
+            || state.is_connection_refused;
+        state.is_connection_refused = false;
         state.problem = if is_only_problem { problem } else { format!("{}\n{problem}", state.problem) };
         Ok(state)
     }

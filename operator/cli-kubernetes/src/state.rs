@@ -7,7 +7,10 @@ use futures::{StreamExt as _, stream};
 use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
-use netsplit_controller::plain::{MADE_BY, UNTIL_HEALED};
+use netsplit_controller::{
+    NODES_NOT_LISTENING,
+    plain::{MADE_BY, UNTIL_HEALED},
+};
 use netsplit_engine::{family, faults::USER};
 use netsplit_plan::{PlannedNode, plan_testnet};
 use netsplit_proto::control::{Fault, Hang, LinkCounts, Node, Process, Testnet as State};
@@ -45,6 +48,11 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         name: name.clone(),
         state: phase.to_owned(),
         problem: status.problem.clone().unwrap_or_default(),
+        // The problem is not the condition's message if the operator has refused a newer spec.
+        is_connection_refused: status
+            .conditions
+            .iter()
+            .any(|it| it.reason == NODES_NOT_LISTENING && status.problem.as_ref() == Some(&it.message)),
         experiment: status.experiment.clone().unwrap_or_default(),
         started_ms: object.metadata.creation_timestamp.as_ref().map_or(0, |time| unix_ms(time.0)),
         links: status.links.as_ref().filter(|links| links.measured > 0).map(|links| LinkCounts {

@@ -53,6 +53,10 @@ use self::{
     metrics::Metrics,
 };
 
+/// The reason of a Testnet's `Ready` condition while a node refuses connections, as every node does
+/// while it starts.
+pub const NODES_NOT_LISTENING: &str = "NodesNotListening";
+
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]
 pub struct OperatorArgs {

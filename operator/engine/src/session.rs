@@ -26,7 +26,7 @@ use tokio::{
 };
 
 use crate::{
-    RunView,
+    Obstacle, RunView,
     adapters::network,
     faults::FaultTable,
     genesis::Startup,
@@ -226,16 +226,16 @@ impl Session {
     }
 
     /// Returns why a node of a declared chain has no final block yet, if a failed call reveals the reason.
-    pub fn obstacle(&self) -> Option<String> {
+    pub fn obstacle(&self) -> Option<Obstacle> {
         self.extras.hooks.as_ref()?;
         if self.awaits_genesis() {
-            return self.startup.lock().obstacle();
+            let text = self.startup.lock().obstacle()?;
+            return Some(Obstacle { text, is_connection_refused: false });
         }
         let views = self.views();
         let waiting: Vec<&NodeView> = views.iter().filter(|view| view.final_height == 0).collect();
         waiting.first()?;
-        let complaint = self.complaints(&views).into_iter().next().map(|complaint| complaint.text);
-        complaint.or_else(|| waiting.iter().find_map(|view| view.error.clone()))
+        Obstacle::choose(self.complaints(&views), &waiting)
     }
 
     /// Marks the testnet as running, so that experiments may start. Call this once the nodes are running.

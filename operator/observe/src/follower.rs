@@ -138,7 +138,7 @@ impl Follower {
             Ok(()) => "the node ended the stream of blocks".to_owned(),
             Err(error) => error.with_causes(),
         };
-        self.node.disconnected(&reason);
+        self.node.disconnected(&reason, ended.as_ref().is_err_and(ClientError::is_connection_refused));
         if let Err(error) = &ended {
             self.node.failed(error);
         }

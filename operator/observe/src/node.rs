@@ -241,6 +241,7 @@ impl Node {
         inner.has_streamed = false;
         inner.view.following = true;
         inner.view.error = None;
+        inner.view.is_connection_refused = false;
     }
 
     pub fn held_chain(&self) -> HeldChain {
@@ -258,7 +259,7 @@ impl Node {
         inner.view.last_final_at_ms = None;
     }
 
-    pub fn disconnected(&self, reason: &str) {
+    pub fn disconnected(&self, reason: &str, is_connection_refused: bool) {
         let inner = &mut *self.inner.lock();
         inner.held_chain = HeldChain::Followed;
         let view = &mut inner.view;
@@ -266,6 +267,7 @@ impl Node {
         view.dialled = Arc::default();
         view.peers = 0;
         view.error = Some(reason.to_owned());
+        view.is_connection_refused = is_connection_refused;
     }
 
     pub fn failed(&self, error: &ClientError) {

@@ -9,6 +9,7 @@ use serde::Serialize;
 /// The current state of a node, as shown to users and scripts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent observations")]
 pub struct NodeView {
     pub name: String,
     /// Whether the node's block stream is open.
@@ -16,6 +17,9 @@ pub struct NodeView {
     /// The reason why the block stream is not open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Whether `error` is a refused connection.
+    #[serde(skip)]
+    pub is_connection_refused: bool,
     /// The node's last unusable answer.
     #[serde(skip)]
     pub unusable: Option<Complaint>,

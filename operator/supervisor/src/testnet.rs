@@ -357,17 +357,15 @@ impl Testnet {
         let faults = seen.borrow().iter().filter(|f| f.healed_at_ms.is_none()).map(fault).collect();
         let hangs = members.session.hangs().await.into_iter().map(progress::to_hang).collect();
         let is_overdue = unix_ms() > self.started_ms + SILENT_START_MS;
-        let obstacle = || members.session.obstacle().filter(|_| is_overdue);
+        let obstacle = (is_overdue && state.problem.is_empty()).then(|| members.session.obstacle()).flatten();
         control::Testnet {
             protocol: 1,
             // Use the directory's name, because concurrent runs of one file each have their own testnet and
             // directory.
             name: self.dir.name.clone(),
             state: state.phase.as_str().to_owned(),
-            problem: Some(state.problem.clone())
-                .filter(|problem| !problem.is_empty())
-                .or_else(obstacle)
-                .unwrap_or_default(),
+            is_connection_refused: obstacle.as_ref().is_some_and(|obstacle| obstacle.is_connection_refused),
+            problem: obstacle.map_or_else(|| state.problem.clone(), |obstacle| obstacle.text),
             nodes: plan.nodes.iter().enumerate().map(node).collect(),
             faults,
             experiment: state.experiment.clone(),

@@ -253,6 +253,15 @@ impl ClientError {
         netsplit_host::error_chain(self)
     }
 
+    /// Returns whether one of the causes is a refused connection, which means that nothing listens on the
+    /// node's port. The client of the built-in chain keeps only the text of a cause, so it never reports one.
+    pub fn is_connection_refused(&self) -> bool {
+        let causes = std::iter::successors(std::error::Error::source(self), |cause| cause.source());
+        causes
+            .filter_map(|cause| cause.downcast_ref::<io::Error>())
+            .any(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     /// Creates a [`ClientError::Unreachable`].
     pub fn unreachable(
         node: &str,

@@ -86,6 +86,8 @@ pub struct Complaint {
     pub text: String,
     /// Whether the node's answer was unusable. Observations that rely on such answers prove nothing.
     pub is_unusable: bool,
+    /// See [`ClientError::is_connection_refused`].
+    pub is_connection_refused: bool,
 }
 
 impl Complaint {
@@ -94,6 +96,7 @@ impl Complaint {
             at_ms: unix_ms(),
             text: error.with_causes(),
             is_unusable: matches!(error, ClientError::Unusable { .. }),
+            is_connection_refused: error.is_connection_refused(),
         }
     }
 }

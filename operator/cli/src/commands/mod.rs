@@ -26,6 +26,7 @@ pub mod scale;
 mod screen;
 pub mod search;
 pub mod start;
+mod start_problems;
 mod start_timeout;
 pub mod status;
 pub mod stop;

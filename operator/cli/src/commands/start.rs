@@ -1,7 +1,5 @@
 //! `netsplit start`, and the wait for a testnet's first final block, which `up` and `run` share.
 
-use std::time::Duration;
-
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
@@ -11,6 +9,7 @@ use netsplit_spec::Testnet;
 
 use super::{
     first_start::FirstStart,
+    start_problems::StartProblems,
     start_timeout::{StartTimeout, time_to_genesis},
     up,
 };
@@ -21,9 +20,6 @@ use crate::{
     targets::{Launched, Target},
     units,
 };
-
-/// The minimum time between two printed problems, because a problem's text may change with each attempt.
-const BETWEEN_PROBLEMS: Duration = Duration::from_secs(3);
 
 /// A node was not up at the genesis time.
 #[derive(Debug, thiserror::Error)]
@@ -82,23 +78,33 @@ pub async fn wait_for_first_final(
     is_quiet: bool,
     first_start: &mut FirstStart,
 ) -> Result<State> {
-    /// How long after its last occurrence a problem may still explain a timeout.
-    const PROBLEM_LASTS: Duration = Duration::from_secs(8);
+    let mut problems = StartProblems::default();
+    let started = follow_start(launched, start_timeout, is_quiet, first_start, &mut problems).await;
+    if let Some(problem) = problems.withheld().filter(|_| started.is_err() && !is_quiet) {
+        eprintln!("{} was waiting: {problem}", launched.name);
+    }
+    started
+}
+
+async fn follow_start(
+    launched: &mut Launched,
+    start_timeout: StartTimeout,
+    is_quiet: bool,
+    first_start: &mut FirstStart,
+    problems: &mut StartProblems,
+) -> Result<State> {
     let spinner = if is_quiet { ProgressBar::hidden() } else { spinner() };
     let began = tokio::time::Instant::now();
     let mut deadline = start_timeout.begin(began);
     let mut last = String::from("no state was received");
-    let mut problem = String::new();
-    let mut problem_at = began;
-    let mut printed = String::new();
     // Without a terminal, there is no progress line to show the countdown.
     let mut announces_genesis = spinner.is_hidden() && !is_quiet;
-    let mut quiet_until = tokio::time::Instant::now();
     loop {
         let next = tokio::time::timeout_at(deadline.at, launched.states.try_next()).await;
         let Ok(next) = next else {
             spinner.finish_and_clear();
             let diagnosis = launched.handle.diagnosis().await;
+            let problem = problems.take_recent();
             let why = if diagnosis.contains(&problem) { String::new() } else { format!("{problem}\n") };
             // The spec is only needed for a hint, so an error is ignored.
             let testnet = launched.handle.current_spec().await.ok();
@@ -124,17 +130,8 @@ pub async fn wait_for_first_final(
         }
         first_start.see(&state, tokio::time::Instant::now());
         deadline.update(&state, tokio::time::Instant::now());
-        // A call that keeps timing out is a problem only between its attempts.
-        if !state.problem.is_empty() || problem_at.elapsed() > PROBLEM_LASTS {
-            problem.clone_from(&state.problem);
-            problem_at = tokio::time::Instant::now();
-        }
-        if state.problem != printed && tokio::time::Instant::now() >= quiet_until {
-            printed.clone_from(&state.problem);
-            if !printed.is_empty() && !is_quiet {
-                quiet_until = tokio::time::Instant::now() + BETWEEN_PROBLEMS;
-                spinner.suspend(|| eprintln!("{} waits: {printed}", state.name));
-            }
+        if let Some(problem) = problems.see(&state, tokio::time::Instant::now()).filter(|_| !is_quiet) {
+            spinner.suspend(|| eprintln!("{} waits: {problem}", state.name));
         }
         last = progress(&state);
         spinner.set_message(last.clone());

@@ -56,7 +56,12 @@ mod tests {
         for (at, now, expected) in
             [(1, 1, Some("1")), (2, 2, Some("1")), (11, 70, Some("11")), (11, 71, None)]
         {
-            let newest = Complaint { at_ms: at * 1_000, text: at.to_string(), is_unusable: true };
+            let newest = Complaint {
+                at_ms: at * 1_000,
+                text: at.to_string(),
+                is_unusable: true,
+                is_connection_refused: false,
+            };
             errors.report(Some(newest), now * 1_000, &mut conditions, None);
             let shown = conditions.iter().find(|condition| condition.status == false.into());
             assert_eq!(shown.map(|condition| condition.message.as_str()), expected);

@@ -32,6 +32,7 @@ use super::{
     refusal::{self, Refusal},
     validate::Valid,
 };
+use crate::NODES_NOT_LISTENING;
 use crate::{
     by_hand::LOAD_MADE_WAY,
     context::{Context, Written, write_status},
@@ -290,9 +291,15 @@ async fn look(
         })
         .or(trouble)
         .or_else(|| lost.map(as_trouble("PodsUnknown")))
-        .or_else(|| session.obstacle().map(as_trouble("NodesNotReady")));
+        .or_else(|| {
+            let obstacle = session.obstacle()?;
+            let reason = if obstacle.is_connection_refused { NODES_NOT_LISTENING } else { "NodesNotReady" };
+            Some(Trouble { reason, message: obstacle.text })
+        });
     let late = session.late_for_genesis().map(|why| match &blocked {
-        Some(cause) if cause.reason != "NodesNotReady" => format!("{why}; {}", cause.message),
+        Some(cause) if !matches!(cause.reason, "NodesNotReady" | NODES_NOT_LISTENING) => {
+            format!("{why}; {}", cause.message)
+        }
         _ => why,
     });
     let is_late = late.is_some();

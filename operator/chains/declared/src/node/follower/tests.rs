@@ -75,13 +75,17 @@ fn client_of(spec: &str, rpc: Arc<dyn Rpc>) -> Client {
 }
 
 pub(crate) fn node_of(spec: &str, rpc: Arc<dyn Rpc>) -> Arc<Node> {
+    let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
+    Arc::new(node_behind(spec, no_port).with_rpc(Some(rpc)))
+}
+
+fn node_behind(spec: &str, connector: Connector) -> Node {
     let Some(Document::Testnet(testnet)) = netsplit_spec::parse(spec, "slow.yaml").unwrap().pop() else {
         unreachable!("the last document is the testnet")
     };
     let chain = Declared::new(&netsplit_plan::plan_testnet(&testnet), None).unwrap();
-    let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
-    let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
-    Arc::new(Node::new(chain.0, 0, &network).with_rpc(Some(rpc)))
+    let network: Network = Arc::new(move |_, _| Arc::clone(&connector));
+    Node::new(chain.0, 0, &network)
 }
 
 const QUERY: BlocksQuery =
@@ -123,6 +127,15 @@ async fn a_lost_connection_during_the_wait_for_a_state_is_no_unusable_answer() {
     let mut blocks = client_with_outage(3_000, 2_000..2_500).blocks(QUERY).await.unwrap();
     let error = blocks.next().await.unwrap().unwrap_err();
     assert!(matches!(error, ClientError::Unreachable { .. }), "{error}");
+}
+
+#[tokio::test]
+async fn the_error_of_a_call_says_whether_the_connection_was_refused() {
+    for (kind, is_refused) in [(io::ErrorKind::ConnectionRefused, true), (io::ErrorKind::TimedOut, false)] {
+        let connector: Connector = Arc::new(move || Box::pin(async move { Err(kind.into()) }));
+        let error = Client::with_branches(Arc::new(node_behind(SPEC, connector))).status().await.unwrap_err();
+        assert_eq!(error.is_connection_refused(), is_refused, "{}", error.with_causes());
+    }
 }
 
 /// A node that has one block for each letter.
