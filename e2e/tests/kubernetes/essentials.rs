@@ -1,15 +1,11 @@
-//! The essential Kubernetes scenarios, which `make test` runs: an installation and a split, a shaped link, a
-//! takeover, and a declared chain in pods.
+//! The essential Kubernetes scenarios, which `make test` runs: an installation and a split, a shaped link, and
+//! a takeover.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
-use netsplit_e2e::{Edit as _, Lab, exit, until, with_generous_limits};
+use netsplit_e2e::{Edit as _, Lab, until};
 
-use crate::{
-    everywhere::{Place as _, litecoin_example},
-    installed::{Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, partition, split_brain},
-    namespaced::Namespaced,
-};
+use crate::installed::{Installed, PATIENCE, QUICKSTART, SHORT_SPLIT, partition, split_brain};
 
 /// The steps share one testnet, because pods are slow to start.
 #[test]
@@ -111,31 +107,4 @@ fn another_operator_adopts_a_fault(here: &Installed<'_>) {
     let (phase, status) = here.verdict("adopted");
     assert_eq!(phase, "Passed", "{status}");
     here.until_event("another operator began it");
-}
-
-/// Returns a bundled Chain with an added `image`, as a user would copy and edit it.
-pub fn with_image(place: &Namespaced<'_>, chain: &str, program: &Path, user: &str) -> String {
-    let image = place.here.cluster.image_of(program, user);
-    place.lab().ok(&["chain", "show", chain]).edited("\nspec:\n", &format!("\nspec:\n  image: {image}\n"))
-}
-
-/// The image contains the program and nothing else, not even a shell.
-#[test]
-fn a_split_forks_litecoin_and_the_report_draws_it() {
-    let Some(place) = Namespaced::new("litecoin") else { return };
-    let lab = place.lab();
-    let example = lab.write("litecoin.yaml", &with_generous_limits(&litecoin_example()));
-    let refused = lab.run(&["run", &example]);
-    assert!(
-        refused.code == Some(exit::USAGE) && refused.stderr.contains("pods need `image`"),
-        "{refused:#?}"
-    );
-
-    // The `litecoind` on Debian's PATH is only a script.
-    let program = Path::new("/usr/lib/litecoin/litecoind");
-    lab.write("chain.yaml", &with_image(&place, "litecoin", program, "1234:1234"));
-    lab.passes(&example);
-    assert!(lab.report("report.html").contains("a fork after block"));
-    place.nothing_left();
-    assert_eq!(place.here.namespace.ok(&["get", "chains.netsplit.dev", "--output=name"]), "");
 }

@@ -1,27 +1,12 @@
 //! Scenarios in which nodes join, leave, cheat and spy.
 
-use netsplit_e2e::{Edit as _, Lab, exit, with_generous_limits};
+use netsplit_e2e::Lab;
 
-use crate::{
-    everywhere::peers::{self, ECLIPSE},
-    here::Here,
-};
+use crate::{everywhere::peers, here::Here};
 
 #[test]
 fn nodes_join_leave_and_are_scaled_while_the_others_run_on() {
     peers::nodes_join_leave_and_are_scaled_while_the_others_run_on(&Here::new());
-}
-
-#[test]
-fn the_victim_of_an_eclipse_keeps_an_honest_peer_unless_it_is_cut_off() {
-    let lab = Lab::new();
-    peers::passes_and_stays_up(&lab, ECLIPSE);
-    let cut_off = with_generous_limits(ECLIPSE)
-        .edited("at: 4s, for: 3s, kill: [victim]", "at: 1s, for: 6s, cut: {from: [victim], to: [validator]}")
-        .edited("[victim], within: 1m", "[victim], within: 1s");
-    let (code, outcome) = lab.experiment(&lab.write("cut-off.yaml", &cut_off));
-    assert_eq!(code, exit::FAILED, "{}", outcome.words());
-    assert!(outcome.words().contains("victim-0 had no honest outbound peer"), "{}", outcome.words());
 }
 
 const SPY_AND_LEECH: &str = "

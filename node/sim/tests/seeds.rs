@@ -73,22 +73,6 @@ fn deduplication_without_reexchange_is_caught() {
     assert!(failure.contains("stall"), "{failure}");
 }
 
-#[test]
-fn elected_validators_and_miners_agree() {
-    for consensus in [Consensus::Dpos, Consensus::Pow] {
-        let outcomes = run_many(0..40, consensus, None, true, 1);
-        for outcome in &outcomes {
-            assert_eq!(outcome.failure, None, "{consensus:?}, seed {}", outcome.seed);
-        }
-        let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
-        assert!(sum(|o| o.wipes) > 3, "{consensus:?}");
-        assert!(
-            sum(|o| o.changes) > 20 && sum(|o| o.crashes) > 20 && sum(|o| o.evidence) > 0,
-            "{consensus:?}"
-        );
-    }
-}
-
 /// If blocks become final too soon, a partition forks the chain.
 #[test]
 fn a_fork_of_miners_is_caught_and_shrunk() {
@@ -108,4 +92,24 @@ fn a_fork_of_miners_is_caught_and_shrunk() {
     let (shrunk, _) =
         shrink((0..100).map(hasty).find(|scenario| faults(scenario) > 4 && forks(scenario)).expect("a fork"));
     assert!(forks(&shrunk) && faults(&shrunk) <= 2, "{shrunk}");
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn elected_validators_and_miners_agree() {
+        for consensus in [Consensus::Dpos, Consensus::Pow] {
+            let outcomes = run_many(0..40, consensus, None, true, 1);
+            for outcome in &outcomes {
+                assert_eq!(outcome.failure, None, "{consensus:?}, seed {}", outcome.seed);
+            }
+            let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
+            assert!(sum(|o| o.wipes) > 3, "{consensus:?}");
+            assert!(
+                sum(|o| o.changes) > 20 && sum(|o| o.crashes) > 20 && sum(|o| o.evidence) > 0,
+                "{consensus:?}"
+            );
+        }
+    }
 }

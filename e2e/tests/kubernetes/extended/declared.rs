@@ -1,10 +1,15 @@
 //! Declared chains in pods: where their Chain comes from, how large it can be, and how their processes end.
 
-use netsplit_e2e::{exit, until};
+use std::path::Path;
+
+use netsplit_e2e::{Edit as _, exit, until, with_generous_limits};
 use serde_json::json;
 
 use super::mock_chain::{chain, document, testnet, trigger};
-use crate::{everywhere::Place as _, namespaced::Namespaced};
+use crate::{
+    everywhere::{Place as _, litecoin_example},
+    namespaced::Namespaced,
+};
 
 #[test]
 fn a_chain_that_is_only_in_the_cluster_is_used_and_left_alone() {
@@ -136,4 +141,31 @@ fn the_status_names_a_node_that_hangs_at_the_start() {
     let of_hangs = |key: &str| here.get("testnet/mock", &format!(".status.hangs[*].{key}"));
     until("the hang is measured", place.limit(), || of_hangs("starved") == "false");
     assert_eq!(["node", "silent"].map(of_hangs), ["v-1", "true"]);
+}
+
+/// Returns a bundled Chain with an added `image`, as a user would copy and edit it.
+pub fn with_image(place: &Namespaced<'_>, chain: &str, program: &Path, user: &str) -> String {
+    let image = place.here.cluster.image_of(program, user);
+    place.lab().ok(&["chain", "show", chain]).edited("\nspec:\n", &format!("\nspec:\n  image: {image}\n"))
+}
+
+/// The image contains the program and nothing else, not even a shell.
+#[test]
+fn a_split_forks_litecoin_and_the_report_draws_it() {
+    let Some(place) = Namespaced::new("litecoin") else { return };
+    let lab = place.lab();
+    let example = lab.write("litecoin.yaml", &with_generous_limits(&litecoin_example()));
+    let refused = lab.run(&["run", &example]);
+    assert!(
+        refused.code == Some(exit::USAGE) && refused.stderr.contains("pods need `image`"),
+        "{refused:#?}"
+    );
+
+    // The `litecoind` on Debian's PATH is only a script.
+    let program = Path::new("/usr/lib/litecoin/litecoind");
+    lab.write("chain.yaml", &with_image(&place, "litecoin", program, "1234:1234"));
+    lab.passes(&example);
+    assert!(lab.report("report.html").contains("a fork after block"));
+    place.nothing_left();
+    assert_eq!(place.here.namespace.ok(&["get", "chains.netsplit.dev", "--output=name"]), "");
 }

@@ -2,6 +2,7 @@
 //! that measure links to the millisecond, and long examples of features that a shorter scenario covers too.
 
 mod browser;
+mod built_in;
 mod chain_check;
 mod cometbft;
 mod dashboards;

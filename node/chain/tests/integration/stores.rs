@@ -82,60 +82,6 @@ mod disk {
         contract(&open(folder.path()));
     }
 
-    /// Returns the total size of the files in a folder, in bytes.
-    fn size(folder: &Path) -> u64 {
-        std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()).sum()
-    }
-
-    /// A node that is killed repeatedly writes many small files. Deleted data must still be removed from
-    /// them.
-    #[test]
-    fn a_store_that_is_opened_again_and_again_does_not_grow() {
-        does_not_grow(Column::Blocks);
-    }
-
-    /// Compacting the tree by size alone is cheaper, and lets it grow sixfold here.
-    #[test]
-    fn a_store_that_is_opened_again_and_again_keeps_its_tree_small() {
-        does_not_grow(Column::TreeNodes);
-    }
-
-    fn does_not_grow(column: Column) {
-        const KEPT: u64 = 1_000;
-        const PAIRS: u64 = 60;
-        const LENGTH: usize = 300;
-        let folder = tempfile::tempdir().unwrap();
-        let mut store = open(folder.path());
-        // The values are pseudo-random, so that they cannot be compressed.
-        let mut noise = 7_u64;
-        let mut value = || -> Vec<u8> {
-            let word = || {
-                noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                (noise ^ noise >> 32).to_be_bytes()
-            };
-            std::iter::repeat_with(word).flatten().take(LENGTH).collect()
-        };
-        let mut largest = 0;
-        for height in 1..=8 * KEPT {
-            if height % 20 == 0 {
-                drop(store);
-                store = open(folder.path());
-                largest = largest.max(size(folder.path()));
-            }
-            let mut batch = Batch::default();
-            for place in 0..PAIRS {
-                let key = |height: u64| [height.to_be_bytes(), place.to_be_bytes()].concat();
-                batch.put(column, key(height), value());
-                if height > KEPT {
-                    batch.delete(column, key(height - KEPT));
-                }
-            }
-            store.commit(batch).unwrap();
-        }
-        let kept = KEPT * PAIRS * LENGTH as u64;
-        assert!(largest < 4 * kept, "{largest} bytes hold {kept}");
-    }
-
     #[test]
     fn a_chain_is_the_same_on_disk_and_in_memory_and_after_opening_it_again() {
         let folder = tempfile::tempdir().unwrap();
@@ -229,5 +175,63 @@ mod disk {
         advance(chain, (6..106).map(|nonce| transfer(0, nonce, 1, 1)).collect());
         while chain.prune(Retention { blocks: 1, states: 1 }).unwrap().blocks > 0 {}
         Column::ALL.map(|column| chain.store().scan(column, &[], &[0xFF; 64], usize::MAX).unwrap()).into()
+    }
+
+    mod extended {
+        use super::*;
+
+        /// Returns the total size of the files in a folder, in bytes.
+        fn size(folder: &Path) -> u64 {
+            std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().metadata().unwrap().len()).sum()
+        }
+
+        /// A node that is killed repeatedly writes many small files. Deleted data must still be removed from
+        /// them.
+        #[test]
+        fn a_store_that_is_opened_again_and_again_does_not_grow() {
+            does_not_grow(Column::Blocks);
+        }
+
+        /// Compacting the tree by size alone is cheaper, and lets it grow sixfold here.
+        #[test]
+        fn a_store_that_is_opened_again_and_again_keeps_its_tree_small() {
+            does_not_grow(Column::TreeNodes);
+        }
+
+        fn does_not_grow(column: Column) {
+            const KEPT: u64 = 1_000;
+            const PAIRS: u64 = 60;
+            const LENGTH: usize = 300;
+            let folder = tempfile::tempdir().unwrap();
+            let mut store = open(folder.path());
+            // The values are pseudo-random, so that they cannot be compressed.
+            let mut noise = 7_u64;
+            let mut value = || -> Vec<u8> {
+                let word = || {
+                    noise = noise.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+                    (noise ^ noise >> 32).to_be_bytes()
+                };
+                std::iter::repeat_with(word).flatten().take(LENGTH).collect()
+            };
+            let mut largest = 0;
+            for height in 1..=8 * KEPT {
+                if height % 20 == 0 {
+                    drop(store);
+                    store = open(folder.path());
+                    largest = largest.max(size(folder.path()));
+                }
+                let mut batch = Batch::default();
+                for place in 0..PAIRS {
+                    let key = |height: u64| [height.to_be_bytes(), place.to_be_bytes()].concat();
+                    batch.put(column, key(height), value());
+                    if height > KEPT {
+                        batch.delete(column, key(height - KEPT));
+                    }
+                }
+                store.commit(batch).unwrap();
+            }
+            let kept = KEPT * PAIRS * LENGTH as u64;
+            assert!(largest < 4 * kept, "{largest} bytes hold {kept}");
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use netsplit_e2e::{Edit as _, cometbft, with_generous_limits};
 
-use crate::{essentials::with_image, everywhere::Place as _, namespaced::Namespaced};
+use crate::{everywhere::Place as _, extended::declared::with_image, namespaced::Namespaced};
 
 #[test]
 fn a_testnet_waits_for_its_chain_and_keeps_it() {
