@@ -21,11 +21,13 @@ fn assert_verdict((code, outcome): &(i32, Outcome), expected: i32, words: &str) 
     assert!(*code == expected && outcome.words().contains(words), "exit code {code}: {}", outcome.words());
 }
 
-pub fn the_built_in_chain_survives_a_power_loss_of_all_nodes(lab: &Lab) {
+/// `prepare` receives the file with the testnet and the experiment, and may start the testnet before the run.
+pub fn the_built_in_chain_survives_a_power_loss_of_all_nodes(lab: &Lab, prepare: impl FnOnce(&str)) {
     let testnet = json!({
         "blockTime": "200ms",
         "nodes": [{ "name": "v", "count": 2 }, { "name": "light", "role": "light" }],
         "load": { "transfersPerSecond": 10 },
+        "interpose": { "disk": true },
     });
     // By then, the light node has saved a header.
     let faults = json!([{ "at": "2s", "for": "3s", "powerOff": ["v", "light"] }]);
@@ -36,7 +38,9 @@ pub fn the_built_in_chain_survives_a_power_loss_of_all_nodes(lab: &Lab) {
         { "log": { "never": "signed twice|damaged" } },
     ]);
     let both = document("Testnet", "power", &testnet) + &experiment(&faults, &expect);
-    let losses = lab.passes(&lab.write("power.yaml", &both)).power_losses;
+    let file = lab.write("power.yaml", &both);
+    prepare(&file);
+    let losses = lab.passes(&file).power_losses;
     assert_eq!(losses.len(), 3, "{losses:?}");
     // A validator syncs its write-ahead log for each block, but its database only now and then.
     let mut lost = losses.iter().flat_map(|loss| &loss.lost);

@@ -39,7 +39,7 @@ fn lose_listener(namespace: &str, signal: Signal) {
 #[test]
 fn the_built_in_chain_survives_a_power_loss_of_all_nodes() {
     let Some(place) = Namespaced::new("power") else { return };
-    interposed::the_built_in_chain_survives_a_power_loss_of_all_nodes(place.lab());
+    interposed::the_built_in_chain_survives_a_power_loss_of_all_nodes(place.lab(), |_| {});
     place.nothing_left();
 }
 
