@@ -89,10 +89,12 @@ forbid_in operator/live-view kube k8s-openapi axum netsplit-proto
 forbid_in operator/web kube k8s-openapi netsplit-backend{,-local,-kubernetes} netsplit-proto
 # The operator is controlled through the API server, not by the command line's protocol.
 forbid_in operator/controller netsplit-proto
-# Users get verdicts about their real host. The packages are those of `make build`.
+# Users get verdicts about their real host, and their runs are not recorded. The packages are those of `make build`.
 features=$(cargo tree --locked --quiet --edges normal,build --prefix none --format '{f}' --package netsplit --package netsplit-node)
-if grep -q replaceable-host <<<"$features"; then
-    echo "wall broken: the programs of a release must not have the feature replaceable-host" >&2
-    failed=1
-fi
+for feature in replaceable-host recording; do
+    if grep -qE "(^|,)$feature(,| |\$)" <<<"$features"; then
+        echo "wall broken: the programs of a release must not have the feature $feature" >&2
+        failed=1
+    fi
+done
 exit $failed

@@ -7,6 +7,7 @@ use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
     Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,
+    recording::Aim,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -64,6 +65,12 @@ impl<'a> Snapshot<'a> {
 pub(crate) trait Collector: Send {
     /// Adds this collector's observations to `observed`. It is called before each step.
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed);
+
+    /// Returns the calls of [`State::aim`] that the last `collect` made. A collector must not change the state
+    /// in any other way, because a replay of the run could not repeat that.
+    fn take_aims(&mut self) -> Vec<Aim> {
+        Vec::new()
+    }
 
     /// Receives the nodes' statuses once, between the verdict and the report.
     fn finish(&mut self, _nodes: &[NodeStatus]) {}
@@ -228,6 +235,10 @@ impl Collector for HonestPeers {
 impl Collector for LiveSelectors<'_> {
     fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
         self.take(&snapshot.honest(), state, observed);
+    }
+
+    fn take_aims(&mut self) -> Vec<Aim> {
+        std::mem::take(&mut self.aims)
     }
 }
 

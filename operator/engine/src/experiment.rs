@@ -7,22 +7,23 @@ use async_trait::async_trait;
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::{NodeView, Watch};
 use netsplit_plan::experiment::{
-    self, Action, ExitEvent, FaultState, Observed, Phase, State, TimelineEvent, Verdict,
+    self, Action, ExitEvent, FaultState, Observed, Phase, State, TimelineEvent, Verdict, recording::Aim,
 };
 use netsplit_spec::ValidExperiment;
 use tokio::{
     sync::{MutexGuard, mpsc},
-    time::Instant,
+    time::{Instant, Interval},
 };
 
 use crate::{
     RunView, Session,
     actions::{ActionRunner, by_name},
     checks::Checks,
-    collectors::{self, Snapshot},
+    collectors::{self, Collector, Snapshot},
     faults::{Adopted, Fault},
     outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     record::Recorder,
+    recording::Recording,
     unix_ms,
 };
 
@@ -82,6 +83,7 @@ pub async fn run(
         // Several experiments may have been applied together with the testnet.
         valid.begins_with_testnet &= session.begin_run();
     }
+    let is_resumed = left.is_some();
     let state = if let Some(state) = left {
         experiment::resume(state)
     } else {
@@ -92,7 +94,7 @@ pub async fn run(
         session.show_run(RunView::new(&valid, &state));
     }
     let mut runner = ActionRunner::default();
-    let ended = drive(&session, &valid, (state, watch), &mut journal, &events, &mut runner).await;
+    let ended = drive(&session, &valid, (state, watch), is_resumed, &mut journal, &events, &mut runner).await;
     runner.finish().await;
     if is_alone {
         session.update_run(RunView::end);
@@ -116,29 +118,112 @@ async fn take_turn<'a>(session: &'a Session, events: &mpsc::Sender<Progress>) ->
     }
 }
 
+/// The sources of a run's observations.
+struct Sources<'a> {
+    session: &'a Arc<Session>,
+    valid: &'a ValidExperiment,
+    watch: Watch,
+    collectors: Vec<Box<dyn Collector + 'a>>,
+}
+
+impl<'a> Sources<'a> {
+    fn start(session: &'a Arc<Session>, valid: &'a ValidExperiment, watch: Watch) -> Result<Self> {
+        let mut collectors = collectors::all(session, valid);
+        collectors.push(Box::new(Checks::start(session, valid)?));
+        Ok(Self { session, valid, watch, collectors })
+    }
+
+    /// Returns the observations for the next step, and the changes that the collectors made to `state`.
+    async fn observe(
+        &mut self,
+        state: &mut State,
+        journal: &mut impl Journal,
+        runner: &mut ActionRunner,
+    ) -> (Snapshot<'a>, Observed, Vec<Aim>) {
+        let snapshot = Snapshot::take(self.session, self.valid).await;
+        let mut observed = self.session.observe(&mut self.watch, &snapshot.views, &self.valid.name).await;
+        journal.add_to(&mut observed);
+        runner.add_to(&mut observed);
+        let mut aims = Vec::new();
+        for collector in &mut self.collectors {
+            collector.collect(&snapshot, state, &mut observed);
+            aims.extend(collector.take_aims());
+        }
+        (snapshot, observed, aims)
+    }
+
+    /// Takes the last measurements of a run that has its verdict, and builds its outcome.
+    async fn conclude(
+        &mut self,
+        state: &State,
+        mut recorder: Recorder,
+        verdict: Verdict,
+        events: &mpsc::Sender<Progress>,
+    ) -> Result<RunOutcome> {
+        let (session, valid) = (self.session, self.valid);
+        // A user who aborts a run does not want to wait for measurements.
+        if verdict.phase != Phase::Aborted {
+            record_final_links(session, &valid.name, &mut recorder, state.started_ms(), events).await;
+        }
+        let load = session.load.report().await;
+        // The last heal may be more recent than the last regular read.
+        session.read_nodes_early().await;
+        let mut outcome = outcome(session, valid, state, recorder, verdict, load)?;
+        let nodes = session.state().await.nodes;
+        for collector in &mut self.collectors {
+            collector.finish(&nodes);
+            collector.report(session, &mut outcome);
+        }
+        Ok(outcome)
+    }
+
+    /// Keeps recording after the verdict, because a changed judge may want to watch longer than this one.
+    async fn record_after_verdict(
+        &mut self,
+        mut recording: Recording,
+        state: &mut State,
+        journal: &mut impl Journal,
+        runner: &mut ActionRunner,
+        events: &mpsc::Sender<Progress>,
+    ) -> Result<()> {
+        let began = Instant::now();
+        let mut tick = step_interval();
+        while began.elapsed() < recording.after_verdict && !events.is_closed() {
+            tick.tick().await;
+            let (_, observed, aims) = self.observe(state, journal, runner).await;
+            if observed.abort.is_some() {
+                break;
+            }
+            recording.add_step(unix_ms(), aims, &observed)?;
+        }
+        recording.flush()
+    }
+}
+
+fn step_interval() -> Interval {
+    let mut tick = tokio::time::interval(STEP_EVERY);
+    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    tick
+}
+
 async fn drive(
     session: &Arc<Session>,
     valid: &ValidExperiment,
-    (mut state, mut watch): (State, Watch),
+    (mut state, watch): (State, Watch),
+    is_resumed: bool,
     journal: &mut impl Journal,
     events: &mpsc::Sender<Progress>,
     runner: &mut ActionRunner,
 ) -> Result<()> {
     let started_ms = state.started_ms();
     let mut recorder = Recorder::new();
-    let mut collectors = collectors::all(session, valid);
-    collectors.push(Box::new(Checks::start(session, valid)?));
-    let mut tick = tokio::time::interval(STEP_EVERY);
-    tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    // A replay needs every step, and this process has not seen the first steps of a resumed run.
+    let mut recording = if is_resumed { None } else { Recording::begin(valid, started_ms)? };
+    let mut sources = Sources::start(session, valid, watch)?;
+    let mut tick = step_interval();
     loop {
         tick.tick().await;
-        let snapshot = Snapshot::take(session, valid).await;
-        let mut observed = session.observe(&mut watch, &snapshot.views, &valid.name).await;
-        journal.add_to(&mut observed);
-        runner.add_to(&mut observed);
-        for collector in &mut collectors {
-            collector.collect(&snapshot, &mut state, &mut observed);
-        }
+        let (snapshot, mut observed, aims) = sources.observe(&mut state, journal, runner).await;
         if events.is_closed() {
             observed.abort = Some("aborted by the user".to_owned());
         }
@@ -148,7 +233,11 @@ async fn drive(
             recorder.add_point(at_ms, &snapshot.views, load.as_ref());
             record_links(session, &valid.name, &mut recorder, at_ms);
         }
-        let (next, actions) = experiment::step(&state, unix_ms(), &observed);
+        let now_ms = unix_ms();
+        if let Some(recording) = &mut recording {
+            recording.add_step(now_ms, aims, &observed)?;
+        }
+        let (next, actions) = experiment::step(&state, now_ms, &observed);
         // A process that takes over has to know which scripts were started.
         let changes_checks = next.due_checks() != state.due_checks();
         let acts = actions.iter().any(acts) || changes_checks;
@@ -171,18 +260,13 @@ async fn drive(
                     events.send(Progress::Event(since(event, started_ms))).await.ok();
                 }
                 Action::Finish(verdict) => {
-                    // A user who aborts a run does not want to wait for measurements.
-                    if verdict.phase != Phase::Aborted {
-                        record_final_links(session, &valid.name, &mut recorder, started_ms, events).await;
+                    if let Some(recording) = &mut recording {
+                        recording.add_verdict(&verdict)?;
                     }
-                    let load = session.load.report().await;
-                    // The last heal may be more recent than the last regular read.
-                    session.read_nodes_early().await;
-                    let mut outcome = outcome(session, valid, &state, recorder, verdict, load)?;
-                    let nodes = session.state().await.nodes;
-                    for collector in &mut collectors {
-                        collector.finish(&nodes);
-                        collector.report(session, &mut outcome);
+                    let outcome = sources.conclude(&state, recorder, verdict, events).await?;
+                    // The outcome is complete, so further observations cannot change it.
+                    if let Some(recording) = recording.filter(|_| outcome.verdict.phase != Phase::Aborted) {
+                        sources.record_after_verdict(recording, &mut state, journal, runner, events).await?;
                     }
                     events.send(Progress::Ended(Box::new(outcome))).await.ok();
                     return Ok(());

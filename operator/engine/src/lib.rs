@@ -63,6 +63,7 @@ mod obstacle;
 pub mod outcome;
 mod reconnect;
 mod record;
+mod recording;
 mod run_view;
 mod session;
 mod shutdown;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use netsplit_observe::NodeView;
 use netsplit_plan::{
     Effect, NodeIndex,
-    experiment::{Observed, Problem, Reason, State},
+    experiment::{Observed, Problem, Reason, State, recording::Aim},
 };
 use netsplit_spec::{Standing, ValidExperiment};
 
@@ -17,6 +17,8 @@ pub(crate) struct LiveSelectors<'a> {
     by_address: HashMap<String, NodeIndex>,
     /// The faults whose selectors could not be resolved at the last attempt, each with the reason.
     unresolved: BTreeMap<&'a str, String>,
+    /// The calls of [`State::aim`] since the last step.
+    pub aims: Vec<Aim>,
 }
 
 impl<'a> LiveSelectors<'a> {
@@ -26,7 +28,7 @@ impl<'a> LiveSelectors<'a> {
             .nodes
             .iter()
             .filter_map(|node| Some((session.chain.voter(&session.plan, node)?, node.index)));
-        Self { session, valid, by_address: voters.collect(), unresolved: BTreeMap::new() }
+        Self { session, valid, by_address: voters.collect(), unresolved: BTreeMap::new(), aims: Vec::new() }
     }
 
     /// Records the current validators, and resolves the selectors of faults that have not begun. Call this
@@ -53,7 +55,11 @@ impl<'a> LiveSelectors<'a> {
                 continue;
             }
             match netsplit_spec::resolve(live, &self.session.spec, &standing) {
-                Ok(kind) => state.aim(place, Effect::of_valid(fault, &kind)),
+                Ok(kind) => {
+                    let effect = Effect::of_valid(fault, &kind);
+                    state.aim(place, effect.clone());
+                    self.aims.push(Aim { fault: place, effect });
+                }
                 Err(problems) => drop(self.unresolved.insert(&fault.id, problems.to_string())),
             }
         }

@@ -56,6 +56,7 @@ pub struct Sample {
     /// When the node was asked.
     pub at_ms: u64,
     /// The value of each series that the check selects, or the reason why the node did not answer.
+    #[serde(with = "super::recording::sample_values")]
     pub values: Result<Vec<SeriesValue>, String>,
 }
 

@@ -69,6 +69,7 @@ mod reach;
 pub(crate) mod read_lag;
 mod reason;
 pub(crate) mod record;
+pub mod recording;
 mod recoveries;
 pub(crate) mod relapses;
 mod results;
