@@ -1,7 +1,7 @@
 //! Turns an Experiment's status into the events of a run.
 
 use anyhow::{Context as _, Result};
-use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome, Series};
+use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_host::Usage;
 use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, State, TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
@@ -115,38 +115,22 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         evidence: fault.evidence.clone(),
         recovery: Recovery::default(),
     };
-    RunOutcome {
-        experiment: object.metadata.name.clone().unwrap_or_default(),
-        testnet: object.spec.testnet().to_owned(),
-        started_ms,
-        verdict: Verdict {
-            phase: match status.phase.as_deref() {
-                Some("Passed") => Phase::Passed,
-                Some("Failed") => Phase::Failed,
-                Some("Aborted") => Phase::Aborted,
-                _ => Phase::Invalid,
-            },
-            expectations: status.expectations.iter().map(expectation).collect(),
-            reasons: status.reasons.clone(),
-            reason_codes: status.reason.as_deref().map(Into::into).into_iter().collect(),
-            lasted_ms: finished_ms.saturating_sub(started_ms),
+    let verdict = Verdict {
+        phase: match status.phase.as_deref() {
+            Some("Passed") => Phase::Passed,
+            Some("Failed") => Phase::Failed,
+            Some("Aborted") => Phase::Aborted,
+            _ => Phase::Invalid,
         },
+        expectations: status.expectations.iter().map(expectation).collect(),
+        reasons: status.reasons.clone(),
+        reason_codes: status.reason.as_deref().map(Into::into).into_iter().collect(),
+        lasted_ms: finished_ms.saturating_sub(started_ms),
+    };
+    let experiment = object.metadata.name.clone().unwrap_or_default();
+    RunOutcome {
         faults: status.faults.iter().map(fault).collect(),
-        nodes: Vec::new(),
-        load: None,
-        timeline: Vec::new(),
-        exits: Vec::new(),
-        links: Vec::new(),
-        series: Series::default(),
-        logs: Vec::new(),
-        graph: None,
-        cost: None,
-        mining: None,
-        pace: None,
-        power_losses: Vec::new(),
-        software: Vec::new(),
-        scripts: Vec::new(),
-        hangs: Vec::new(),
+        ..RunOutcome::new(experiment, object.spec.testnet().to_owned(), started_ms, verdict)
     }
 }
 

@@ -244,6 +244,32 @@ pub struct LinkOutcome {
 }
 
 impl RunOutcome {
+    /// Returns the outcome of a run of which nothing but the verdict is known.
+    pub fn new(experiment: String, testnet: String, started_ms: u64, verdict: Verdict) -> Self {
+        Self {
+            experiment,
+            testnet,
+            started_ms,
+            verdict,
+            faults: Vec::new(),
+            nodes: Vec::new(),
+            software: Vec::new(),
+            graph: None,
+            cost: None,
+            mining: None,
+            pace: None,
+            load: None,
+            timeline: Vec::new(),
+            exits: Vec::new(),
+            hangs: Vec::new(),
+            power_losses: Vec::new(),
+            links: Vec::new(),
+            series: Series::default(),
+            logs: Vec::new(),
+            scripts: Vec::new(),
+        }
+    }
+
     /// Returns whether the load ran on a chain that checks no signatures.
     pub fn is_load_unchecked(&self) -> bool {
         self.load.as_ref().is_some_and(|load| load.get("signaturesChecked") == Some(&Value::Bool(false)))

@@ -2,7 +2,7 @@
 //! error.
 
 use netsplit_engine::{
-    outcome::{FaultOutcome, NodeOutcome, RunOutcome, Series},
+    outcome::{FaultOutcome, NodeOutcome, RunOutcome},
     software::Ran,
     unix_ms,
 };
@@ -76,33 +76,19 @@ impl EventLog {
             processes: Vec::new(),
         };
         let faults = testnet.iter().flat_map(|state| &state.faults);
+        let verdict = Verdict {
+            phase,
+            expectations: Vec::new(),
+            reasons: vec![reason],
+            reason_codes: Vec::new(),
+            lasted_ms,
+        };
         RunOutcome {
-            experiment: self.experiment.clone(),
-            testnet: self.testnet.clone(),
-            started_ms: self.started_ms,
-            verdict: Verdict {
-                phase,
-                expectations: Vec::new(),
-                reasons: vec![reason],
-                reason_codes: Vec::new(),
-                lasted_ms,
-            },
             faults: faults.filter(|fault| fault.owner == self.experiment).map(fault).collect(),
             nodes: testnet.iter().flat_map(|state| &state.nodes).map(node).collect(),
-            load: None,
             timeline,
-            links: Vec::new(),
-            series: Series::default(),
-            logs: Vec::new(),
-            graph: None,
-            cost: None,
-            mining: None,
-            pace: None,
-            power_losses: Vec::new(),
             software: testnet.map(software).unwrap_or_default(),
-            hangs: Vec::new(),
-            scripts: Vec::new(),
-            exits: Vec::new(),
+            ..RunOutcome::new(self.experiment.clone(), self.testnet.clone(), self.started_ms, verdict)
         }
     }
 }
