@@ -10,9 +10,13 @@ const BETWEEN_PROBLEMS: Duration = Duration::from_secs(3);
 /// How long after its last occurrence a problem may still explain a failure. A call that keeps timing out is a
 /// problem only between its attempts.
 const PROBLEM_LASTS: Duration = Duration::from_secs(8);
+/// Most nodes have opened their port by this time, so a refusal that lasts longer is worth a line.
+const USUAL_OPENING: Duration = Duration::from_secs(10);
+const NOT_LISTENING: &str = "a node has not opened its port yet; if it never does, `netsplit chain check FILE` shows where it listens";
 
 #[derive(Debug, Default)]
 pub struct StartProblems {
+    began: Option<Instant>,
     recent: Option<Recent>,
     printed: String,
     quiet_until: Option<Instant>,
@@ -27,7 +31,8 @@ struct Recent {
 
 impl StartProblems {
     /// Records the problem of a state, and returns it if it should be printed now. A refused connection is
-    /// withheld, because every node refuses connections until it has started.
+    /// withheld, because every node refuses connections until it has started. If that takes long, a hint is
+    /// returned in its place.
     pub fn see<'a>(&mut self, state: &'a State, now: Instant) -> Option<&'a str> {
         if state.problem.is_empty() {
             self.recent.take_if(|recent| now > recent.at + PROBLEM_LASTS);
@@ -35,7 +40,12 @@ impl StartProblems {
             let is_withheld = state.is_connection_refused;
             self.recent = Some(Recent { text: state.problem.clone(), at: now, is_withheld });
         }
-        let shown = if state.is_connection_refused { "" } else { state.problem.as_str() };
+        let is_late = now >= *self.began.get_or_insert(now) + USUAL_OPENING;
+        let shown = match self.withheld() {
+            Some(_) if is_late => NOT_LISTENING,
+            Some(_) => "",
+            None => state.problem.as_str(),
+        };
         if shown == self.printed || self.quiet_until.is_some_and(|until| now < until) {
             return None;
         }
@@ -77,6 +87,17 @@ mod tests {
         assert_eq!(problems.see(&state("no such method", false), now), Some("no such method"));
         assert_eq!(problems.see(&state("no such method", false), now + 2 * BETWEEN_PROBLEMS), None);
         assert_eq!(problems.withheld(), None);
+    }
+
+    #[test]
+    fn a_lasting_refusal_gets_one_hint() {
+        let (mut problems, now) = (StartProblems::default(), Instant::now());
+        assert_eq!(problems.see(&state("refused", true), now), None);
+        let later = now + USUAL_OPENING;
+        assert_eq!(problems.see(&state("refused", true), later), Some(NOT_LISTENING));
+        assert_eq!(problems.see(&state("", false), later + BETWEEN_PROBLEMS), None);
+        assert_eq!(problems.see(&state("refused", true), later + 2 * BETWEEN_PROBLEMS), None);
+        assert_eq!(problems.withheld(), Some("refused"));
     }
 
     #[test]
