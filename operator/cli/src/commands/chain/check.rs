@@ -18,7 +18,7 @@ use netsplit_declared::{Declared, Step};
 use netsplit_host::paths::TestnetDir;
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_proto::control::{Node, Testnet as State};
-use netsplit_spec::{Declaration, Document, Testnet, bundled};
+use netsplit_spec::{Declaration, Document, Testnet};
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::{sync::watch, time::timeout};
@@ -125,7 +125,7 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
 
 /// Returns the testnet that the file defines, or a small default testnet for its Chain.
 fn testnet_of(file: &Path) -> Result<Testnet> {
-    if let Some(chain) = file.to_str().and_then(bundled::find).filter(|_| !file.is_file()) {
+    if let Some(chain) = super::bundled_for(file)? {
         return chains::trial(&chain.declaration());
     }
     let read = documents::read(file, &netsplit_spec::Overrides::default())?;

@@ -6,6 +6,8 @@ mod metrics;
 mod network;
 mod transactions;
 
+use std::path::Path;
+
 use anyhow::Result;
 use netsplit_engine::table;
 use netsplit_spec::bundled::{self, Bundled};
@@ -30,10 +32,42 @@ pub fn list(as_json: bool) {
 }
 
 pub fn show(name: &str) -> Result<()> {
-    let chain = bundled::find(name).ok_or_else(|| {
-        let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
-        Usage(format!("there is no bundled chain `{name}`{}", netsplit_spec::typo_hint(name, &names)))
-    })?;
+    let chain = bundled::find(name)
+        .ok_or_else(|| Usage(format!("there is no bundled chain `{name}`{}", name_hint(name))))?;
     print!("{}", chain.text);
     Ok(())
+}
+
+/// Returns the bundled chain that an argument names, or `None` if the argument is meant as a file.
+fn bundled_for(argument: &Path) -> Result<Option<&'static Bundled>> {
+    let Some(name) = argument.to_str().filter(|_| !argument.is_file()) else { return Ok(None) };
+    let chain = bundled::find(name);
+    let is_word = name.starts_with(char::is_alphanumeric) && !name.contains(['.', '/']);
+    if chain.is_none() && is_word && !argument.exists() {
+        return Err(
+            Usage(format!("`{name}` is neither a file nor a bundled chain{}", name_hint(name))).into()
+        );
+    }
+    Ok(chain)
+}
+
+fn name_hint(name: &str) -> String {
+    let names: Vec<String> = bundled::ALL.iter().map(|chain| chain.name.to_owned()).collect();
+    netsplit_spec::typo_hint(name, &names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_that_names_no_file_and_no_chain_gets_a_hint() {
+        let name = |argument| bundled_for(Path::new(argument)).map(|chain| chain.map(|chain| chain.name));
+        assert_eq!(name("cosmos").unwrap(), Some("cosmos"));
+        for file in ["-", "absent.yaml", "chains/absent"] {
+            assert_eq!(name(file).unwrap(), None, "{file}");
+        }
+        assert!(name("bitcoind").unwrap_err().to_string().ends_with("did you mean `bitcoin`?"));
+        assert!(name("lodestar").unwrap_err().to_string().contains("ethereum"));
+    }
 }
