@@ -104,8 +104,8 @@ pub trait Target {
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched>;
 
     /// Cleans up after a testnet that did not start, and returns a hint for the user. Unless a signal
-    /// interrupted the start, the hint says where to look for the reason.
-    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<String>;
+    /// interrupted the start, the hint says where to look for the reason. There is none if nothing was kept.
+    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<Option<String>>;
 
     /// Stops a testnet, and removes its data unless `keep_data` is set. The testnet does not have to exist.
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()>;

@@ -208,18 +208,18 @@ impl Target for Kubernetes {
         Err(self.cannot_stop(name))
     }
 
-    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<String> {
+    async fn give_up(&self, launched: &Launched, is_interrupted: bool) -> Result<Option<String>> {
         let name = &launched.name;
         if is_interrupted {
             launched.handle.end().await?;
-            return Ok(format!("testnet `{name}` is deleted"));
+            return Ok(Some(format!("testnet `{name}` is deleted")));
         }
-        Ok(format!(
+        Ok(Some(format!(
             "the testnet is kept for inspection: `kubectl -n {} describe testnet/{name}`, then `{} down -t {name}` deletes it with \
              its data and volumes",
             self.0.namespace,
             self.command()
-        ))
+        )))
     }
 
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()> {

@@ -86,8 +86,10 @@ pub async fn bring_up(
         Ok(state) => state,
         Err(error) => {
             interrupt.mark_shutting_down();
-            let advice = target.give_up(&launched, error.is::<Interrupted>()).await?;
-            return Err(error.context(advice));
+            if let Some(advice) = target.give_up(&launched, error.is::<Interrupted>()).await? {
+                eprintln!("{advice}");
+            }
+            return Err(error);
         }
     };
     let resumed = match state.resumed_height {

@@ -140,14 +140,16 @@ impl Target for Local {
         interrupt.unless_signalled(launch::resume(name)).await??.begin(None).await
     }
 
-    async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<String> {
+    async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<Option<String>> {
         let dir = TestnetDir::of(&launched.name)?;
         down::take_down(&dir, true).await?;
         if !launched.resumes {
             // Keep a testnet that never started only for its logs, and do not let it be resumed.
             down::mark_ephemeral(&dir)?;
         }
-        Ok(format!("logs are kept: `netsplit logs -t {} NODE`", dir.name))
+        // No node has run if the setup ceremony has failed.
+        let has_logs = !logs::logged(&dir)?.nodes.is_empty();
+        Ok(has_logs.then(|| format!("logs are kept: `netsplit logs -t {} NODE`", dir.name)))
     }
 
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()> {
