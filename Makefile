@@ -31,6 +31,9 @@ try = @$(MAKE) --no-print-directory $(1) || echo "*** make $(1) FAILED: TESTS TH
 help: ## list the commands
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F':.*## ' '{printf "  make %-16s %s\n", $$1, $$2}'
 
+toolchain:
+	@scripts/check-toolchain.sh
+
 setup: ## install the Debian packages that the build needs (without root, print the command that installs them)
 	@scripts/setup.sh
 	@scripts/rocksdb.sh >/dev/null
@@ -66,7 +69,7 @@ bitcoin: ## unpack Bitcoin Knots and build btcd with Go unless they are cached, 
 	@folder=$$(scripts/knots.sh) && echo "NETSPLIT_BITCOIND=$$folder/bitcoind"
 	@folder=$$(scripts/btcd.sh) && echo "NETSPLIT_BTCD=$$folder/btcd"
 
-build: setup ## build netsplit and netsplit-node
+build: toolchain setup ## build netsplit and netsplit-node
 	@echo "building the optimized programs; the first build takes about twice as long as that of \`make demo\`"
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS)
 
@@ -88,7 +91,7 @@ release: ## upload target/dist to GitHub as a draft release for the tag TAG (nee
 allow-namespaces: ## on Ubuntu, let unprivileged users run testnets until the next boot (needs root)
 	sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
 
-demo-build: setup
+demo-build: toolchain setup
 	@CARGO=$(CARGO) scripts/demo-build.py
 
 demo: demo-build ## launch a testnet, split it, heal it, print the verdict, write a report
@@ -173,20 +176,20 @@ gen: ## regenerate the custom resource definitions, the chart's README, the dash
 contracts: ## compile contracts/examples; needs `rustup target add wasm32-unknown-unknown`
 	scripts/contracts.sh
 
-test: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first tier of tests (STAGES=tests ONLY='test(cut)' runs selected tests)
+test: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the static checks and the first tier of tests (STAGES=tests ONLY='test(cut)' runs selected tests)
 	@CARGO=$(CARGO) scripts/test.sh default $(STAGES)
 
-test-all: setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
+test-all: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
-test-chains: setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
+test-chains: toolchain setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
 	$(CARGO) build --locked --workspace --all-targets
 	NETSPLIT_BIN=$(abspath $(DEV_BIN)) $(CARGO) nextest run --locked --workspace --profile chains
 
-test-quick: setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
+test-quick: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
 
-sim: setup ## run the consensus simulation with many seeds (SEEDS=10000 by default; CONSENSUS=bft|dpos|pow selects one kind)
+sim: toolchain setup ## run the consensus simulation with many seeds (SEEDS=10000 by default; CONSENSUS=bft|dpos|pow selects one kind)
 	$(FLAGGED) $(CARGO) build $(RELEASE) $(PROGRAMS) --package netsplit-sim --bin netsplit-sim
 	for consensus in $(or $(CONSENSUS),bft dpos pow); do \
 		echo "$$consensus"; \
@@ -228,4 +231,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean
+.PHONY: contracts help toolchain setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean

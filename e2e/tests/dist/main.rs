@@ -56,6 +56,30 @@ fn the_file_in_the_readme_is_an_experiment() {
     sh(folder.path(), r#""$BIN/netsplit" run readme.yaml --dry-run"#);
 }
 
+#[test]
+fn the_demo_says_what_to_do_without_linux_or_a_recent_cargo() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    sh(
+        folder,
+        r"mkdir mac; printf '#!/bin/sh\necho Darwin' >mac/uname; printf '#!/bin/sh\necho cargo 1.65.0' >old
+          chmod +x mac/uname old",
+    );
+    for (variables, words) in [
+        ("CARGO=absent", "`absent` is not in PATH.\nInstall rustup"),
+        ("CARGO=absent SUDO_USER=dev", "Run make without sudo"),
+        ("CARGO=$PWD/old", "has version 1.65.0.\nInstall rustup"),
+        ("CARGO=absent PATH=$PWD/mac:$PATH", "only on Linux"),
+    ] {
+        let ended =
+            attempt(folder, &format!(r#"MAKEFLAGS= SUDO_USER= {variables} make -C "$CHECKOUT" demo"#));
+        assert!(
+            !ended.status.success() && String::from_utf8_lossy(&ended.stderr).contains(words),
+            "{ended:?}"
+        );
+    }
+}
+
 /// A fake `netsplit`. It exits with the code that its experiment file is named after, and writes a report
 /// unless that code is 2. A suite always passes.
 const NETSPLIT: &str = r#"#!/bin/bash
