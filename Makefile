@@ -24,6 +24,8 @@ PIP     := $(TOOLS)/python/bin/pip
 INSTALL := $(PIP) install --quiet --disable-pip-version-check
 
 export PATH := $(TOOLS)/bin:$(PATH)
+# The scripts look for the programs there, so `build.target-dir` in the user's configuration of cargo must not move them.
+export CARGO_TARGET_DIR ?= $(CURDIR)/target
 
 # Sets up what a part of the benchmarks needs. Where that cannot be, it says so itself, and all others run.
 try = @$(MAKE) --no-print-directory $(1) || echo "*** make $(1) FAILED: TESTS THAT NEED IT WILL FAIL; ALL OTHERS RUN ***" >&2
