@@ -50,3 +50,14 @@ fn a_batch_is_compared_with_the_single_read() {
         "{ended:#?}"
     );
 }
+
+#[test]
+fn a_start_that_waits_for_a_port_points_to_the_check() {
+    let lab = Lab::new();
+    let chain =
+        json!({ "command": "sleep 600", "height": "get('/')", "block": { "get": "get('/')", "id": "it" } });
+    let testnet = json!({ "chain": { "name": "deaf" }, "blockTime": "200ms", "nodes": [{ "name": "v" }] });
+    let spec = document("Chain", "deaf", &chain) + &document("Testnet", "deaf", &testnet);
+    let ended = lab.run(&["up", "-f", &lab.write("deaf.yaml", &spec), "--timeout", "15s"]);
+    assert!(ended.stderr.contains("deaf waits: a node has not opened its port yet"), "{ended:#?}");
+}

@@ -1,5 +1,7 @@
 //! `netsplit start`, and the wait for a testnet's first final block, which `up` and `run` share.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
@@ -20,6 +22,10 @@ use crate::{
     targets::{Launched, Target},
     units,
 };
+
+/// How often the last state is looked at again. A testnet sends its state only when that changes, but a problem
+/// may have to be shown because it lasts.
+const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
 /// A node was not up at the genesis time.
 #[derive(Debug, thiserror::Error)]
@@ -99,8 +105,15 @@ async fn follow_start(
     let mut last = String::from("no state was received");
     // Without a terminal, there is no progress line to show the countdown.
     let mut announces_genesis = spinner.is_hidden() && !is_quiet;
+    let mut latest = State::default();
     loop {
-        let next = tokio::time::timeout_at(deadline.at, launched.states.try_next()).await;
+        if let Some(problem) = problems.see(&latest, tokio::time::Instant::now()).filter(|_| !is_quiet) {
+            spinner.suspend(|| eprintln!("{} waits: {problem}", latest.name));
+        }
+        let next = tokio::select! {
+            next = tokio::time::timeout_at(deadline.at, launched.states.try_next()) => next,
+            () = tokio::time::sleep(REVIEW_EVERY) => continue,
+        };
         let Ok(next) = next else {
             spinner.finish_and_clear();
             let diagnosis = launched.handle.diagnosis().await;
@@ -130,9 +143,6 @@ async fn follow_start(
         }
         first_start.see(&state, tokio::time::Instant::now());
         deadline.update(&state, tokio::time::Instant::now());
-        if let Some(problem) = problems.see(&state, tokio::time::Instant::now()).filter(|_| !is_quiet) {
-            spinner.suspend(|| eprintln!("{} waits: {problem}", state.name));
-        }
         last = progress(&state);
         spinner.set_message(last.clone());
         if state.state == "running"
@@ -146,6 +156,7 @@ async fn follow_start(
             spinner.finish_and_clear();
             bail!(exit);
         }
+        latest = state;
     }
 }
 
