@@ -183,5 +183,5 @@ fn a_missing_program_is_reported_with_a_hint() {
         assert!(ended.stderr.contains(words), "{words}: {ended:#?}");
     }
     let doctor = lab.ok(&["doctor"]);
-    assert!(doctor.contains("absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
+    assert!(doctor.contains("limited  absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
 }

@@ -93,14 +93,18 @@ pub fn checks(config: &LocalConfig) -> Result<Vec<DoctorEntry>> {
             if checks.iter().any(|entry| entry.check.name == program.name) {
                 continue;
             }
-            let detail = match find_and_try(&program, config) {
-                Ok(file) => file.display().to_string(),
-                Err(error) => format!("absent; needed only for `chain: {{name: {}}}`: {error:#}", chain.name),
-            };
             // A program that the user has provided keeps its own row, which says why it does not work.
             let is_absent = !has_path_in_environment(&program) && config.program(&program.name).is_none();
-            let absent_for = is_absent.then_some(chain.name);
-            checks.push(DoctorEntry { check: fine(&program, detail), absent_for });
+            let check = match find_and_try(&program, config) {
+                Ok(file) => fine(&program, file.display().to_string()),
+                Err(error) => {
+                    let detail =
+                        format!("absent; needed only for `chain: {{name: {}}}`: {error:#}", chain.name);
+                    let status = if is_absent { CheckStatus::Ok } else { CheckStatus::Warn };
+                    Check { status, ..fine(&program, detail) }
+                }
+            };
+            checks.push(DoctorEntry { check, absent_for: is_absent.then_some(chain.name) });
         }
     }
     Ok(checks)
