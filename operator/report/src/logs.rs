@@ -145,12 +145,20 @@ fn relevant(log: &str, has_ended: bool) -> Vec<String> {
     let last = if has_ended { end.saturating_sub(LAST)..end } else { 0..0 };
     let errors: Vec<usize> =
         (0..lines.len()).rev().filter(|place| is_error(lines[*place])).take(ERRORS).collect();
-    let mut shown: BTreeMap<usize, String> =
-        last.chain(errors.iter().copied()).map(|place| (place, plain(lines[place]))).collect();
+    let places = last.chain(errors.iter().copied()).chain(before_usage(&lines).filter(|_| has_ended));
+    let mut shown: BTreeMap<usize, String> = places.map(|place| (place, plain(lines[place]))).collect();
     for first in errors {
         shown.extend((first..).zip(panic_lines(&lines[first..])));
     }
     shown.into_values().filter(|line| !line.trim().is_empty()).collect()
+}
+
+/// Returns the place of the line before a usage text. A program that rejects its arguments gives the reason
+/// there, and its last lines are only the end of that text.
+fn before_usage(lines: &[&str]) -> Option<usize> {
+    let is_usage =
+        |line: &&str| ["Usage:", "usage:", "USAGE:", "Usage of "].iter().any(|start| line.starts_with(start));
+    lines.iter().rposition(is_usage)?.checked_sub(1)
 }
 
 /// If `lines` begins with a panic, returns the panic and its text, with one entry per log line.
@@ -246,6 +254,14 @@ mod tests {
         assert_eq!(relevant(&traced, true), ["Error: no store"]);
         let long = relevant(&format!("panic: {}", "x".repeat(10_000)), true);
         assert_eq!((long.len(), long[0].chars().count()), (1, WIDTH + 1));
+    }
+
+    #[test]
+    fn the_reason_above_a_usage_text_is_shown() {
+        let reason = "flag provided but not defined: -data-dri";
+        let log = format!("{reason}\nUsage:\n{}", "  etcd [flags]\n".repeat(20));
+        assert_eq!(relevant(&log, true)[0], reason);
+        assert_eq!(relevant(&log, false), Vec::<String>::new());
     }
 
     #[test]
