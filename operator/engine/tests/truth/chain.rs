@@ -1,13 +1,18 @@
 //! A chain of five nodes. A block is made while a quorum of validators runs on one side of every split, and the
 //! nodes on that side get it.
 
+mod processes;
+
 use std::ops::Range;
 
 use netsplit_chain_api::Id;
 
+pub use self::processes::{Api, Heights};
 use crate::{
     history::{Fate, History, Transfer},
-    world::{BLOCK_MS, Defect, Ending, Exit, Load, NODES, Process, QUORUM, STEP_MS, VALIDATORS, What, World},
+    world::{
+        BLOCK_MS, Defect, Ending, Exit, Load, NODES, Process, QUORUM, Sidecar, Stop, VALIDATORS, What, World,
+    },
 };
 
 /// The height of the last block that was final before the run.
@@ -29,6 +34,18 @@ pub struct Node {
     shutdown: Option<Ending>,
     /// The height above which the node's blocks form a branch of its own.
     strays_above: Option<u64>,
+    /// How long the node has been shutting down.
+    stopping_ms: u64,
+    /// How long its disk has been failing.
+    failing_ms: u64,
+    /// The process that a fault has stopped while the other one runs.
+    stopped: Option<(Process, Stop)>,
+    /// The number of blocks that the node has yet to execute again from its own data.
+    to_replay: u64,
+    /// The number of blocks that the node has lost, and has yet to fetch again.
+    to_fetch: u64,
+    /// The number of blocks that the sidecar which serves the API has yet to fetch from the node.
+    unknown_to_sidecar: u64,
 }
 
 impl Node {
@@ -66,16 +83,31 @@ pub fn is_suspended(faults: &[&What], node: usize) -> bool {
     faults.iter().any(|what| what.suspends(node))
 }
 
-fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
+pub fn are_apart(faults: &[&What], one: usize, other: usize) -> bool {
     faults.iter().any(|what| what.separates(one, other))
 }
 
 /// Returns for each node whether it is running and can reach a quorum.
 pub fn can_progress(faults: &[&What], is_lost: impl Fn(usize) -> bool) -> [bool; NODES] {
-    let runs = |node| !is_suspended(faults, node) && !is_lost(node);
-    let voters =
-        |node| (0..VALIDATORS).filter(|other| runs(*other) && !are_apart(faults, node, *other)).count();
-    std::array::from_fn(|node| runs(node) && voters(node) >= QUORUM)
+    reach_quorum(faults, std::array::from_fn(|node| !is_suspended(faults, node) && !is_lost(node)), |_| true)
+}
+
+/// Returns for each node whether it reaches a quorum of voting validators, directly or through running nodes.
+fn reach_quorum(faults: &[&What], runs: [bool; NODES], votes: impl Fn(usize) -> bool) -> [bool; NODES] {
+    let mut sides: [usize; NODES] = std::array::from_fn(|node| node);
+    for one in 0..NODES {
+        for other in 0..one {
+            let (old, new) = (sides[one], sides[other]);
+            if old != new && runs[one] && runs[other] && !are_apart(faults, one, other) {
+                sides = sides.map(|side| if side == old { new } else { side });
+            }
+        }
+    }
+    let mut voters = [0; NODES];
+    for validator in (0..VALIDATORS).filter(|validator| votes(*validator)) {
+        voters[sides[validator]] += 1;
+    }
+    sides.map(|side| voters[side] >= QUORUM)
 }
 
 pub fn has_honest_peer(world: &World, faults: &[&What], node: usize, at_ms: u64) -> bool {
@@ -86,7 +118,12 @@ pub fn has_honest_peer(world: &World, faults: &[&What], node: usize, at_ms: u64)
 impl Chain {
     pub fn new(world: World) -> Self {
         let none = vec![None; world.faults.len()];
-        let mut history = History { applied_ms: none.clone(), healed_ms: none, ..History::default() };
+        let mut history = History {
+            applied_ms: none.clone(),
+            effective_ms: none.clone(),
+            healed_ms: none,
+            ..History::default()
+        };
         history.exits[0].extend(world.has_old_crash.then_some(Exit::ABORT));
         let top = FIRST_HEIGHT + world.depth + world.first_slot;
         Self {
@@ -123,44 +160,15 @@ impl Chain {
         id(self.branch_of(node, height), height)
     }
 
+    /// Returns the chain's own text for the id of a node's block.
+    pub fn block_name(&self, node: usize, height: u64) -> String {
+        format!("{}-{height}", self.branch_of(node, height))
+    }
+
     /// Returns the heights of the blocks that a node reports before they are final. Only miners report any.
     pub fn shown_unfinal(&self, index: usize) -> Range<u64> {
         let node = self.nodes[index];
         if self.world.depth > 0 { node.height + 1..node.head + 1 } else { 0..0 }
-    }
-
-    /// Replaces the set of active faults.
-    pub fn set_faults(&mut self, faults: Vec<What>, now_ms: u64) {
-        for index in 0..NODES {
-            let is_killed = faults.iter().any(|what| what.ends(index));
-            let gets_sigkill = faults.iter().any(|what| matches!(what, What::Kill(_)) && what.ends(index));
-            if is_killed && !gets_sigkill && self.nodes[index].is_up() {
-                self.shut_down(index);
-            }
-            let node = &mut self.nodes[index];
-            if node.is_killed && !is_killed {
-                node.restarts += 1;
-                node.started_ms = now_ms;
-                node.shutdown = None;
-            }
-            node.is_killed = is_killed;
-            node.is_paused = faults.iter().any(|what| what.pauses(index));
-        }
-        self.faults = faults;
-    }
-
-    fn shut_down(&mut self, index: usize) {
-        let crash = match self.world.defect {
-            Some(Defect::CrashInShutdown { node, exit }) if node == index => Some(exit),
-            _ => None,
-        };
-        let crash_of = |process| crash.filter(|exit| exit.process == process);
-        let own =
-            crash_of(Process::Node).unwrap_or(Exit { process: Process::Node, ending: self.world.shutdown });
-        let exits = [crash_of(Process::Child), Some(own), crash_of(Process::Sidecar)];
-        self.history.exits[index].extend(exits.into_iter().flatten());
-        self.history.has_crashed_in_shutdown |= crash.is_some();
-        self.nodes[index].shutdown = Some(own.ending);
     }
 
     /// Returns what a node does with a transfer that it receives now.
@@ -189,21 +197,19 @@ impl Chain {
         transfer
     }
 
-    /// Advances the chain by one step. Call this every [`STEP_MS`].
+    /// Advances the chain by one step. Call this every [`STEP_MS`](crate::world::STEP_MS).
     pub fn advance(&mut self, now_ms: u64) {
-        // Only a process that has run for some steps can crash.
-        if let Some(Defect::Crash { node, at_ms }) = self.world.defect {
-            let node = &mut self.nodes[node];
-            if at_ms == now_ms && !node.is_killed && now_ms >= node.started_ms + 3 * STEP_MS {
-                node.is_crashed = true;
-                self.history.crashed_ms = Some(now_ms);
-            }
-        }
+        self.crash(now_ms);
         let leaks = self.leaks(now_ms);
-        let cuts = |what: &&What| !(leaks && matches!(what, What::Split(_)));
-        let faults: Vec<&What> = self.faults.iter().filter(cuts).collect();
-        let goes_on = can_progress(&faults, |node| self.nodes[node].is_crashed);
-        if goes_on.contains(&true) && !self.world.is_halted(now_ms) && now_ms >= self.made_ms + BLOCK_MS {
+        let faults: Vec<&What> = self.faults.iter().filter(|what| !(leaks && what.is_cut())).collect();
+        let needs_signer = self.world.sidecar() == Some(Sidecar::Signer);
+        let votes = |node: usize| !(needs_signer && self.nodes[node].has_stopped(Process::Sidecar));
+        let goes_on = reach_quorum(&faults, self.nodes.map(Node::takes_part), votes);
+        let is_slow =
+            faults.iter().any(|what| what.is_slowdown() && what.nodes().iter().any(|node| goes_on[*node]));
+        let due_ms = self.made_ms + if is_slow { 2 * BLOCK_MS } else { BLOCK_MS };
+        self.catch_up();
+        if goes_on.contains(&true) && !self.world.is_halted(now_ms) && now_ms >= due_ms {
             self.make_block(goes_on, now_ms);
         }
         for index in (0..NODES).filter(|index| goes_on[*index]) {
@@ -231,6 +237,7 @@ impl Chain {
             Some(Defect::Strays { node, during }) => *node == index && during.contains(&now_ms),
             _ => false,
         };
+        let is_api_cut_off = self.is_api_cut_off(index);
         let node = &mut self.nodes[index];
         node.strays_above = strays.then_some(node.strays_above.unwrap_or(node.head));
         node.head = self.top;
@@ -242,6 +249,9 @@ impl Chain {
         // Blocks become final between two steps, so that none has exactly the same time as a fault.
         self.history.finals[index]
             .extend((node.height + 1..=final_height).map(|height| (height, now_ms - 1)));
+        if is_api_cut_off {
+            node.unknown_to_sidecar += final_height - node.height;
+        }
         node.height = final_height;
     }
 }

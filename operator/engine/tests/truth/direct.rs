@@ -1,21 +1,22 @@
 //! Plays a world against the state machine alone, in steps that are too long for the engine. That is quick
 //! enough for thousands of worlds.
 
+mod faults;
 mod load;
+mod polls;
 
 use netsplit_plan::experiment::{
-    Action, Audited, BranchBlock, Branches, ExitCause, ExitObserved, FaultObserved, FinalBlock, NodeObserved,
-    Observed, ProcessExit, resume, start, step,
+    Action, Audited, BranchBlock, Branches, ExitCause, ExitObserved, FinalBlock, ListenerObserved,
+    ListenersObserved, NodeObserved, Observed, ProcessExit, resume, start, step,
 };
 
-use self::load::Load;
+pub use self::polls::RECONNECT_MS;
+use self::{faults::Proof, load::Load, polls::Polls};
 use crate::{
     LONGEST_MS, Played,
     chain::{Chain, Node, has_honest_peer},
-    world::{Ending, Exit, Expect, NODES, STEP_MS, What, World, name},
+    world::{Cause, Ending, Exit, Expect, NODES, STEP_MS, What, World, name},
 };
-
-const PROOF_TAKES_MS: u64 = 750;
 
 struct Player {
     chain: Chain,
@@ -23,12 +24,18 @@ struct Player {
     /// The number of each node's blocks of the run that the observer has received.
     reported: [usize; NODES],
     load: Option<Load>,
+    /// This is set for a declared chain.
+    polls: Option<Polls>,
+    proofs: Vec<Proof>,
 }
 
 /// Drives the judge to its verdict.
 pub fn play(world: &World) -> Played {
     let load = world.load.map(|_| Load::default());
-    let mut player = Player { chain: Chain::new(world.clone()), now_ms: 0, reported: [0; NODES], load };
+    let chain = Chain::new(world.clone());
+    let polls = world.declared.as_ref().map(|_| Polls::new(&chain));
+    let proofs = vec![Proof::default(); world.faults.len()];
+    let mut player = Player { chain, now_ms: 0, reported: [0; NODES], load, polls, proofs };
     let mut state = start(&world.experiment(), 0);
     let mut was_away = false;
     let mut since_ms = 0;
@@ -53,6 +60,9 @@ pub fn play(world: &World) -> Played {
         }
         let actions;
         (state, actions) = step(&state, now_ms, &observed);
+        if let Some(polls) = &mut player.polls {
+            polls.set_auditing(state.wants_audit());
+        }
         let index = |id: &str| id[1..].parse::<usize>().expect("faults are called f0, f1, ...");
         let history = &mut player.chain.history;
         if state.phase().is_after_baseline() {
@@ -76,9 +86,13 @@ impl Player {
         let chain = &mut self.chain;
         let faults: Vec<What> =
             chain.history.in_force(&chain.world, self.now_ms, None).into_iter().cloned().collect();
-        chain.history.has_leaked |=
-            chain.leaks(self.now_ms) && faults.iter().any(|what| matches!(what, What::Split(_)));
+        chain.history.has_leaked |= chain.leaks(self.now_ms) && faults.iter().any(What::is_cut);
         chain.set_faults(faults, self.now_ms);
+        faults::note_effects(chain, self.now_ms);
+        if let Some(polls) = &mut self.polls {
+            polls.advance(chain, self.now_ms);
+            chain.history.has_late_block |= polls.has_late_block(chain);
+        }
         chain.advance(self.now_ms);
         if let Some(load) = &mut self.load {
             load.advance(chain, self.now_ms);
@@ -87,19 +101,16 @@ impl Player {
 
     fn observe(&mut self, wants_audit: bool) -> Observed {
         let nodes: Vec<NodeObserved> = (0..NODES).map(|node| self.observe_node(node)).collect();
-        let answer = |node: usize| Audited {
-            name: name(node),
-            final_height: self.chain.nodes[node].height,
-            final_id: Some(self.id(node, self.chain.nodes[node].height)),
-            ..Audited::default()
-        };
-        let answering = (0..NODES).filter(|node| self.chain.nodes[*node].answers());
+        let audit = if wants_audit { self.audit() } else { None };
+        let proofs = self.proofs.iter_mut().enumerate();
+        let faults = proofs
+            .filter_map(|(fault, proof)| proof.observe(&self.chain, fault, &nodes, self.now_ms))
+            .collect();
         let overload = self.chain.world.overload.as_ref();
         Observed {
-            audit: wants_audit.then(|| answering.map(answer).collect()),
-            faults: (0..self.chain.world.faults.len())
-                .filter_map(|fault| self.observe_fault(fault))
-                .collect(),
+            audit,
+            faults,
+            listeners: self.listeners(),
             branches: self.branches(&nodes),
             nodes,
             load: self.load.as_ref().map(|load| load.observed.clone()),
@@ -112,6 +123,33 @@ impl Player {
             host: overload.map(|overload| overload.pressure(self.now_ms)).unwrap_or_default(),
             ..Observed::default()
         }
+    }
+
+    fn audit(&mut self) -> Option<Vec<Audited>> {
+        let chain = &self.chain;
+        let heights = if let Some(polls) = &mut self.polls {
+            polls.take_audit()?
+        } else {
+            let answering = (0..NODES).filter(|node| chain.nodes[*node].answers());
+            answering.map(|node| (node, chain.nodes[node].shown().last_final)).collect()
+        };
+        let answer = |(node, final_height): (usize, u64)| Audited {
+            name: name(node),
+            final_height,
+            final_id: (final_height > 0).then(|| chain.block_name(node, final_height)),
+            ..Audited::default()
+        };
+        Some(heights.into_iter().map(answer).collect())
+    }
+
+    /// Returns listeners that always answer, if the world needs any.
+    fn listeners(&self) -> ListenersObserved {
+        let world = &self.chain.world;
+        let has_listeners =
+            world.declared.is_some() && world.faults.iter().any(|fault| fault.what.is_interposed());
+        let listener = ListenerObserved { checks: self.now_ms / STEP_MS, ..ListenerObserved::default() };
+        let nodes = if has_listeners { vec![Some(listener); NODES] } else { Vec::new() };
+        ListenersObserved { nodes, ..ListenersObserved::default() }
     }
 
     /// Calculates the branches from the followed nodes, as the engine does.
@@ -127,39 +165,67 @@ impl Player {
             |block: &&BranchBlock| (0..nodes.len()).all(|index| !nodes[index].following || has(index, block));
         let shared =
             followed().flat_map(|node| &node.branch).filter(is_shared).max_by_key(|block| block.height);
+        let top = match &self.polls {
+            _ if self.chain.world.depth == 0 => finals().max(),
+            Some(polls) => {
+                let readers = polls.readers.iter().zip(nodes).filter(|(_, node)| node.following);
+                readers.map(|(reader, _)| reader.told.head).chain(finals()).max()
+            }
+            None => Some(self.chain.top),
+        };
         Branches {
-            top: if self.chain.world.depth > 0 { self.chain.top } else { finals().max().unwrap_or(0) },
+            top: top.unwrap_or(0),
             agreed: shared.map(|block| block.height).or(finals().min()).unwrap_or(0),
             ..Branches::default()
         }
     }
 
-    fn id(&self, node: usize, height: u64) -> String {
-        format!("{}-{height}", self.chain.branch_of(node, height))
+    /// Returns the part of a node's observation that comes from its block stream.
+    fn read_stream(&mut self, index: usize) -> NodeObserved {
+        let chain = &self.chain;
+        let node = chain.nodes[index];
+        let was_shifted =
+            chain.world.faults.iter().zip(&chain.history.applied_ms).any(|(fault, applied_ms)| {
+                applied_ms.is_some() && matches!(&fault.what, What::Clock(nodes) if nodes.contains(&index))
+            });
+        let has_time = chain.world.reports_times && !was_shifted;
+        let following = node.answers() && !chain.is_stream_broken(index, self.now_ms);
+        let block = |(height, at_ms): &(u64, u64)| FinalBlock {
+            height: *height,
+            id: chain.block_name(index, *height),
+            at_ms: if has_time { *at_ms } else { self.now_ms - 1 },
+            is_timed_on_arrival: !has_time,
+            is_polled: !chain.world.reports_times,
+            ..FinalBlock::default()
+        };
+        let new = if following { &chain.history.finals[index][self.reported[index]..] } else { &[] };
+        let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();
+        self.reported[index] += new_blocks.len();
+        NodeObserved {
+            following,
+            final_height: node.height,
+            unfinal_blocks: node.head - node.height,
+            new_blocks,
+            ..NodeObserved::default()
+        }
     }
 
     fn observe_node(&mut self, index: usize) -> NodeObserved {
-        let node = self.chain.nodes[index];
-        let reports_times = self.chain.world.reports_times;
-        let following = node.answers() && !self.chain.is_stream_broken(index, self.now_ms);
-        let block = |(height, at_ms): &(u64, u64)| FinalBlock {
-            height: *height,
-            id: self.id(index, *height),
-            at_ms: if reports_times { *at_ms } else { self.now_ms - 1 },
-            is_timed_on_arrival: !reports_times,
-            is_polled: !reports_times,
-            poll_lag_ms: 0,
-            state_root: None,
-            replaces: None,
+        let read = match &mut self.polls {
+            Some(polls) => polls.readers[index].observe(self.now_ms),
+            None => self.read_stream(index),
         };
-        let new = if following { &self.chain.history.finals[index][self.reported[index]..] } else { &[] };
-        let new_blocks: Vec<FinalBlock> = new.iter().map(block).collect();
-        self.reported[index] += new_blocks.len();
         let chain = &self.chain;
-        let world = &self.chain.world;
+        let world = &chain.world;
+        let node = chain.nodes[index];
+        let reader = self.polls.as_ref().map(|polls| &polls.readers[index]);
         let shows_branch =
-            following && world.expect.iter().any(|expect| matches!(expect, Expect::Converge(_)));
-        let branch = if shows_branch { chain.shown_unfinal(index) } else { 0..0 };
+            read.following && world.expect.iter().any(|expect| matches!(expect, Expect::Converge(_)));
+        let branch = match reader {
+            _ if !shows_branch => 0..0,
+            Some(reader) => reader.told.last_final + 1..reader.told.head + 1,
+            None => chain.shown_unfinal(index),
+        };
         let last_step = self.now_ms - STEP_MS..self.now_ms;
         let overload = world.overload.as_ref().filter(|_| node.is_up());
         NodeObserved {
@@ -168,46 +234,30 @@ impl Player {
             restarts: node.restarts,
             ending: node.ending().map(Ending::status),
             exits: (1..).zip(&chain.history.exits[index]).map(|(id, exit)| observe_exit(id, *exit)).collect(),
-            following,
-            final_height: node.height,
-            unfinal_blocks: node.head - node.height,
-            new_blocks,
+            is_kept_down: reader.is_some() && (node.is_killed || node.is_stopping()),
             branch: branch
                 .rev()
                 .map(|height| BranchBlock { height, id: chain.block_id(index, height).0 })
                 .collect(),
+            branch_asked_at_ms: reader.filter(|_| shows_branch).map(|reader| reader.answered_ms),
             has_honest_peer: world.expect.contains(&Expect::HonestPeer(index))
                 && has_honest_peer(world, &chain.faults(), index, self.now_ms),
             cpu_wait: overload.map(|overload| overload.cpu_wait(index, last_step)).unwrap_or_default(),
-            ..NodeObserved::default()
+            ..read
         }
-    }
-
-    fn observe_fault(&self, fault: usize) -> Option<FaultObserved> {
-        let applied_ms = self.chain.history.applied_ms[fault]?;
-        let healed_at_ms = self.chain.history.healed_ms[fault];
-        let until_ms = healed_at_ms.map_or(self.now_ms, |healed_ms| healed_ms - 1);
-        let is_split = matches!(self.chain.world.faults[fault].what, What::Split(_));
-        let has_leaked = is_split && self.chain.leaks(until_ms);
-        Some(FaultObserved {
-            id: format!("f{fault}"),
-            applied_at_ms: Some(applied_ms),
-            proven: until_ms >= applied_ms + PROOF_TAKES_MS,
-            doubt: None,
-            violations: has_leaked.then(|| "a probe has crossed".to_owned()).into_iter().collect(),
-            healed_at_ms,
-            confirmed_open: healed_at_ms.is_some(),
-            ..FaultObserved::default()
-        })
     }
 }
 
-fn observe_exit(id: u64, Exit { process, ending }: Exit) -> ExitObserved {
+fn observe_exit(id: u64, Exit { process, ending, cause }: Exit) -> ExitObserved {
     let exit = ProcessExit {
         process: process.name(),
         child_of: process.parent(),
         status: ending.status(),
-        cause: ExitCause::Shutdown,
+        cause: match cause {
+            Cause::Shutdown => ExitCause::Shutdown,
+            Cause::Killed => ExitCause::Killed,
+            Cause::ByItself => ExitCause::ByItself,
+        },
         crashed: ending.is_crash(),
         may_have_crashed: false,
         out_of_memory_bytes: None,

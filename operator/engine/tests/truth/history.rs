@@ -11,14 +11,19 @@ pub struct History {
     pub finals: [Vec<(u64, u64)>; NODES],
     /// The time at which each fault was applied.
     pub applied_ms: Vec<Option<u64>>,
+    /// When each fault took full effect, if that is recorded. This is later than `applied_ms` if nodes are slow
+    /// to shut down.
+    pub effective_ms: Vec<Option<u64>>,
     pub healed_ms: Vec<Option<u64>>,
     pub crashed_ms: Option<u64>,
-    /// The exits of each node's processes during shutdowns, oldest first.
+    /// The exits of each node's processes, oldest first.
     pub exits: [Vec<Exit>; NODES],
     pub has_crashed_in_shutdown: bool,
     /// When the first block that differs was made, and its height.
     pub fork: Option<(u64, u64)>,
     pub has_leaked: bool,
+    /// Whether a poll has shown a block more than one step after its node had finalized it.
+    pub has_late_block: bool,
     /// The transfers, in the order in which nodes first answered them.
     pub transfers: Vec<Transfer>,
 }

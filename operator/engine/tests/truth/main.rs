@@ -32,6 +32,8 @@ use crate::{
 const WORLDS: u64 = 2_000;
 /// How many times slower a world is to play through the engine. The engine gets that many times fewer worlds.
 const ENGINE_COSTS: u64 = 20;
+/// The families with polled worlds are slower to play, and get this many times fewer worlds.
+const POLLS_COST: u64 = 5;
 /// The seeds of extended worlds that have revealed an error in the judge or the reference. Such worlds are
 /// too rare to occur among the default number.
 const RARE_WORLDS: [u64; 20] = [
@@ -151,6 +153,32 @@ fn the_state_machine_accounts_for_everything_on_any_host() {
         Reason::HostOverloaded,
     ];
     try_worlds("extended worlds, state machine", worlds(), World::draw_extended, direct::play, &codes);
+}
+
+#[test]
+fn no_verdict_on_a_polled_chain_contradicts_what_happened() {
+    let codes = [
+        Reason::NoBlockFinalized,
+        Reason::NotRecovered,
+        Reason::NotConverged,
+        Reason::NotStalled,
+        Reason::NodeNotWatched,
+        Reason::HostOverloaded,
+    ];
+    try_worlds(
+        "polled worlds, state machine",
+        worlds() / POLLS_COST,
+        World::draw_polled,
+        direct::play,
+        &codes,
+    );
+}
+
+#[test]
+fn no_verdict_under_any_kind_of_fault_contradicts_what_happened() {
+    let codes = [Reason::NodeExited, Reason::ExitExcused, Reason::FaultNotProven, Reason::NodeNotWatched];
+    let worlds = worlds() / POLLS_COST;
+    try_worlds("any fault, state machine", worlds, World::draw_with_any_fault, direct::play, &codes);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod checks;
 mod delays;
 mod load;
 mod past;
+mod polls;
 mod run;
 mod stall;
 
@@ -16,7 +17,7 @@ use netsplit_plan::experiment::{Outcome, Phase, Reason, Verdict};
 use self::past::Past;
 use crate::{
     history::History,
-    world::{Expect, STEP_MS, World},
+    world::{Expect, Reaction, STEP_MS, World},
 };
 
 /// Either verdict is correct if a time is this close to a limit.
@@ -131,6 +132,9 @@ impl Reference {
         run.retain(|(_, finding)| *finding != Finding::default());
         let mut remarks = vec![Reason::RunEnded];
         remarks.extend(history.has_crashed_in_shutdown.then_some(Reason::NodeExited));
+        let had_failing_disk =
+            world.faults.iter().any(|fault| fault.what.reaction() == Some(Reaction::Exits));
+        remarks.extend(had_failing_disk.then_some(Reason::ExitExcused));
         remarks.extend(past.was_overloaded(0..history.end_ms).then_some(Reason::HostOverloaded));
         let expectations = world.expect.iter().map(of_expectation).chain(of_check).collect();
         Self { expectations, run, is_sound, remarks }

@@ -1,16 +1,21 @@
 //! One experiment, and all that happens to its chain, its host and its observer.
 
+mod declared;
 mod draw;
+mod draw_polled;
 mod exits;
+mod faults;
 mod overload;
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_spec::{FaultKind, Finality, LatencyLimits, ValidExpectation, ValidExperiment, ValidFault};
+use netsplit_spec::{Finality, LatencyLimits, ValidExpectation, ValidExperiment, ValidFault};
 
 pub use self::{
+    declared::{Declared, Sidecar},
     draw::{instant, stretch},
-    exits::{Ending, Exit, Process},
+    exits::{Cause, Ending, Exit, Process},
+    faults::{Reaction, Stop, What},
     overload::Overload,
 };
 use crate::checks::Check;
@@ -28,16 +33,6 @@ pub const HONEST_PEER_MS: u64 = 5_000;
 pub const LATENCY_MS: u64 = 6_000;
 /// The end of something that never ends.
 pub const NEVER: u64 = u64::MAX;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
-    Kill(Vec<usize>),
-    /// Like a kill, but the nodes shut down by themselves.
-    Restart(Vec<usize>),
-    Pause(Vec<usize>),
-    /// Separates these nodes from all others.
-    Split(Vec<usize>),
-}
 
 #[derive(Clone, Debug)]
 pub struct Fault {
@@ -64,6 +59,10 @@ pub enum Expect {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Defect {
     Crash {
+        node: usize,
+        at_ms: u64,
+    },
+    SidecarExits {
         node: usize,
         at_ms: u64,
     },
@@ -136,6 +135,8 @@ pub struct World {
     pub first_slot: u64,
     /// Whether nodes report when a block became final.
     pub reports_times: bool,
+    /// This is set if netsplit has to poll the nodes. Only the state machine alone can play such a world.
+    pub declared: Option<Declared>,
     /// How far each node's clock is ahead of the observer's.
     pub clock_offsets_ms: [i64; NODES],
     /// How a correct node exits after SIGTERM.
@@ -157,25 +158,6 @@ pub struct World {
     pub takeover: Option<Range<u64>>,
 }
 
-impl What {
-    /// Returns whether this fault leaves the node without a process.
-    pub fn ends(&self, node: usize) -> bool {
-        matches!(self, Self::Kill(nodes) | Self::Restart(nodes) if nodes.contains(&node))
-    }
-
-    pub fn pauses(&self, node: usize) -> bool {
-        matches!(self, Self::Pause(nodes) if nodes.contains(&node))
-    }
-
-    pub fn suspends(&self, node: usize) -> bool {
-        self.ends(node) || self.pauses(node)
-    }
-
-    pub fn separates(&self, one: usize, other: usize) -> bool {
-        matches!(self, Self::Split(side) if side.contains(&one) != side.contains(&other))
-    }
-}
-
 impl World {
     /// Returns the time between two increases of the final height while the chain is undisturbed.
     pub fn pause_ms(&self) -> u64 {
@@ -189,6 +171,14 @@ impl World {
     /// Returns the limit of `recover` and `converge`.
     pub fn recover_ms(&self) -> u64 {
         self.pause_ms() + 3_500
+    }
+
+    pub fn shutdown_ms(&self) -> u64 {
+        self.declared.as_ref().map_or(0, |declared| declared.shutdown_ms)
+    }
+
+    pub fn sidecar(&self) -> Option<Sidecar> {
+        self.declared.as_ref()?.sidecar
     }
 
     pub fn has_defect(&self) -> bool {
@@ -224,16 +214,8 @@ impl World {
             ramp: None,
             kill_after: None,
             live: None,
-            is_interposed: false,
-            kind: match fault.what.clone() {
-                What::Kill(kill) => FaultKind::Kill { kill },
-                What::Restart(restart) => FaultKind::Restart { restart },
-                What::Pause(pause) => FaultKind::Pause { pause },
-                What::Split(side) => {
-                    let others = (0..NODES).filter(|node| !side.contains(node)).collect();
-                    FaultKind::Partition { partition: vec![side, others], rest: None }
-                }
-            },
+            is_interposed: self.declared.is_some() && fault.what.is_interposed(),
+            kind: fault.what.kind(),
             trigger: None,
             line: None,
         };

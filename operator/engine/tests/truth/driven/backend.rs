@@ -128,7 +128,7 @@ fn exit_status(ending: Ending) -> ExitStatus {
     }
 }
 
-fn report_exit(id: u64, Exit { process, ending }: Exit) -> netsplit_backend::Exit {
+fn report_exit(id: u64, Exit { process, ending, .. }: Exit) -> netsplit_backend::Exit {
     netsplit_backend::Exit {
         id,
         process: process.name(),

@@ -7,10 +7,12 @@ use netsplit_plan::experiment::Reason;
 use super::{
     Demand, Finding, SLACK_MS,
     past::{Past, steps},
+    polls::UNTIMED,
+    run::STOPPED_MS,
 };
 use crate::{
     chain::{has_honest_peer, is_suspended},
-    world::{Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
+    world::{BLOCK_MS, Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
 };
 
 /// The slack for a node's unfinal blocks and peers. They are polled twice a second instead of streamed, so
@@ -44,6 +46,10 @@ impl Wait {
         self.counted.len() as u64 * STEP_MS > limit_ms
     }
 
+    fn lasts_at_least(&self, time_ms: u64) -> bool {
+        self.counted.len() as u64 * STEP_MS >= time_ms
+    }
+
     /// Returns when the wait exceeded the limit, not counting the time that the overload cost.
     pub fn own_miss_ms(&self, limit_ms: u64) -> Option<u64> {
         let mut own = self.counted.iter().filter(|(_, is_delayed)| !is_delayed);
@@ -55,8 +61,13 @@ impl Wait {
         let missed_ms = self.own_miss_ms(limit_ms + slack_ms);
         let until_miss = self.time.start..missed_ms.unwrap_or(self.time.end);
         let is_excused = past.is_excused(until_miss, self.is_permanent && missed_ms.is_some());
+        let uncertainty_ms = past.uncertainty_ms(self.time.end, None);
+        // An old block that is shown late may look as if it had ended the wait, however long that is.
+        let is_clear = self.exceeds(limit_ms + slack_ms + uncertainty_ms) && !past.history.has_late_block;
+        let is_near = uncertainty_ms > 0 && self.lasts_at_least(limit_ms.saturating_sub(uncertainty_ms));
         Finding::default()
-            .violated(self.exceeds(limit_ms + slack_ms), is_excused)
+            .violated(self.exceeds(limit_ms + slack_ms), is_excused || !is_clear)
+            .may_be_invalid(&UNTIMED, is_near)
             .may_fail(code, self.own_miss_ms(limit_ms - slack_ms).is_some())
             .may_be_invalid(&[Reason::HostOverloaded], is_excused && self.exceeds(limit_ms - slack_ms))
     }
@@ -99,6 +110,30 @@ pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
         .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
         .and(stopped_again(past, fault))
+        .and(stopped_for_a_while(past, fault))
+}
+
+/// A long stop after the last heal fails `recover`, even if the chain goes on afterwards.
+fn stopped_for_a_while(past: &Past<'_>, fault: usize) -> Finding {
+    let (Some(Defect::Stall(stall)), Some(healed_ms)) = (&past.world.defect, past.history.healed_ms[fault])
+    else {
+        return Finding::default();
+    };
+    let silences = past.silences();
+    let Some(stop) =
+        silences.iter().find(|silence| silence.contains(&stall.start) && silence.start > healed_ms)
+    else {
+        return Finding::default();
+    };
+    // The other findings cover a permanent stop, and one that an overload or another fault prolongs.
+    if stall.end == NEVER || past.world.overload.is_some() || past.had_fault(stop) {
+        return Finding::default();
+    }
+    let limit_ms = STOPPED_MS.max(3 * (past.world.pause_ms() + past.world.depth * BLOCK_MS));
+    let is_judged = healed_ms == past.healed_ms && stop.end <= past.settled_ms;
+    let finding =
+        Wait::for_block(past, None, stop.clone(), true).judge(past, Reason::NotRecovered, limit_ms, SLACK_MS);
+    if is_judged { finding } else { Finding { demand: Demand::Nothing, ..finding } }
 }
 
 /// A chain that has stopped for good has not recovered. After the last heal, the run has to notice that if the
@@ -156,9 +191,32 @@ fn after_heal(past: &Past<'_>, fault: usize, code: Reason, slack_ms: u64) -> Fin
     // A fault that begins with the heal may be applied a moment after it.
     let is_chain_blocked = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
         .all(|at_ms| !past.could_progress(at_ms).contains(&true));
-    judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms)
+    let finding = judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms);
+    let finding =
+        if past.world.declared.is_some() { as_polled(past, healed_ms, slack_ms, finding) } else { finding };
+    finding
         .may_fail(code, past.history.crashed_ms.is_some())
         .may_be_invalid(&[Reason::AllNodesHeld], is_chain_blocked)
+}
+
+/// Adapts the finding for the limit after a heal to a chain whose blocks are polled.
+fn as_polled(past: &Past<'_>, healed_ms: u64, slack_ms: u64, finding: Finding) -> Finding {
+    let limit_ms = past.world.recover_ms();
+    // `docs/internals/verdicts.md` disregards a lag of up to 250 ms, so such a recent block may count as new.
+    let old_height = past.final_height_before(healed_ms - SLACK_MS);
+    let is_missed =
+        waits_above(past, old_height, healed_ms).iter().any(|wait| wait.exceeds(limit_ms + slack_ms));
+    // Old blocks that are shown late could end a run before its limit, and before a node has a new block.
+    let is_unmet = (0..NODES).any(|node| past.passed_ms(node, old_height).is_none());
+    // Each node needs a block that is certain to be new.
+    let uncertainty_ms = past.uncertainty_ms(past.end_ms, None);
+    let waits = waits_above(past, past.final_height_before(healed_ms + uncertainty_ms), healed_ms);
+    let is_unsure = |wait: &Wait| {
+        wait.lasts_at_least(limit_ms.saturating_sub(uncertainty_ms)) || wait.time.end == past.end_ms
+    };
+    Finding { demand: if is_missed { finding.demand } else { Demand::Nothing }, ..finding }
+        .require(Demand::NoPass, is_unmet)
+        .may_be_invalid(&UNTIMED, uncertainty_ms > 0 && waits.iter().any(is_unsure))
 }
 
 pub fn honest_peer(past: &Past<'_>, node: usize) -> Finding {

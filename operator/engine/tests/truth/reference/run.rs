@@ -7,14 +7,15 @@ use super::{
     checks::missing_evidence,
     delays::Wait,
     past::{Past, steps},
+    polls::UNTIMED,
 };
 use crate::{
-    chain::{FIRST_HEIGHT, is_suspended},
+    chain::{FIRST_HEIGHT, are_apart, is_suspended},
     world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS, What},
 };
 
 /// A node that is behind has stopped if it gains no block for at least this long.
-const STOPPED_MS: u64 = 10_000;
+pub const STOPPED_MS: u64 = 10_000;
 
 /// Checks whether the faults did what the experiment specifies.
 pub fn faults(past: &Past<'_>) -> Finding {
@@ -31,7 +32,7 @@ pub fn faults(past: &Past<'_>) -> Finding {
 }
 
 /// Returns whether other faults suspended one of this fault's nodes throughout, so that it had no effect on
-/// that node.
+/// that node, or cut all the links that it slows down.
 fn is_void(past: &Past<'_>, fault: usize) -> bool {
     let Some(during) = past.time_of(fault) else { return false };
     // Faults that are planned for one instant begin and end a moment apart.
@@ -40,8 +41,16 @@ fn is_void(past: &Past<'_>, fault: usize) -> bool {
         steps(inner.clone())
             .all(|at_ms| is_suspended(&past.history.in_force(past.world, at_ms, Some(fault)), node))
     };
-    steps(inner.clone()).next().is_some()
-        && (0..NODES).any(|node| past.world.faults[fault].what.suspends(node) && is_covered(node))
+    let what = &past.world.faults[fault].what;
+    let are_links_cut = |at_ms: u64| {
+        let faults = past.faults_at(at_ms);
+        what.nodes().iter().all(|one| what.others().iter().all(|other| are_apart(&faults, *one, *other)))
+    };
+    let is_void = match what {
+        What::Link(_) => steps(inner.clone()).all(are_links_cut),
+        _ => !what.is_cut() && what.nodes().iter().any(|node| is_covered(*node)),
+    };
+    steps(inner.clone()).next().is_some() && is_void
 }
 
 /// Returns whether this fault restarts a node that has not run since it was killed, so that the node never
@@ -55,7 +64,10 @@ fn is_restart_of_killed_node(past: &Past<'_>, fault: usize, slack_ms: u64) -> bo
         steps(from_ms..restart.start).filter(runs).count() as u64 * STEP_MS <= slack_ms
     };
     past.world.faults.iter().enumerate().any(|(other, planned)| {
-        let (What::Kill(killed), Some(kill)) = (&planned.what, past.time_of(other)) else { return false };
+        let (What::Kill(killed) | What::PowerOff(killed), Some(kill)) = (&planned.what, past.time_of(other))
+        else {
+            return false;
+        };
         kill.start <= restart.start + slack_ms
             && nodes.iter().any(|node| killed.contains(node) && stays_suspended(*node, kill.start))
     })
@@ -96,6 +108,7 @@ pub fn record(past: &Past<'_>) -> Finding {
             &[Reason::HostOverloaded],
             (was_away || was_cut) && past.was_overloaded(0..past.end_ms),
         )
+        .may_be_invalid(&UNTIMED, was_cut && world.declared.is_some())
         .may_be_invalid(&[Reason::RunNotWatched], was_away)
         .may_be_invalid(&of_faults, was_away && !world.faults.is_empty())
         .may_be_invalid(&[Reason::LoadReplaced], was_away && world.load.is_some())
@@ -133,9 +146,13 @@ pub fn forks(past: &Past<'_>) -> Finding {
     let is_excused = past.world.depth > 0 && past.was_overloaded(0..past.end_ms);
     // A run has to wait for the blocks that were made until the last heal.
     let was_made_under_faults = !past.world.faults.is_empty() && made_ms < past.healed_ms;
+    // The last blocks that polls are sure to show are those from before the final audit.
+    let seen_until_ms =
+        if past.world.declared.is_some() { past.settled_ms.min(past.end_ms) } else { past.end_ms };
+    let seen_ms = final_ms.filter(|at_ms| past.world.declared.is_none() || *at_ms < seen_until_ms);
     Finding::default()
-        .violated(final_ms.is_some_and(|at_ms| at_ms + SLACK_MS < past.end_ms), is_excused)
-        .require(Demand::NoPass, final_ms.is_some() || was_made_under_faults)
+        .violated(seen_ms.is_some_and(|at_ms| at_ms + SLACK_MS < seen_until_ms), is_excused)
+        .require(Demand::NoPass, seen_ms.is_some() || was_made_under_faults)
         .may_fail(Reason::Fork, final_ms.is_some())
         .may_be_invalid(&[Reason::HostOverloaded], final_ms.is_some() && is_excused)
 }

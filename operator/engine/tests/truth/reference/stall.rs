@@ -7,6 +7,7 @@ use netsplit_plan::experiment::Reason;
 use super::{
     Demand, Finding, SLACK_MS,
     past::{Past, steps},
+    polls::UNTIMED,
 };
 use crate::{
     chain::can_progress,
@@ -15,6 +16,7 @@ use crate::{
 
 pub fn stall(past: &Past<'_>, fault: usize) -> Finding {
     let Some(during) = past.time_of(fault) else { return Finding::default() };
+    let during = past.history.effective_ms[fault].unwrap_or(during.start)..during.end;
     let window = during.start + STALL_MS..during.end;
     let has_block =
         |from_ms: u64, until_ms: u64| past.firsts.values().any(|at_ms| from_ms < *at_ms && *at_ms < until_ms);
@@ -33,17 +35,32 @@ pub fn stall(past: &Past<'_>, fault: usize) -> Finding {
     let had_stopped = steps(during.start.saturating_sub(2 * BLOCK_MS)..during.start + STEP_MS)
         .any(|at_ms| past.world.is_halted(at_ms));
     let has_lagged_block = past.has_lagged_block_after(during.end);
+    // The nodes that the fault spares show how far the chain has come, unless its own nodes run unread.
+    let except = (past.unread_ms(fault) == 0).then_some(fault);
+    let uncertainty_ms = past.uncertainty_ms(during.end + SLACK_MS, except);
+    let is_clear = has_block(
+        during.start + STALL_MS + SLACK_MS + uncertainty_ms,
+        during.end.saturating_sub(SLACK_MS + uncertainty_ms),
+    );
+    let is_slowed = (0..past.world.faults.len()).any(|other| {
+        let overlaps = |time: Range<u64>| time.start <= during.end && during.start <= time.end;
+        other != fault
+            && past.world.faults[other].what.is_slowdown()
+            && past.time_of(other).is_some_and(overlaps)
+    });
+    let has_slow_polls = past.poll_lag_ms(during.end) > 0;
     // A busy host can delay the report of a block that was made in time.
     let was_overloaded = past.was_overloaded(during);
 
     Finding::default()
-        .violated(is_violated, was_overloaded || had_stopped)
+        .violated(is_violated, was_overloaded || had_stopped || !is_clear)
+        .may_be_invalid(&UNTIMED, uncertainty_ms > 0)
         .require(Demand::NoPass, telling_ms < past.world.pause_ms())
         .may_fail(Reason::NotStalled, may_be_violated)
         .may_be_invalid(&[Reason::HostOverloaded], was_overloaded && (may_be_violated || had_stopped))
         .may_be_invalid(&[Reason::HostOverloaded], has_lagged_block)
         .may_be_invalid(&[Reason::NoProgressInBaseline], had_stopped)
-        .may_be_invalid(&[Reason::FaultTooShort], is_too_short)
+        .may_be_invalid(&[Reason::FaultTooShort], is_too_short || is_slowed || has_slow_polls)
         .may_be_invalid(&[Reason::AllNodesHeld], masked_ms > 0 && (masked_ms >= telling_ms || is_too_short))
 }
 

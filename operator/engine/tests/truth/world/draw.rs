@@ -42,6 +42,7 @@ impl World {
             epoch: 1,
             first_slot: 0,
             reports_times: rng.random_bool(0.7),
+            declared: None,
             shutdown: Ending::Code(0),
             has_old_crash: false,
             load: None,
@@ -159,7 +160,7 @@ impl World {
     }
 
     /// Makes a node stop around the end of `settle`, often after it has met `recover`.
-    fn add_late_freeze(&mut self, rng: &mut ChaCha8Rng) {
+    pub(super) fn add_late_freeze(&mut self, rng: &mut ChaCha8Rng) {
         let heals = self.faults.iter().map(|fault| fault.at_ms + fault.lasts_ms);
         let at_ms = heals.max().unwrap_or(BASELINE_MS) + STEP_MS * rng.random_range(2..12);
         self.settle_ms = 2_000;
@@ -200,14 +201,14 @@ impl World {
     }
 
     /// Adds an expectation, and often removes all others, so that their misses do not hide its result.
-    fn add_expectation(&mut self, rng: &mut ChaCha8Rng, expect: Expect) {
+    pub(super) fn add_expectation(&mut self, rng: &mut ChaCha8Rng, expect: Expect) {
         let keeps_others = rng.random_bool(0.4);
         self.expect.retain(|other| keeps_others && *other != expect);
         self.expect.push(expect);
     }
 
     /// Returns the index of a fault, and adds one if there is none.
-    fn pick_fault(&mut self, rng: &mut ChaCha8Rng) -> usize {
+    pub(super) fn pick_fault(&mut self, rng: &mut ChaCha8Rng) -> usize {
         if self.faults.is_empty() {
             self.faults.push(fault(rng));
         }
@@ -222,6 +223,7 @@ impl World {
         match &mut self.defect {
             Some(
                 Defect::Crash { at_ms, .. }
+                | Defect::SidecarExits { at_ms, .. }
                 | Defect::Fork { at_ms, .. }
                 | Defect::Stuck { at_ms, .. }
                 | Defect::Leak { at_ms },
@@ -267,7 +269,7 @@ fn stretch_or_rest(rng: &mut ChaCha8Rng) -> Range<u64> {
 }
 
 /// Returns one or two nodes, in ascending order.
-fn nodes(rng: &mut ChaCha8Rng) -> Vec<usize> {
+pub fn nodes(rng: &mut ChaCha8Rng) -> Vec<usize> {
     let mut nodes: Vec<usize> = (0..rng.random_range(1..=2)).map(|_| rng.random_range(0..NODES)).collect();
     nodes.sort_unstable();
     nodes.dedup();

@@ -1,4 +1,4 @@
-//! The ways in which a process exits when its node shuts down.
+//! The ways in which a process exits.
 
 use rand_chacha::ChaCha8Rng;
 
@@ -30,6 +30,14 @@ const CRASHES: [Ending; 5] = [
 pub struct Exit {
     pub process: Process,
     pub ending: Ending,
+    pub cause: Cause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Shutdown,
+    Killed,
+    ByItself,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,11 +57,20 @@ pub enum Ending {
 }
 
 impl Exit {
-    pub const ABORT: Self = Self { process: Process::Node, ending: Ending::Signal(SIGABRT) };
+    pub const ABORT: Self =
+        Self { process: Process::Node, ending: Ending::Signal(SIGABRT), cause: Cause::Shutdown };
+
+    pub fn graceful(process: Process) -> Self {
+        Self { process, ending: Ending::Code(0), cause: Cause::Shutdown }
+    }
+
+    pub fn killed(process: Process) -> Self {
+        Self { process, ending: Ending::KILLED, cause: Cause::Killed }
+    }
 
     pub fn draw_crash(rng: &mut ChaCha8Rng) -> Self {
         let process = pick(rng, &[Process::Node, Process::Sidecar, Process::Child]);
-        Self { process, ending: pick(rng, &CRASHES) }
+        Self { process, ending: pick(rng, &CRASHES), cause: Cause::Shutdown }
     }
 }
 
@@ -61,7 +78,7 @@ impl Process {
     pub fn name(self) -> String {
         let name = match self {
             Self::Node => "node",
-            Self::Sidecar => "signer",
+            Self::Sidecar => "sidecar",
             Self::Child => "daemon",
         };
         name.to_owned()
