@@ -14,6 +14,7 @@ for_build() {
     need cc gcc
     need clang clang
     need python3 python3
+    need xz xz-utils
     python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)
     # RocksDB's bindings need libclang, found by its name without a version.
     has_libclang || missing+=(libclang-dev)

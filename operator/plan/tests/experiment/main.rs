@@ -22,6 +22,7 @@ mod preview;
 mod proven_misses;
 mod reasons;
 mod relapses;
+mod replay;
 mod restarts;
 mod shutdowns;
 mod stored;
