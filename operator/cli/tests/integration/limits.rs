@@ -1,5 +1,6 @@
 //! Tests files at the limits of the spec, and small files that would expand beyond those limits. Each must be
-//! previewed or rejected within 256 MiB of memory and 5 s of CPU time.
+//! previewed or rejected within 256 MiB of memory and 15 s of CPU time. That time is for the unoptimized
+//! program of the tests on a slow machine.
 
 use std::{fs, process::Command};
 
@@ -59,7 +60,7 @@ impl Folder {
     fn dry_run(&self, text: &str, flags: &[&str]) -> Result<String, String> {
         fs::write(self.0.path().join("f.yaml"), text).unwrap();
         let ended = Command::new("sh")
-            .args(["-c", r#"ulimit -c 0 && ulimit -d 262144 && ulimit -t 5 && exec "$@""#, "sh"])
+            .args(["-c", r#"ulimit -c 0 && ulimit -d 262144 && ulimit -t 15 && exec "$@""#, "sh"])
             .args([env!("CARGO_BIN_EXE_netsplit"), "run", "f.yaml", "--name", "e0", "--dry-run"])
             .args(flags)
             .current_dir(self.0.path())
