@@ -184,9 +184,10 @@ test: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the static checks and th
 test-all: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the static checks and both tiers of tests (CONTRIBUTING.md lists what each tier covers)
 	@CARGO=$(CARGO) scripts/test.sh all $(STAGES)
 
-test-chains: toolchain setup setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
+# These nodes need nearly all of two cores, and miss their slots beside an unoptimized operator.
+test-chains: build setup-cluster $(TOOLS)/bin/cargo-nextest wasmd ethereum bitcoin ## run the scenarios on real Cosmos SDK, Ethereum and Bitcoin nodes, here and on Kubernetes (needs root, Go and Node.js 20)
 	$(CARGO) build --locked --workspace --all-targets
-	NETSPLIT_BIN=$(abspath $(DEV_BIN)) $(CARGO) nextest run --locked --workspace --profile chains
+	NETSPLIT_BIN=$(abspath $(BIN)) $(CARGO) nextest run --locked --workspace --profile chains
 
 test-quick: toolchain setup $(TOOLS)/bin/cargo-nextest ## run the tests that need no root, namespace or cluster (about two minutes after an edit)
 	$(CARGO) nextest run --locked --workspace --exclude netsplit-e2e --exclude netsplit-bench --profile quick
