@@ -94,32 +94,6 @@ fn chain_check_shows_the_commands_and_calls_of_a_chain() {
 }
 
 #[test]
-fn planted_forks_fail() {
-    assert_verdict("fork", "1m", exit::FAILED, "n-0 and n-1 against n-2");
-    assert_verdict("swap", "1m", exit::FAILED, "agreement: Failed");
-    assert_verdict("rewrite", "1m", exit::FAILED, "at height 2 ");
-}
-
-#[test]
-fn a_planted_loss_of_blocks_a_wrong_state_and_a_crash_fail() {
-    assert_verdict("fall", "1m", exit::FAILED, "final height then fell to 1");
-    assert_verdict("state", "1m", exit::FAILED, "validity: Failed");
-    assert_verdict("crash", "1m", exit::FAILED, "n-2");
-}
-
-#[test]
-fn a_planted_node_that_hides_its_blocks_makes_the_run_invalid() {
-    assert_verdict("hide", "1m", exit::INVALID, "does not show the block");
-    assert_verdict("null", "4s", exit::INVALID, "`it.hash`: it gives null, not an id; `GET /block/");
-}
-
-#[test]
-fn a_planted_node_with_slow_or_huge_answers_makes_the_run_invalid() {
-    assert_verdict("slow", "4s", exit::INVALID, "n-2");
-    assert_verdict("huge", "4s", exit::INVALID, "is larger than 16 MiB");
-}
-
-#[test]
 fn a_testnet_is_up_only_when_each_node_has_the_blocks_of_prepare() {
     let lab = Lab::new();
     let text = fs::read_to_string(lab.work().join(planted(&lab, "none"))).unwrap();
@@ -184,4 +158,34 @@ fn a_missing_program_is_reported_with_a_hint() {
     }
     let doctor = lab.ok(&["doctor"]);
     assert!(doctor.contains("limited  absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn planted_forks_fail() {
+        assert_verdict("fork", "1m", exit::FAILED, "n-0 and n-1 against n-2");
+        assert_verdict("swap", "1m", exit::FAILED, "agreement: Failed");
+        assert_verdict("rewrite", "1m", exit::FAILED, "at height 2 ");
+    }
+
+    #[test]
+    fn a_planted_loss_of_blocks_a_wrong_state_and_a_crash_fail() {
+        assert_verdict("fall", "1m", exit::FAILED, "final height then fell to 1");
+        assert_verdict("state", "1m", exit::FAILED, "validity: Failed");
+        assert_verdict("crash", "1m", exit::FAILED, "n-2");
+    }
+
+    #[test]
+    fn a_planted_node_that_hides_its_blocks_makes_the_run_invalid() {
+        assert_verdict("hide", "1m", exit::INVALID, "does not show the block");
+        assert_verdict("null", "4s", exit::INVALID, "`it.hash`: it gives null, not an id; `GET /block/");
+    }
+
+    #[test]
+    fn a_planted_node_with_slow_or_huge_answers_makes_the_run_invalid() {
+        assert_verdict("slow", "4s", exit::INVALID, "n-2");
+        assert_verdict("huge", "4s", exit::INVALID, "is larger than 16 MiB");
+    }
 }

@@ -72,45 +72,6 @@ fn a_killed_link_agent_neither_ends_the_cut_nor_blames_the_chain() {
     assert!(code == exit::PASSED || code == exit::INVALID, "{code}: {}", outcome.words());
 }
 
-/// While a validator is killed under load the others go on. It comes back with its data, and agrees with
-/// them.
-#[test]
-fn killed_validators_come_back_and_agree() {
-    const KILLS: usize = 6;
-    let lab = Lab::new();
-    let testnet = Testnet { load: 100, ..Testnet::new("kills") };
-    let file = lab.write("kills.yaml", &testnet.yaml());
-    lab.ok(&["up", "-f", &file, "--detach"]);
-    // The victim and its downtime are pseudorandom, and the same in every run.
-    let mut random = 0x2545_f491_u32;
-    for round in 0..KILLS {
-        random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        let victim = format!("validator-{}", (random >> 16) % 4);
-        let status = lab.status("kills");
-        kill(status.node(&victim).pid, Signal::SIGKILL);
-        until(&format!("{victim} is seen to be dead, round {round}"), PATIENCE, || {
-            lab.status("kills").node(&victim).state.contains("killed")
-        });
-        let target = lab.status("kills").top() + 1 + u64::from((random >> 8) % 4);
-        until(&format!("finality without {victim}, round {round}"), PATIENCE, || {
-            lab.status("kills").top() >= target
-        });
-        lab.ok(&["restart", &victim]);
-        // A node that passes the height that was final at its restart has caught up, and votes again.
-        let top = lab.status("kills").top();
-        let back = lab.above("kills", top, PATIENCE);
-        assert_eq!(back.node(&victim).state, "running");
-    }
-    let experiment = Experiment { lasts: 1, ..Experiment::halves("kills") }.expect("agreement: {}");
-    let file = lab.write("experiment.yaml", &experiment.yaml());
-    let outcome = lab.passes(&file);
-    let mut ids: BTreeMap<u64, &str> = BTreeMap::new();
-    for node in &outcome.nodes {
-        let id = ids.entry(node.final_height).or_insert(&node.final_id);
-        assert_eq!(*id, node.final_id, "two blocks at height {}: {:?}", node.final_height, outcome.nodes);
-    }
-}
-
 /// `netsplit restart` restarts a node either after a graceful shutdown or, with `--kill`, after a crash.
 #[test]
 fn restart_keeps_a_nodes_identity_and_data() {
@@ -128,4 +89,47 @@ fn restart_keeps_a_nodes_identity_and_data() {
     }
     let ended = lab.run(&["restart", "validatr-1"]);
     assert!(ended.code == Some(exit::USAGE) && ended.stderr.contains("validator-1"), "{ended:#?}");
+}
+
+mod extended {
+    use super::*;
+
+    /// While a validator is killed under load the others go on. It comes back with its data, and agrees with
+    /// them.
+    #[test]
+    fn killed_validators_come_back_and_agree() {
+        const KILLS: usize = 6;
+        let lab = Lab::new();
+        let testnet = Testnet { load: 100, ..Testnet::new("kills") };
+        let file = lab.write("kills.yaml", &testnet.yaml());
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        // The victim and its downtime are pseudorandom, and the same in every run.
+        let mut random = 0x2545_f491_u32;
+        for round in 0..KILLS {
+            random = random.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+            let victim = format!("validator-{}", (random >> 16) % 4);
+            let status = lab.status("kills");
+            kill(status.node(&victim).pid, Signal::SIGKILL);
+            until(&format!("{victim} is seen to be dead, round {round}"), PATIENCE, || {
+                lab.status("kills").node(&victim).state.contains("killed")
+            });
+            let target = lab.status("kills").top() + 1 + u64::from((random >> 8) % 4);
+            until(&format!("finality without {victim}, round {round}"), PATIENCE, || {
+                lab.status("kills").top() >= target
+            });
+            lab.ok(&["restart", &victim]);
+            // A node that passes the height that was final at its restart has caught up, and votes again.
+            let top = lab.status("kills").top();
+            let back = lab.above("kills", top, PATIENCE);
+            assert_eq!(back.node(&victim).state, "running");
+        }
+        let experiment = Experiment { lasts: 1, ..Experiment::halves("kills") }.expect("agreement: {}");
+        let file = lab.write("experiment.yaml", &experiment.yaml());
+        let outcome = lab.passes(&file);
+        let mut ids: BTreeMap<u64, &str> = BTreeMap::new();
+        for node in &outcome.nodes {
+            let id = ids.entry(node.final_height).or_insert(&node.final_id);
+            assert_eq!(*id, node.final_id, "two blocks at height {}: {:?}", node.final_height, outcome.nodes);
+        }
+    }
 }

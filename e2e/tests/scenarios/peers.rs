@@ -39,12 +39,16 @@ spec:
     - download: {size: 4MB, within: 1m}
 ";
 
-/// The spy hears everything from its one neighbour, so it is right only about that node's share of the load.
-/// With more neighbours its score would depend on the stems that Dandelion draws at random; the module `soak`
-/// tests that.
-#[test]
-fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
-    let lab = Lab::new();
-    let outcome = lab.passes(&lab.write("watched.yaml", SPY_AND_LEECH));
-    assert!(outcome.words().contains("the spies were right about "), "{}", outcome.words());
+mod extended {
+    use super::*;
+
+    /// The spy hears everything from its one neighbour, so it is right only about that node's share of the load.
+    /// With more neighbours its score would depend on the stems that Dandelion draws at random; the module `soak`
+    /// tests that.
+    #[test]
+    fn the_guesses_of_a_spy_and_a_download_beside_a_leech_are_judged() {
+        let lab = Lab::new();
+        let outcome = lab.passes(&lab.write("watched.yaml", SPY_AND_LEECH));
+        assert!(outcome.words().contains("the spies were right about "), "{}", outcome.words());
+    }
 }

@@ -148,15 +148,6 @@ fn a_sidecar_that_crashes_fails_the_run() {
 }
 
 #[test]
-fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
-    crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
-        &crate::here::Here::new(),
-        "perl",
-        "unused",
-    );
-}
-
-#[test]
 fn a_sidecar_is_upgraded_and_restarted_alone() {
     crate::everywhere::single_processes::a_sidecar_is_upgraded_and_restarted_alone(
         &crate::here::Here::new(),
@@ -164,4 +155,17 @@ fn a_sidecar_is_upgraded_and_restarted_alone() {
         ["unused"; 2],
         serde_json::json!({}),
     );
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
+        crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
+            &crate::here::Here::new(),
+            "perl",
+            "unused",
+        );
+    }
 }

@@ -69,15 +69,6 @@ spec:
     - download: {size: 1MB, within: 2s}
 ";
 
-#[test]
-fn a_split_misses_each_expectation_of_speed() {
-    let lab = Lab::new();
-    let file = lab.write("misses.yaml", MISSES);
-    let (code, outcome) = lab.experiment(&file);
-    let outcomes: Vec<&str> = outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
-    assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
-}
-
 fn three_of_four_go_on(lab: &Lab) {
     let mut experiment = Experiment::halves("hand").expect("progress: {within: 1m}");
     "partition: [[validator-0, validator-1, validator-2, full-0], [validator-3]]"
@@ -86,27 +77,6 @@ fn three_of_four_go_on(lab: &Lab) {
     let file = lab.write("progress.yaml", &experiment.yaml());
     let (code, outcome) = lab.experiment(&file);
     assert_eq!(code, exit::PASSED, "three of four have the votes: {}", outcome.words());
-}
-
-/// A stall during the fault proves nothing if the chain had already stalled before the fault.
-#[test]
-fn a_chain_that_stood_before_the_fault_makes_the_run_invalid() {
-    let lab = Lab::new();
-    let testnet = lab.write("dead.yaml", &Testnet::new("dead").yaml());
-    lab.ok(&["up", "-f", &testnet, "--detach"]);
-    for node in ["validator-2", "validator-3"] {
-        kill(lab.status("dead").node(node).pid, Signal::SIGSTOP);
-    }
-    let file = lab.write("experiment.yaml", &Experiment::halves("dead").expect("stall: {within: 1s}").yaml());
-    let (code, outcome) = lab.experiment(&file);
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    let words = outcome.words();
-    assert!(
-        words.contains("not making progress in the baseline") || words.contains("could not read its newest"),
-        "{words}"
-    );
-    assert!(outcome.faults.is_empty(), "nothing was broken: {:?}", outcome.faults);
-    assert!(lab.try_status("dead").is_some(), "a testnet that `run` did not start stays");
 }
 
 /// Faults name nodes but act on addresses. When two nodes swap addresses, a fault hits the wrong one, and
@@ -214,4 +184,41 @@ fn an_interrupted_run_is_aborted_and_cleaned_up() {
     assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
     until("no testnet's directory is left", PATIENCE, || fs::read_dir(lab.state()).unwrap().count() == 0);
     lab.assert_nothing_left();
+}
+
+mod extended {
+    use super::*;
+
+    /// A stall during the fault proves nothing if the chain had already stalled before the fault.
+    #[test]
+    fn a_chain_that_stood_before_the_fault_makes_the_run_invalid() {
+        let lab = Lab::new();
+        let testnet = lab.write("dead.yaml", &Testnet::new("dead").yaml());
+        lab.ok(&["up", "-f", &testnet, "--detach"]);
+        for node in ["validator-2", "validator-3"] {
+            kill(lab.status("dead").node(node).pid, Signal::SIGSTOP);
+        }
+        let file =
+            lab.write("experiment.yaml", &Experiment::halves("dead").expect("stall: {within: 1s}").yaml());
+        let (code, outcome) = lab.experiment(&file);
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
+        let words = outcome.words();
+        assert!(
+            words.contains("not making progress in the baseline")
+                || words.contains("could not read its newest"),
+            "{words}"
+        );
+        assert!(outcome.faults.is_empty(), "nothing was broken: {:?}", outcome.faults);
+        assert!(lab.try_status("dead").is_some(), "a testnet that `run` did not start stays");
+    }
+
+    #[test]
+    fn a_split_misses_each_expectation_of_speed() {
+        let lab = Lab::new();
+        let file = lab.write("misses.yaml", MISSES);
+        let (code, outcome) = lab.experiment(&file);
+        let outcomes: Vec<&str> =
+            outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
+        assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
+    }
 }

@@ -4,11 +4,6 @@ use netsplit_e2e::{Lab, Testnet};
 
 use crate::{everywhere::wallet, here::Here};
 
-#[test]
-fn people_trade_and_call_contracts_beside_a_mixed_load() {
-    wallet::people_trade_and_call_contracts_beside_a_mixed_load(&Here::new());
-}
-
 /// `make test-all` runs examples/swap.sh, which disturbs swaps and waits for their locks to expire.
 #[test]
 fn two_parties_swap_tokens_between_two_chains() {
@@ -36,5 +31,14 @@ fn two_parties_swap_tokens_between_two_chains() {
     for (account, holds) in [("alice -t west", " 30 TIN\n"), ("bob -t east", " 10 GOLD\n")] {
         let balance = wallet(&format!("balance {account}"));
         assert!(balance.contains(holds), "{account}: {balance}");
+    }
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn people_trade_and_call_contracts_beside_a_mixed_load() {
+        wallet::people_trade_and_call_contracts_beside_a_mixed_load(&Here::new());
     }
 }

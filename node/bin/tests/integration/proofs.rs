@@ -27,38 +27,6 @@ async fn refuses(node: &Node, what: &str) {
 }
 
 #[tokio::test]
-async fn a_light_node_takes_no_forged_account_or_header_and_proves_a_transfer() {
-    let mut network = beside_a_liar(100).await;
-    let payee = key("payee", 0).public();
-    let transfer = network.transfer(0, &payee, 0, 7);
-    let light = &mut network.nodes[2];
-    light.configure(|config| config.roles = vec![Role::Light]);
-    light.start();
-    light.reach(1).await;
-    let forged = light.client().await.get_account(GetAccountRequest { address: payee.to_string() }).await;
-    assert_eq!(forged.expect_err("the liar's balance").code(), tonic::Code::Unavailable);
-    light.kill();
-    light.start();
-    refuses(light, "header").await;
-
-    restart_with_an_honest_peer(light);
-    let light = &network.nodes[2];
-    until("the honest peer", || {
-        light.log().lines().any(|line| line.contains("peer is up") && line.contains("node-0"))
-    })
-    .await;
-    light.submit(&[transfer]).await;
-    let mut height = network.nodes[0].status().await.final_height;
-    while network.nodes[0].account(&payee).await.balance == 0 {
-        height = light.reach(height + 1).await.final_height;
-        assert!(height < 600, "the transfer is never final");
-    }
-    light.reach(network.nodes[0].status().await.final_height + 1).await;
-    assert_eq!(light.account(&payee).await.balance, 7);
-    assert!(!light.folder.join("data/db").exists());
-}
-
-#[tokio::test]
 async fn a_node_whose_blocks_are_pruned_goes_on_from_a_snapshot() {
     let mut network = Network::new(1, 1, 4000, 20);
     for node in &network.nodes {
@@ -80,4 +48,40 @@ async fn a_node_whose_blocks_are_pruned_goes_on_from_a_snapshot() {
     late.kill();
     late.start();
     late.reach(status.final_height + 10).await;
+}
+
+mod extended {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_light_node_takes_no_forged_account_or_header_and_proves_a_transfer() {
+        let mut network = beside_a_liar(100).await;
+        let payee = key("payee", 0).public();
+        let transfer = network.transfer(0, &payee, 0, 7);
+        let light = &mut network.nodes[2];
+        light.configure(|config| config.roles = vec![Role::Light]);
+        light.start();
+        light.reach(1).await;
+        let forged = light.client().await.get_account(GetAccountRequest { address: payee.to_string() }).await;
+        assert_eq!(forged.expect_err("the liar's balance").code(), tonic::Code::Unavailable);
+        light.kill();
+        light.start();
+        refuses(light, "header").await;
+
+        restart_with_an_honest_peer(light);
+        let light = &network.nodes[2];
+        until("the honest peer", || {
+            light.log().lines().any(|line| line.contains("peer is up") && line.contains("node-0"))
+        })
+        .await;
+        light.submit(&[transfer]).await;
+        let mut height = network.nodes[0].status().await.final_height;
+        while network.nodes[0].account(&payee).await.balance == 0 {
+            height = light.reach(height + 1).await.final_height;
+            assert!(height < 600, "the transfer is never final");
+        }
+        light.reach(network.nodes[0].status().await.final_height + 1).await;
+        assert_eq!(light.account(&payee).await.balance, 7);
+        assert!(!light.folder.join("data/db").exists());
+    }
 }
