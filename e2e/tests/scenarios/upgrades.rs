@@ -158,8 +158,6 @@ fn a_sidecar_is_upgraded_and_restarted_alone() {
 }
 
 mod extended {
-    use super::*;
-
     #[test]
     fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
         crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
