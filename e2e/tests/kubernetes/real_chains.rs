@@ -67,7 +67,9 @@ fn ethereum_passes_a_split_with_an_image_for_each_client() {
 
     let lab = place.lab();
     let file = lab.write("ethereum.yaml", include_str!("../../../examples/ethereum.yaml"));
-    let ended = lab.start(&["run", &file]).wait(2 * RUN_LIMIT);
+    // The default needs two free cores, and the cluster runs on the same machine.
+    let start = "spec.chain.parameters.startWithin=2m";
+    let ended = lab.start(&["run", &file, "--set", start]).wait(2 * RUN_LIMIT);
     println!("{}{}", ended.stderr, ended.stdout);
     assert_eq!(ended.code, Some(exit::PASSED));
     place.nothing_left();
