@@ -12,7 +12,7 @@ use std::{
 };
 
 use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
-use netsplit_spec::{Fault, FaultKind};
+use netsplit_spec::{Fault, FaultId, FaultKind};
 use serde::{Deserialize, Serialize};
 
 pub use self::heads::{HeadSample, Heads};
@@ -253,7 +253,7 @@ fn occurrences<'a>(
 ) -> impl Iterator<Item = (&'a Fault, &'a MeasuredFault)> {
     case.experiment.faults.iter().enumerate().flat_map(move |(n, fault)| {
         let name = fault.id(n);
-        let own = run.faults.iter().filter(move |seen| seen.id.split('/').next() == Some(name.as_str()));
+        let own = run.faults.iter().filter(move |seen| FaultId::parse(&seen.id).name == name);
         own.map(move |seen| (fault, seen))
     })
 }

@@ -3,7 +3,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_spec::{Expectation, Experiment, Fault, FaultKind, Rest, Testnet};
+use netsplit_spec::{Expectation, Experiment, Fault, FaultId, FaultKind, Rest, Testnet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -113,8 +113,7 @@ fn pinned(case: &Case, testnet: &Testnet) -> Case {
     for (n, fault) in case.experiment.faults.iter_mut().enumerate() {
         let name = fault.id(n);
         fault.name = Some(name.clone());
-        let mut occurrences =
-            valid.faults.iter().filter(|one| one.id.split('/').next() == Some(name.as_str()));
+        let mut occurrences = valid.faults.iter().filter(|one| FaultId::parse(&one.id).name == name);
         let Some(first) = occurrences.next() else { continue };
         if first.live.is_some() || occurrences.any(|other| other.kind != first.kind) {
             continue;

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use netsplit_spec::{ValidExpectation, ValidExperiment};
+use netsplit_spec::{FaultId, ValidExpectation, ValidExperiment};
 use serde::{Deserialize, Serialize};
 
 use super::{Judge, Rule};
@@ -105,9 +105,11 @@ impl EarlierTurns {
         else {
             return Self::default();
         };
-        let Some((name, _)) = fault_ids[last_fault].split_once('/') else { return Self::default() };
-        let is_turn =
-            |fault: &usize| fault_ids[*fault].split_once('/').is_some_and(|(other, _)| other == name);
+        let last_id = FaultId::parse(&fault_ids[last_fault]);
+        if last_id.turn.is_none() {
+            return Self::default();
+        }
+        let is_turn = |fault: &usize| FaultId::parse(&fault_ids[*fault]).is_repeat_of(last_id);
         let turn = |fault| {
             let expectation = match last {
                 Stall { .. } => Stall { within, fault },

@@ -13,7 +13,7 @@ mod stored;
 
 use std::fmt::{self, Display};
 
-use netsplit_spec::{FaultKind, NodeFault, NodeIndex, Ramp, Trigger, Upgrade, ValidFault};
+use netsplit_spec::{FaultId, FaultKind, NodeFault, NodeIndex, Ramp, Trigger, Upgrade, ValidFault};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
@@ -314,8 +314,7 @@ impl PlannedFault {
 
     /// Returns whether both are occurrences of the same fault, such as `name/2` and `name/1`.
     pub(crate) fn is_repeat_of(&self, other: &Self) -> bool {
-        let ids = self.id.rsplit_once('/').zip(other.id.rsplit_once('/'));
-        ids.is_some_and(|((name, _), (other_name, _))| name == other_name)
+        FaultId::parse(&self.id).is_repeat_of(FaultId::parse(&other.id))
     }
 
     /// Returns when the fault is to be healed, assuming that it is applied without delay.

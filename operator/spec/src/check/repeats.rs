@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::experiment::{LATEST_START, MAX_FAULTS, TestnetContext};
 use super::trigger::{Place, Start};
 use super::{NodeSelector, fault};
+use crate::FaultId;
 use crate::experiment::FaultKind;
 use crate::read::experiment::{Draft, FaultDraft};
 use crate::report::Report;
@@ -32,7 +33,7 @@ pub(super) struct Occurrence {
 impl Occurrence {
     /// Returns whether `name` refers to this occurrence, or to its whole fault.
     pub fn is_named(&self, name: &str) -> bool {
-        self.id == name || self.id.split_once('/').is_some_and(|(fault, _)| fault == name)
+        self.id == name || FaultId::parse(&self.id).name == name
     }
 }
 
@@ -79,7 +80,7 @@ fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Seri
     let occurrence = |(time, node): (u32, Option<NodeIndex>)| Occurrence {
         fault: first.fault,
         node,
-        id: format!("{}/{}", first.id, time + 1),
+        id: FaultId::of_turn(&first.id, time + 1),
         at: first.at.map(|at| at.saturating_add(every.saturating_mul(time))),
         trigger: if time == 0 {
             first.trigger
@@ -94,7 +95,7 @@ fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Seri
 /// Returns one occurrence for each node of an upgrade at a halt. None of them waits for another.
 fn at_halt(first: &Occurrence, nodes: Vec<NodeIndex>) -> Vec<Occurrence> {
     let occurrence = |(number, node): (u32, NodeIndex)| Occurrence {
-        id: format!("{}/{number}", first.id),
+        id: FaultId::of_turn(&first.id, number),
         line: first.line.clone().map(|line| AwaitedLine { of: vec![node], ..line }),
         node: Some(node),
         ..*first
@@ -152,7 +153,7 @@ pub(super) fn occurrences(
         }
         let occurrence = |time: u32| Occurrence {
             fault: n,
-            id: format!("{}/{}", ids[n], time + 1),
+            id: FaultId::of_turn(&ids[n], time + 1),
             at: start(time),
             trigger: None,
             line: None,

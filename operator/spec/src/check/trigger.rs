@@ -6,6 +6,7 @@ use super::custom_expectations::log_pattern;
 use super::experiment::{LATEST_START, TestnetContext, bounded};
 use super::repeats::Occurrence;
 use super::{NodeSelector, fault};
+use crate::FaultId;
 use crate::read::experiment::Draft;
 use crate::report::Report;
 use crate::trigger::{Halt, LogTrigger};
@@ -104,7 +105,7 @@ impl Place<'_> {
     }
 
     fn report_unknown(&self, report: &mut Report, name: &str) {
-        let id = name.split_once('/').map_or(name, |(id, _)| id);
+        let id = FaultId::parse(name).name;
         let message = match self.ids.iter().position(|known| known == id) {
             Some(other) if other == self.fault => {
                 "a fault cannot wait for itself: name another one".to_owned()

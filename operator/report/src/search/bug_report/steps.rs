@@ -3,7 +3,7 @@
 use netsplit_engine::outcome::{FaultOutcome, PowerLoss, RunOutcome};
 use netsplit_explore::Failure;
 use netsplit_plan::experiment::{ExitCause, Reason, TimelineKind};
-use netsplit_spec::{DiskErrors, Experiment, Fault, FaultKind, format_duration};
+use netsplit_spec::{DiskErrors, Experiment, Fault, FaultId, FaultKind, format_duration};
 
 use crate::{about::time_of_day, markdown::escaped, power_losses::rule, search::counted};
 
@@ -113,7 +113,7 @@ fn seconds(ms: u64) -> String {
 
 /// Finds the experiment's fault from a name such as `FAULT/OCCURRENCE`.
 fn written<'a>(experiment: &'a Experiment, applied: &FaultOutcome) -> Option<&'a Fault> {
-    let name = applied.name().split('/').next()?;
+    let name = FaultId::parse(applied.name()).name;
     experiment.faults.iter().enumerate().find(|(n, fault)| fault.id(*n) == name).map(|(_, fault)| fault)
 }
 
