@@ -428,7 +428,7 @@ impl Session {
         for (seen, planned) in observed.nodes.iter_mut().zip(&self.plan.nodes) {
             if let Some(status) = statuses.get(&seen.name) {
                 let has_ended = matches!(status.state, NodeState::Exited { .. } | NodeState::Failed { .. });
-                seen.ending = has_ended.then(|| status.state.to_string());
+                seen.ending = has_ended.then(|| crate::exits::status(&status.state));
                 seen.exits = crate::exits::of(status);
                 seen.are_exits_unknown = status.runs.are_exits_unknown;
                 seen.is_kept_down = status

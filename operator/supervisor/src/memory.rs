@@ -3,10 +3,10 @@
 use std::fs;
 
 use netsplit_node_shim::kernel::out_of_memory_kills_in;
-use netsplit_plan::experiment::{Observed, Problem, Reason};
+use netsplit_plan::experiment::{ExitStatus, Observed, Problem, Reason};
 
-/// The backend's description of a process that was killed by SIGKILL.
-const KILLED: &str = "killed (9)";
+/// The kernel ends a process with SIGKILL when it runs out of memory.
+const KILLED: ExitStatus = ExitStatus::Signal(9);
 
 /// The kernel's count of out-of-memory kills at the start of a run.
 pub struct OutOfMemory {
@@ -22,7 +22,7 @@ impl OutOfMemory {
     /// kill during the run.
     pub fn problem(&self, observed: &Observed) -> Option<Problem> {
         let mut not_kept_down = observed.nodes.iter().filter(|node| !node.is_kept_down);
-        let node = not_kept_down.find(|node| node.ending.as_deref() == Some(KILLED))?;
+        let node = not_kept_down.find(|node| node.ending == Some(KILLED))?;
         (kills()? > self.kills_before?).then(|| {
             let text = format!(
                 "the host ran out of memory, and {} was killed: use fewer nodes, or give the machine more",
@@ -66,6 +66,6 @@ mod tests {
         fs::write(&counters, "oom_kill_disable 0\nunder_oom 0\noom_kill 3\n").unwrap();
         assert_eq!(out_of_memory_kills_in(&counters), Some(3));
         let killed = netsplit_backend::NodeState::Exited { code: None, signal: Some(9) };
-        assert_eq!(killed.to_string(), KILLED);
+        assert_eq!(netsplit_engine::exits::status(&killed), KILLED);
     }
 }

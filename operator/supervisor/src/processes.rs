@@ -17,7 +17,7 @@ pub(crate) fn of(node: &NodeStatus, software: &[Ran]) -> Vec<control::Process> {
             last_exit: node
                 .runs
                 .last_exit(&process.name)
-                .map(|exit| exits::convert(exit).status)
+                .map(|exit| exits::convert(exit).status.to_string())
                 .unwrap_or_default(),
             version: ran.map(|ran| ran.version.clone()).unwrap_or_default(),
             program: process.software.program.clone(),

@@ -423,7 +423,7 @@ pub fn link(link: SeenLink) -> control::Link {
 }
 
 fn cause_of_exit(status: &NodeStatus) -> Option<String> {
-    ExitObserved::cause_of(&status.state.to_string(), &exits::of(status)).map(ToString::to_string)
+    ExitObserved::cause_of(&exits::status(&status.state), &exits::of(status)).map(ToString::to_string)
 }
 
 fn node_state(status: &NodeStatus) -> String {

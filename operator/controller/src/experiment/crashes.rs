@@ -62,7 +62,7 @@ async fn details(outcome: &RunOutcome, node: &str, api: &Api<Pod>, pods: watch::
     let ended = if is_in_shutdown { None } else { termination(pods.clone(), &pod, outcome.started_ms).await };
     let mut log = NodeLog { node: node.to_owned(), ..NodeLog::default() };
     if let Some(exit) = recorded {
-        log.state.clone_from(&exit.status);
+        log.state = exit.status.to_string();
         let panic = exit.panic.iter().filter(|panic| !exit.lines.contains(panic));
         log.lines = panic.chain(&exit.lines).cloned().collect();
     }

@@ -3,7 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use netsplit_backend::{CutEvidence, CutState, ProbeTotals, Proof, Runs};
-use netsplit_plan::{Effect, LinkFault, LinkSet, experiment::FaultObserved};
+use netsplit_plan::{
+    Effect, LinkFault, LinkSet,
+    experiment::{ExitStatus, FaultObserved},
+};
 use netsplit_spec::Links;
 use tokio::time::Instant;
 
@@ -50,7 +53,7 @@ pub struct Fault {
     /// The nodes of an upgrade whose containers have exited, each with the time at which that was first seen.
     pub(crate) awaits_kubelet: BTreeMap<String, Instant>,
     /// How each node crashed, if it did so when this fault asked it to shut down.
-    pub(super) crashes: BTreeMap<String, String>,
+    pub(super) crashes: BTreeMap<String, ExitStatus>,
     pub(crate) interposed: Interposed,
     pub(super) aftermath: Aftermath,
     pub since_ms: u64,

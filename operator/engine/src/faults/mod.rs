@@ -32,7 +32,10 @@ use anyhow::{Result, bail};
 pub use fault::Fault;
 use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence};
 use netsplit_observe::Observer;
-use netsplit_plan::{CutFault, Effect, LinkFault, experiment::FaultObserved};
+use netsplit_plan::{
+    CutFault, Effect, LinkFault,
+    experiment::{ExitStatus, FaultObserved},
+};
 use parking_lot::RwLock;
 pub use shape::Shape;
 use tokio::{
@@ -318,7 +321,7 @@ impl FaultTable {
 
     /// Returns how each node crashed, if it did so when a fault of this experiment asked it to shut down.
     /// This never waits.
-    pub fn crashes(&self, owner: &str) -> BTreeMap<String, String> {
+    pub fn crashes(&self, owner: &str) -> BTreeMap<String, ExitStatus> {
         let seen = self.seen.borrow();
         seen.iter().filter(|fault| fault.owner == owner).flat_map(|fault| fault.crashes.clone()).collect()
     }

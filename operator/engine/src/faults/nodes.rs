@@ -147,7 +147,7 @@ fn note_crashes(fault: &mut Fault, nodes: &[NodeStatus]) {
     }
     for status in nodes.iter().filter(|status| status.state.is_crash() && effect.nodes.contains(&status.name))
     {
-        fault.crashes.entry(status.name.clone()).or_insert_with(|| status.state.to_string());
+        fault.crashes.entry(status.name.clone()).or_insert_with(|| crate::exits::status(&status.state));
     }
 }
 

@@ -214,7 +214,8 @@ impl State {
             .as_ref()
             .map(|process| (process.name_in_reason(), process.message()))
             .unwrap_or_default();
-        let text = format!("{} {what}{process}, at {at}: {}{message}", node.name, exit.how);
+        let start = if exit.is_at_start { " at its start" } else { "" };
+        let text = format!("{} {what}{process}, at {at}: {}{start}{message}", node.name, exit.how);
         Problem::new(Reason::NodeExited, text)
     }
 

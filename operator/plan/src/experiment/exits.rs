@@ -5,7 +5,7 @@ use std::fmt;
 use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
 
-use super::{is_default, log::Log, verdict::TimelineKind};
+use super::{ExitStatus, is_default, log::Log, verdict::TimelineKind};
 
 /// In the reason for a node's exit, these words separate the exit status from what the process logged.
 pub const EXIT_MESSAGE: &str = "; it logged: ";
@@ -25,8 +25,8 @@ pub struct ProcessExit {
     /// For a child, `node` or the name of the sidecar that started it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_of: Option<String>,
-    /// The exit status, such as `exited (101)` or `killed (11)`.
-    pub status: String,
+    #[serde(flatten)]
+    pub status: ExitStatus,
     pub cause: ExitCause,
     /// Whether the process died of a crash signal, or exited from a shutdown with a non-zero code and a panic
     /// message.
@@ -88,12 +88,11 @@ pub struct ExitEvent {
 }
 
 impl ExitObserved {
-    /// Returns the process that has exited by itself and so has left its node with this status, such as
-    /// `exited (7)`.
-    pub fn cause_of<'a>(status: &str, all: &'a [Self]) -> Option<&'a ProcessExit> {
+    /// Returns the process that has exited by itself and so has left its node with this status.
+    pub fn cause_of<'a>(status: &ExitStatus, all: &'a [Self]) -> Option<&'a ProcessExit> {
         all.iter()
             .map(|one| &one.exit)
-            .find(|exit| exit.cause == ExitCause::ByItself && exit.status == status)
+            .find(|exit| exit.cause == ExitCause::ByItself && exit.status == *status)
     }
 }
 
@@ -194,7 +193,7 @@ mod tests {
         ProcessExit {
             process: "node".to_owned(),
             child_of: None,
-            status: "exited (2)".to_owned(),
+            status: ExitStatus::Code(2),
             cause: ExitCause::Shutdown,
             crashed,
             may_have_crashed: false,

@@ -37,6 +37,7 @@ pub(crate) mod agreement;
 mod checked;
 mod ending;
 pub(crate) mod evidence;
+mod exit_status;
 mod exits;
 mod failing_disks;
 pub(crate) mod faults;
@@ -48,6 +49,7 @@ mod height_regressions;
 pub(crate) mod laggards;
 mod late_links;
 mod latency_histogram;
+mod legacy;
 pub mod limits;
 mod listeners;
 pub(crate) mod load;
@@ -86,6 +88,7 @@ pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
 };
 pub use evidence::NO_ANSWER;
+pub use exit_status::ExitStatus;
 pub use exits::{EXIT_MESSAGE, ExitCause, ExitEvent, ExitObserved, ProcessExit, last_error};
 pub use faults::FaultState;
 pub use laggards::STANDSTILL;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 pub use self::load::{Accepted, CommittedAt, LoadObserved, SendErrors};
+use super::exit_status::ExitStatus;
 use super::exits::ExitObserved;
 use super::is_default;
 use super::reason::Problem;
@@ -104,13 +105,13 @@ pub struct NodeObserved {
     pub common_block: Option<FinalBlock>,
     /// How often the backend or a user has restarted it.
     pub restarts: u32,
-    /// How its process has exited, such as `exited (1)`, if the backend knows that it has.
+    /// How its process has exited, if the backend knows that it has.
     #[serde(default)]
-    pub ending: Option<String>,
-    /// How it crashed when a fault of this run asked it to shut down, such as `killed (6)`. This follows from
+    pub ending: Option<ExitStatus>,
+    /// How it crashed when a fault of this run asked it to shut down. This follows from
     /// the node's own status, so it is known even without `exits`, as in a pod of an earlier release.
     #[serde(default)]
-    pub crash_in_shutdown: Option<String>,
+    pub crash_in_shutdown: Option<ExitStatus>,
     /// The latest exits of its processes, oldest first. They are reported again at each step, and may be from
     /// before the run.
     #[serde(default)]

@@ -13,7 +13,7 @@ use super::others::Others;
 use super::reason::{Problem, Reason};
 use super::record::Record;
 use super::span::Span;
-use super::{Outcome, Phase, State, TimelineKind};
+use super::{ExitStatus, Outcome, Phase, State, TimelineKind};
 use crate::expectations::Judge;
 
 impl State {
@@ -95,9 +95,11 @@ impl State {
         let name =
             &self.nodes.list.iter().find(|node| node.stays_down_since_ms.is_some_and(is_long_ago))?.name;
         let seen = observed.nodes.iter().find(|seen| seen.name == *name)?;
-        let status = seen.ending.as_deref().unwrap_or("for an unknown reason");
-        let how = ExitObserved::cause_of(status, &seen.exits)
-            .map_or_else(|| status.to_owned(), ToString::to_string);
+        let describe = |status: &ExitStatus| {
+            ExitObserved::cause_of(status, &seen.exits)
+                .map_or_else(|| status.to_string(), ToString::to_string)
+        };
+        let how = seen.ending.as_ref().map_or_else(|| "for an unknown reason".to_owned(), describe);
         Some(format!("{name} has exited before the run ({how}): `netsplit restart {name}` starts it"))
     }
 

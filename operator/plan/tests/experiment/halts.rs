@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use netsplit_plan::experiment::{ExitCause, ExitObserved, LogRead, Observed, Phase, Reason};
+use netsplit_plan::experiment::{ExitCause, ExitObserved, ExitStatus, LogRead, Observed, Phase, Reason};
 
 use crate::shutdowns::exit;
 use crate::triggers::log_with_line;
@@ -59,7 +59,7 @@ impl Old {
             if past(exits_at).is_some() && node.restarts == 0 {
                 node.up = false;
                 node.following = false;
-                node.ending = Some("exited (2)".to_owned());
+                node.ending = Some(ExitStatus::Code(2));
                 node.final_height = 0;
                 node.new_blocks.clear();
             }

@@ -1,8 +1,8 @@
 //! Tests the verdicts of testnets whose nodes have seccomp listeners.
 
 use netsplit_plan::experiment::{
-    ExitCause, ExitObserved, Fate, ListenerObserved, Observed, Outcome, Phase, Problem, ProcessExit, Reason,
-    Verdict,
+    ExitCause, ExitObserved, ExitStatus, Fate, ListenerObserved, Observed, Outcome, Phase, Problem,
+    ProcessExit, Reason, Verdict,
 };
 use netsplit_spec::FaultKind;
 
@@ -198,7 +198,7 @@ fn a_crash_at_the_start_fails_the_run_even_if_the_next_attempt_works() {
     let exit = ProcessExit {
         process: "node".to_owned(),
         child_of: None,
-        status: "exited (2)".to_owned(),
+        status: ExitStatus::Code(2),
         cause: ExitCause::ByItself,
         crashed: false,
         may_have_crashed: false,

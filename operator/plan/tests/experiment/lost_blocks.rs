@@ -1,7 +1,7 @@
 //! Which losses of final blocks `losesRecentBlocks` excuses.
 
 use netsplit_plan::experiment::{
-    ExitCause, ExitObserved, FinalBlock, Observed, Phase, ProcessExit, Reason, Verdict,
+    ExitCause, ExitObserved, ExitStatus, FinalBlock, Observed, Phase, ProcessExit, Reason, Verdict,
 };
 
 use crate::world::{Run, World, experiment};
@@ -79,7 +79,7 @@ fn a_shutdown_is_a_crash_only_if_kill_after_has_hit_it() {
         let exit = ProcessExit {
             process: "node".to_owned(),
             child_of: None,
-            status: "killed (9)".to_owned(),
+            status: ExitStatus::Signal(9),
             cause,
             crashed: false,
             may_have_crashed: false,

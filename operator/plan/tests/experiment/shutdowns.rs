@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use netsplit_plan::experiment::{
-    ConductObserved, ExitCause, ExitObserved, Observed, Phase, ProcessExit, Reason,
+    ConductObserved, ExitCause, ExitObserved, ExitStatus, Observed, Phase, ProcessExit, Reason,
 };
 use netsplit_spec::ValidExperiment;
 
@@ -42,7 +42,7 @@ pub fn exit(process: &str, cause: ExitCause, crashed: bool) -> ProcessExit {
     ProcessExit {
         process: process.to_owned(),
         child_of: None,
-        status: "exited (2)".to_owned(),
+        status: ExitStatus::Code(2),
         cause,
         crashed,
         may_have_crashed: false,

@@ -1,6 +1,6 @@
 //! Upgrades, faults of single processes, and faults that begin at a height or after another one.
 
-use netsplit_plan::experiment::{Observed, Phase, Reason};
+use netsplit_plan::experiment::{ExitStatus, Observed, Phase, Reason};
 
 use crate::world::{EPOCH, Run, World, after, experiment};
 
@@ -86,7 +86,7 @@ fn a_node_that_exits_at_its_start_after_a_fault_fails_the_run() {
                 node.is_kept_down = now < 7_400;
                 node.restarts = u32::from(!node.is_kept_down);
                 node.up = (7_400..7_400 + runs_for).contains(&now);
-                node.ending = (!node.up).then(|| "exited (1)".to_owned());
+                node.ending = (!node.up).then_some(ExitStatus::Code(1));
             }
         };
         for expect in ["agreement"].into_iter().chain((faults == UPGRADE).then_some("")) {
@@ -159,7 +159,7 @@ fn a_fault_begins_at_its_height_or_not_at_all() {
 #[test]
 fn a_crash_in_the_shutdown_fails_the_run() {
     let crashes = |now, observed: &mut Observed| {
-        observed.nodes[1].crash_in_shutdown = (now >= 5_400).then(|| "killed (6)".to_owned());
+        observed.nodes[1].crash_in_shutdown = (now >= 5_400).then_some(ExitStatus::Signal(6));
     };
     let mut world = World { edit: Box::new(crashes), ..World::default() };
     let run = run(&mut world, &format!("{UPGRADE}\n  expect: [agreement]"));

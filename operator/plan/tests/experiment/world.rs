@@ -1,8 +1,9 @@
 //! A chain, its links and a caller of the state machine, all on a simulated clock.
 
 use netsplit_plan::experiment::{
-    Action, Audited, Branches, ConductObserved, FaultObserved, FinalBlock, HostPressure, LatencyHistogram,
-    LoadObserved, NodeObserved, Observed, Phase, Problem, Reason, State, Verdict, resume, start, step,
+    Action, Audited, Branches, ConductObserved, ExitStatus, FaultObserved, FinalBlock, HostPressure,
+    LatencyHistogram, LoadObserved, NodeObserved, Observed, Phase, Problem, Reason, State, Verdict, resume,
+    start, step,
 };
 use netsplit_plan::{Effect, LinkSet, NodeIndex, SuspensionFault};
 use netsplit_spec::{Document, ValidExperiment, parse, validate};
@@ -415,7 +416,7 @@ impl World {
                     },
                     up,
                     restarts,
-                    ending: (!up).then(|| "killed (9)".to_owned()),
+                    ending: (!up).then_some(ExitStatus::Signal(9)),
                     following: up && following,
                     answered_at_ms: (up && following).then_some(EPOCH + now),
                     outruns_stream: self.outruns_stream && !following,

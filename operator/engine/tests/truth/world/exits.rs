@@ -1,5 +1,6 @@
 //! The ways in which a process exits.
 
+use netsplit_plan::experiment::ExitStatus;
 use rand_chacha::ChaCha8Rng;
 
 use super::draw::pick;
@@ -104,11 +105,11 @@ impl Ending {
         matches!(self, Self::Panic(_)).then(|| "thread 'main' panicked at src/main.rs:1:1:".to_owned())
     }
 
-    /// Returns the exit status as a backend words it.
-    pub fn status(self) -> String {
+    /// Returns the exit status as a backend reports it.
+    pub fn status(self) -> ExitStatus {
         match self {
-            Self::Code(code) | Self::Panic(code) => format!("exited ({code})"),
-            Self::Signal(signal) => format!("killed ({signal})"),
+            Self::Code(code) | Self::Panic(code) => ExitStatus::Code(code),
+            Self::Signal(signal) => ExitStatus::Signal(signal),
         }
     }
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{FailingDisk, NodeState, Suspension};
 use crate::experiment::{
+    ExitStatus,
     exits::{self, ExitCause, ExitObserved, ProcessExit},
     log::Log,
     observed::NodeObserved,
@@ -23,8 +24,10 @@ pub(super) enum Ended {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Exit {
     pub at_ms: u64,
-    /// The exit status as the backend reports it, such as `killed (9)`.
-    pub how: String,
+    pub how: ExitStatus,
+    /// Whether the process exited before it was seen running.
+    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
+    pub is_at_start: bool,
     /// Whether the node crashed during a shutdown that a fault had requested.
     #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     pub is_in_shutdown: bool,
@@ -34,14 +37,15 @@ pub(crate) struct Exit {
 }
 
 impl Exit {
-    fn new(at_ms: u64, how: String) -> Self {
-        Self { at_ms, how, is_in_shutdown: false, process: None }
+    fn new(at_ms: u64, how: ExitStatus) -> Self {
+        Self { at_ms, how, is_at_start: false, is_in_shutdown: false, process: None }
     }
 
     pub fn of_process(at_ms: u64, exit: &ProcessExit) -> Self {
         Self {
             at_ms,
             how: exit.status.clone(),
+            is_at_start: false,
             is_in_shutdown: exit.is_crash_in_shutdown(),
             process: Some(exit.clone()),
         }
@@ -51,7 +55,7 @@ impl Exit {
     fn find_process(&mut self, recorded: &[ExitObserved]) {
         let explains = |exit: &&ProcessExit| {
             let fits = if self.is_in_shutdown { exit.crashed } else { exit.cause == ExitCause::ByItself };
-            fits && self.how.starts_with(&exit.status)
+            fits && self.how == exit.status
         };
         if self.process.is_none() {
             self.process = recorded.iter().map(|one| &one.exit).find(explains).cloned();
@@ -96,7 +100,7 @@ impl NodeState {
         {
             log.note(TimelineKind::NodeDown, format!("{} exited at its start", self.name));
             self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, format!("{how} at its start")));
+            self.exit.get_or_insert_with(|| Exit { is_at_start: true, ..Exit::new(log.now_ms, how.clone()) });
         }
     }
 
@@ -178,8 +182,7 @@ impl NodeState {
             && let Some(ExitObserved { exit, .. }) =
                 new_exits.iter().find(|new| new.exit.cause == ExitCause::ByItself)
         {
-            let how = format!("{} at its start", exit.status);
-            self.exit.get_or_insert(Exit { how, ..Exit::of_process(log.now_ms, exit) });
+            self.exit.get_or_insert(Exit { is_at_start: true, ..Exit::of_process(log.now_ms, exit) });
         }
         let is_ended = self.see_failing_disk(seen, suspension.failing_disk) || is_ended;
         self.see_return(log, seen);
@@ -223,11 +226,11 @@ impl NodeState {
                 self.excused_exits.add(&new.exit);
             }
         }
-        let ending =
-            seen.ending.as_deref().filter(|_| !seen.up).or(restarted.then_some("it was started again"));
+        let unknown = || restarted.then(|| ExitStatus::Other("it was started again".to_owned()));
+        let ending = seen.ending.clone().filter(|_| !seen.up).or_else(unknown);
         if let Some(how) = ending.filter(|_| self.was_up && !is_expected) {
             self.ended = Some(Ended::ByItself);
-            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, how.to_owned()));
+            self.exit.get_or_insert_with(|| Exit::new(log.now_ms, how));
         }
         if let Some(how) = &seen.crash_in_shutdown {
             self.exit
