@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_host::Usage;
-use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, State, TimelineEvent, Verdict};
+use netsplit_plan::experiment::{State, TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use netsplit_supervisor::progress::to_event;
@@ -73,7 +73,7 @@ impl Follower {
             Some(outcome) => {
                 serde_json::from_str(outcome).context("the outcome in the status is malformed")?
             }
-            None => without_outcome(object, status),
+            None => without_outcome(object, status)?,
         };
         let mut events = self.new_events(&outcome.timeline)?;
         events.push(ExperimentEvent {
@@ -87,21 +87,9 @@ impl Follower {
 }
 
 /// Builds an outcome from the status alone, for an experiment that ended before its run began.
-fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome {
+fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> Result<RunOutcome> {
     let time = |time: &Option<String>| time.as_deref().map_or(0, of_rfc3339);
     let (started_ms, finished_ms) = (time(&status.started_at), time(&status.finished_at));
-    let expectation = |seen: &netsplit_spec::crd::ExpectationStatus| ExpectationResult {
-        text: seen.text.clone(),
-        outcome: match seen.outcome.as_str() {
-            "Passed" => Outcome::Passed,
-            "Failed" => Outcome::Failed,
-            "Invalid" => Outcome::Invalid,
-            _ => Outcome::NotJudged,
-        },
-        reason: seen.reason.as_deref().map(Into::into),
-        detail: seen.detail.clone(),
-        measured_ms: seen.measured_ms.map(i64::unsigned_abs),
-    };
     let fault = |fault: &netsplit_spec::crd::FaultStatus| FaultOutcome {
         id: fault.id.clone(),
         description: String::new(),
@@ -115,28 +103,26 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> RunOutcome
         evidence: fault.evidence.clone(),
         recovery: Recovery::default(),
     };
-    let verdict = Verdict {
-        phase: match status.phase.as_deref() {
-            Some("Passed") => Phase::Passed,
-            Some("Failed") => Phase::Failed,
-            Some("Aborted") => Phase::Aborted,
-            _ => Phase::Invalid,
-        },
-        expectations: status.expectations.iter().map(expectation).collect(),
-        reasons: status.reasons.clone(),
-        reason_codes: status.reason.as_deref().map(Into::into).into_iter().collect(),
-        lasted_ms: finished_ms.saturating_sub(started_ms),
-    };
+    // The status has the keys of a verdict's JSON. Reading it as one fills in what an earlier operator has left out.
+    let verdict = serde_json::json!({
+        "phase": status.phase.as_deref().filter(|phase| ["Passed", "Failed", "Aborted"].contains(phase)).unwrap_or("Invalid"),
+        "expectations": status.expectations,
+        "reasons": status.reasons,
+        "reasonCodes": status.reason.as_slice(),
+        "lastedMs": finished_ms.saturating_sub(started_ms),
+    });
+    let verdict: Verdict =
+        serde_json::from_value(verdict).context("the verdict in the status is malformed")?;
     let experiment = object.metadata.name.clone().unwrap_or_default();
-    RunOutcome {
+    Ok(RunOutcome {
         faults: status.faults.iter().map(fault).collect(),
         ..RunOutcome::new(experiment, object.spec.testnet().to_owned(), started_ms, verdict)
-    }
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::TimelineKind;
+    use netsplit_plan::experiment::{Phase, TimelineKind};
 
     use super::*;
 
@@ -160,7 +146,7 @@ mod tests {
         let status = ExperimentStatus { phase: Some("Passed".to_owned()), ..ExperimentStatus::default() };
         RunOutcome {
             timeline: (0..events).map(event).collect(),
-            ..without_outcome(&object(&serde_json::json!({})), &status)
+            ..without_outcome(&object(&serde_json::json!({})), &status).unwrap()
         }
     }
 

@@ -1,7 +1,7 @@
 //! Reduces a run's outcome until it fits into an object's status.
 
 use netsplit_engine::outcome::{LinkSnapshot, RunOutcome, Series};
-use netsplit_plan::experiment::Verdict;
+use netsplit_plan::experiment::{Facts, Verdict};
 
 /// The maximum number of heights in a reduced outcome, which take about 60 KiB.
 const MAX_HEIGHTS: usize = 10_000;
@@ -63,15 +63,22 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
             script.output.replace_range(..start, "(earlier output is left out)\n");
         }
     }
-    let Verdict { expectations, reasons, .. } = &mut slim.verdict;
+    let Verdict { expectations, problems, .. } = &mut slim.verdict;
     for result in expectations.iter_mut() {
         shorten(&mut result.detail, most);
+        shorten_facts(&mut result.facts, most);
     }
-    for reason in reasons.iter_mut() {
-        shorten(reason, most);
+    for problem in problems.iter_mut() {
+        shorten(&mut problem.text, most);
+        shorten_facts(&mut problem.facts, most);
     }
     slim.timeline.iter_mut().for_each(|event| shorten(&mut event.text, most));
     slim
+}
+
+/// Truncates the facts whose length a node or a script determines.
+pub fn shorten_facts(facts: &mut Facts, most: usize) {
+    facts.message.iter_mut().chain(&mut facts.series).for_each(|text| shorten(text, most));
 }
 
 /// Truncates a text to `most` bytes, and appends a note that says how many bytes are missing.

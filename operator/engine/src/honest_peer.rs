@@ -41,7 +41,7 @@ pub(crate) fn shared_identity(views: &[NodeView]) -> Option<Problem> {
              `identity` must give each node a name of its own",
             view.name, view.identity
         );
-        Some(Problem::new(Reason::AnswerUnusable, text))
+        Some(Problem::new(Reason::AnswerUnusable, text).on_nodes([first, &view.name]))
     })
 }
 

@@ -42,7 +42,7 @@ pub(crate) fn problem(node: &str, cause: &Cause) -> Problem {
         CauseKind::RefusedCall | CauseKind::InterruptedCall => Reason::NodeDisturbed,
         CauseKind::ListenerStopped | CauseKind::ListenerDied => Reason::ListenerLost,
     };
-    Problem::new(reason, format!("{node}: {cause} [{}]", cause.kind.code()))
+    Problem::new(reason, format!("{node}: {cause} [{}]", cause.kind.code())).on_nodes([node])
 }
 
 /// Returns the problems that count whatever the run's faults are. `failure` is the node's last output, if it

@@ -393,20 +393,23 @@ impl RunOutcome {
             let text = format!("{} ({}) logged:\n  {lines}\n\n", log.node, log.state);
             out.push_str(&text);
         }
-        for reason in &self.verdict.reasons {
+        for reason in self.verdict.reasons() {
             out.push_str(reason);
             out.push('\n');
         }
         let phase = self.verdict.phase.as_str().to_uppercase();
         let seconds = self.verdict.lasted_ms as f64 / 1000.0;
-        let codes = listed_codes(&self.verdict.reason_codes);
+        let codes = listed_codes(&self.verdict.reason_codes());
         out + &format!("{phase}  {} in {seconds:.1} s{codes}\n", self.experiment)
     }
 }
 
 /// Returns the distinct reason codes in parentheses, so that a user can look them up in the manual.
 fn listed_codes(codes: &[Reason]) -> String {
-    let distinct = codes.iter().enumerate().filter(|(n, code)| !codes[..*n].contains(code));
+    let distinct = codes
+        .iter()
+        .enumerate()
+        .filter(|(n, code)| **code != Reason::Unspecified && !codes[..*n].contains(code));
     let names: Vec<String> = distinct.map(|(_, code)| code.to_string()).collect();
     if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) }
 }
@@ -446,6 +449,8 @@ fn word(outcome: Outcome) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_plan::experiment::Problem;
+
     use super::*;
 
     #[test]
@@ -467,7 +472,10 @@ mod tests {
     fn the_last_line_has_each_reason_code_once() {
         assert!(sample::passed().summary().ends_with(" s\n"));
         let mut failed = sample::failed();
-        failed.verdict.reason_codes.extend([Reason::LineLogged, Reason::NotRecovered]);
+        failed
+            .verdict
+            .problems
+            .extend([Reason::LineLogged, Reason::NotRecovered].map(|code| Problem::new(code, "")));
         assert!(failed.summary().ends_with(" s (NotRecovered, LineLogged)\n"), "{}", failed.summary());
     }
 

@@ -51,7 +51,7 @@ impl<'a> LiveSelectors<'a> {
                 observed.spoiled = observed
                     .spoiled
                     .take()
-                    .or(last_error.map(|why| Problem::new(Reason::FaultNotApplied, why)));
+                    .or(last_error.map(|why| Problem::new(Reason::FaultNotApplied, why).of_fault(&fault.id)));
                 continue;
             }
             match netsplit_spec::resolve(live, &self.session.spec, &standing) {

@@ -6,7 +6,7 @@
 use std::{fmt, time::Duration};
 
 use netsplit_plan::experiment::Reason;
-use netsplit_spec::{Testnet, format_duration};
+use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
 use crate::{Case, Failure, Programs, Trial, smaller::Pass};
@@ -140,8 +140,8 @@ impl Finding {
 
     /// A run may end before its longer limit is judged. It has then shown no more than a slow recovery does.
     fn has_missed_longest_limit(&self) -> bool {
-        let longest = self.case.recovery_limits().max().map(format_duration);
-        longest.as_deref() == self.failure.symptom.what.rsplit(' ').next()
+        let longest_ms = self.case.recovery_limits().max().map(|limit| limit.as_millis() as u64);
+        longest_ms.is_some() && longest_ms == self.failure.expected.limit_ms
     }
 
     /// Records that another experiment has shown this failure. The finding then counts, even if its own
@@ -286,6 +286,8 @@ fn tries(first: Rate) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_plan::experiment::{Problem, legacy};
+
     use super::*;
     use crate::{
         testing::{FOUR, generator},
@@ -296,8 +298,10 @@ mod tests {
     fn misses_of_the_shorter_limit_look_alike_whether_or_not_the_longer_one_was_judged() {
         let case = generator("", FOUR, &[]).unwrap().preview(None).next().unwrap().case;
         let missed = |limit: &str, is_slow_recovery: bool| {
-            let mut failure = Failure { is_slow_recovery, ..unconditional(&Reason::NotRecovered, "") };
+            let mut failure =
+                Failure { is_slow_recovery, ..unconditional(Problem::new(Reason::NotRecovered, "")) };
             failure.symptom.what = format!("recover within {limit}");
+            failure.expected = legacy::expected(&failure.symptom.what);
             Finding::new(1, failure, case.clone(), Rate::default(), Duration::ZERO)
         };
         assert!(missed("20s", true).looks_like(&missed("20s", false)));

@@ -38,7 +38,7 @@ impl Hangs {
             return Trial::Invalid(Reason::NodeHung);
         }
         self.is_confirmed = true;
-        Trial::Failed(vec![unconditional(&Reason::NodeHung, &first.detail)])
+        Trial::Failed(vec![unconditional(first.problem())])
     }
 
     /// Gives the finding of the hang its rate among all runs so far.

@@ -216,8 +216,7 @@ impl History {
         tested: &Pairs,
     ) -> Option<Untested> {
         let Trial::Invalid(reason) = trial else { return None };
-        let mut reasons = run.verdict.reason_codes.iter().zip(&run.verdict.reasons);
-        let (_, why) = reasons.find(|(code, _)| *code == reason)?;
+        let why = &run.verdict.problem(reason)?.text;
         let kind =
             unprovable::cause(&job.case, reason, run).filter(|kind| generator.may_be_unprovable(*kind))?;
         if unprovable::is_suspicious(job, kind, reason, run) {

@@ -47,7 +47,7 @@ impl Silences {
             return Trial::Invalid(Reason::NodeHung);
         }
         self.is_confirmed = true;
-        Trial::Failed(vec![Failure::silence(&hang.detail)])
+        Trial::Failed(vec![Failure::silence(hang)])
     }
 
     /// Returns the number of the experiments that no finding explains.
@@ -59,7 +59,7 @@ impl Silences {
 /// If the node's own wait for a processor was not measured, the host's load decides.
 fn may_be_starved(run: &Measured<'_>, hangs: &[Hang]) -> bool {
     let measured: Option<bool> = hangs.iter().filter_map(|hang| hang.starved).max();
-    measured.unwrap_or_else(|| run.verdict.reason_codes.contains(&Reason::HostOverloaded))
+    measured.unwrap_or_else(|| run.verdict.problem(&Reason::HostOverloaded).is_some())
 }
 
 /// The limits of a search's first runs may be too short for a node that always starts slowly.
@@ -69,7 +69,7 @@ pub(crate) fn may_be_starting(run: &Measured<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_plan::experiment::{Phase, Verdict};
+    use netsplit_plan::experiment::{Phase, Problem, Verdict};
 
     use super::*;
     use crate::{MeasuredFault, testing::measured, trial::unconditional};
@@ -84,13 +84,11 @@ mod tests {
             (Reason::HostOverloaded, None, 5, false),
             (Reason::HostOutOfMemory, Some(false), 5, false),
         ] {
-            let verdict = Verdict {
-                phase: Phase::Invalid,
-                expectations: Vec::new(),
-                reasons: vec!["a did not answer the final audit".to_owned()],
-                reason_codes: vec![reason],
-                lasted_ms: 60_000,
-            };
+            let verdict = Verdict::unjudged(
+                Phase::Invalid,
+                Problem::new(reason, "a did not answer the final audit").silent(),
+                60_000,
+            );
             let fault = MeasuredFault { applied_at_ms: Some(0), ..MeasuredFault::default() };
             let lasted = Duration::from_secs(60 + setup_seconds);
             let run = measured(&verdict, lasted, vec![fault]);
@@ -100,14 +98,17 @@ mod tests {
                 [false, true].map(|is_retry| silences.weigh(Trial::of(&verdict), &run, &hangs, is_retry));
             assert_eq!(first, Trial::Invalid(Reason::NodeHung));
             let expected =
-                if fails { (Trial::Failed(vec![Failure::silence("a hung")]), 0) } else { (first, 1) };
+                if fails { (Trial::Failed(vec![Failure::silence(&hangs[0])]), 0) } else { (first, 1) };
             assert_eq!((second, silences.undecided()), expected, "{run:?}, {starved:?}");
             assert_eq!(
                 silences.weigh(Trial::of(&verdict), &run, &[], false),
                 Trial::Invalid(Reason::NodeHung)
             );
             let missed = |is_slow_recovery| {
-                Trial::Failed(vec![Failure { is_slow_recovery, ..unconditional(&Reason::NotRecovered, "") }])
+                Trial::Failed(vec![Failure {
+                    is_slow_recovery,
+                    ..unconditional(Problem::new(Reason::NotRecovered, ""))
+                }])
             };
             assert_eq!(silences.weigh(missed(true), &run, &hangs, false), missed(false));
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_plan::experiment::Verdict;
+use netsplit_plan::experiment::{ExpectationResult, Outcome, Verdict, legacy};
 use netsplit_spec::{Document, Experiment, Testnet};
 
 use crate::{Generator, Heads, Kind, Measured, MeasuredFault, Refusal, Settings, UpgradePath};
@@ -28,6 +28,19 @@ pub fn generator(chain: &str, groups: &str, kinds: &[Kind]) -> Result<Generator,
     let (testnet, _) = documents(chain, groups, "");
     let upgrades = UpgradePath::all(&testnet, &[]);
     Generator::new(&testnet, Settings { kinds: kinds.to_vec(), upgrades, ..Settings::default() })
+}
+
+/// Returns the result of the expectation with this text, without a reason or a detail.
+pub fn result(text: &str, outcome: Outcome) -> ExpectationResult {
+    ExpectationResult {
+        text: text.to_owned(),
+        outcome,
+        reason: None,
+        detail: String::new(),
+        measured_ms: None,
+        expected: legacy::expected(text),
+        facts: Box::default(),
+    }
 }
 
 pub fn measured(verdict: &Verdict, lasted: Duration, faults: Vec<MeasuredFault>) -> Measured<'_> {

@@ -1,8 +1,10 @@
 //! Reduces a verdict to what a search needs to know.
 
+use netsplit_plan::Hang;
 use netsplit_plan::experiment::{
-    EXIT_MESSAGE, ExpectationResult, NO_ANSWER, Outcome, Phase, Reason, STANDSTILL, Verdict,
+    ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason, Verdict, legacy,
 };
+use netsplit_spec::format_duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{Measured, crash};
@@ -21,9 +23,20 @@ pub struct Symptom {
     pub what: String,
 }
 
+impl Symptom {
+    /// Returns the name of an expectation in a symptom, which leaves out the fault of a recovery. Stored findings
+    /// are matched by this name, so it must not change.
+    pub fn name_of(result: &ExpectationResult) -> String {
+        match result.expected.limit().filter(|_| result.expected.is_recovery()) {
+            Some(limit) => format!("{} within {}", result.expected.kind, format_duration(limit)),
+            None => result.text.clone(),
+        }
+    }
+}
+
 /// One way in which a run has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", from = "StoredFailure")]
 pub struct Failure {
     #[serde(flatten)]
     pub symptom: Symptom,
@@ -35,13 +48,36 @@ pub struct Failure {
     /// other testnets.
     #[serde(skip)]
     pub is_on_busy_host: bool,
+    /// The expectation that was missed. It is empty for a failure that needs none.
+    pub expected: Expected,
+    pub facts: Box<Facts>,
+}
+
+/// A failure in the state of a search. Earlier releases stored no typed fields.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredFailure {
+    #[serde(flatten)]
+    symptom: Symptom,
+    detail: String,
+    is_slow_recovery: bool,
+    expected: Option<Expected>,
+    facts: Option<Box<Facts>>,
+}
+
+impl From<StoredFailure> for Failure {
+    fn from(StoredFailure { symptom, detail, is_slow_recovery, expected, facts }: StoredFailure) -> Self {
+        let expected = expected.unwrap_or_else(|| legacy::expected(&symptom.what));
+        let facts = facts.unwrap_or_else(|| Box::new(legacy::facts(&symptom.reason, &detail)));
+        Self { symptom, detail, is_slow_recovery, is_on_busy_host: false, expected, facts }
+    }
 }
 
 impl Failure {
     /// Returns the failure of a node that has stopped answering after a fault.
-    pub(crate) fn silence(detail: &str) -> Self {
+    pub(crate) fn silence(hang: &Hang) -> Self {
         let symptom = Symptom { reason: Reason::NodeHung, what: "after a fault".to_owned() };
-        Self { symptom, ..unconditional(&Reason::NodeHung, detail) }
+        Self { symptom, ..unconditional(hang.problem()) }
     }
 
     /// Returns whether this failure would fail any run, regardless of its faults and expectations.
@@ -56,11 +92,12 @@ impl Failure {
 
     /// Adds the crash message in `lines` if the verdict quotes a later line, such as the end of a stack trace.
     fn quote_cause(&mut self, lines: &[String]) {
-        if let Some((_, quoted)) = self.detail.split_once(EXIT_MESSAGE)
-            && crash::marked_message(&[quoted.to_owned()]).is_none()
+        if let Some(quoted) = &mut self.facts.message
+            && crash::marked_message(std::slice::from_ref(quoted)).is_none()
             && let Some(cause) = crash::marked_message(lines)
         {
             self.detail = format!("{}; and before that: {cause}", self.detail);
+            cause.clone_into(quoted);
         }
     }
 
@@ -85,19 +122,20 @@ pub enum Trial {
 
 impl Trial {
     pub fn of(verdict: &Verdict) -> Self {
-        let first_code = || verdict.reason_codes.first().cloned().unwrap_or(Reason::Unspecified);
+        let first =
+            || verdict.problems.first().cloned().unwrap_or_else(|| Problem::new(Reason::Unspecified, ""));
         match verdict.phase {
             Phase::Passed => Self::Passed,
             Phase::Failed => {
                 let mut failures = failures(verdict);
                 if failures.is_empty() {
-                    failures.push(unconditional(&first_code(), &verdict.reasons.join("; ")));
+                    failures.push(unconditional(Problem { text: verdict.reasons().join("; "), ..first() }));
                 }
                 Self::Failed(failures)
             }
             _ => {
-                let mut all = verdict.reason_codes.iter().cloned().map(Self::Invalid);
-                all.find(Self::may_hide_failure).unwrap_or_else(|| Self::Invalid(first_code()))
+                let mut all = verdict.reason_codes().into_iter().map(Self::Invalid);
+                all.find(Self::may_hide_failure).unwrap_or_else(|| Self::Invalid(first().reason))
             }
         }
     }
@@ -105,8 +143,7 @@ impl Trial {
     /// Returns the verdict's text for the reason code of an Invalid run.
     pub fn why_invalid<'a>(&self, verdict: &'a Verdict) -> Option<&'a str> {
         let Self::Invalid(reason) = self else { return None };
-        let place = verdict.reason_codes.iter().position(|code| code == reason)?;
-        verdict.reasons.get(place).map(String::as_str)
+        verdict.problem(reason).map(|problem| problem.text.as_str())
     }
 
     /// Distinguishes crashes that have the same exit status by adding their messages. `lines_of` returns the
@@ -114,8 +151,8 @@ impl Trial {
     #[must_use]
     pub fn with_crash_messages<'a>(mut self, lines_of: impl Fn(&str) -> Option<&'a [String]>) -> Self {
         if let Self::Failed(failures) = &mut self {
-            for failure in failures.iter_mut().filter(|one| one.symptom.reason == Reason::NodeExited) {
-                let lines = failure.detail.split(' ').next().and_then(&lines_of);
+            for failure in failures {
+                let lines = failure.facts.exited_node().and_then(&lines_of);
                 failure.quote_cause(lines.unwrap_or_default());
             }
         }
@@ -136,9 +173,7 @@ impl Trial {
     fn describe_crashes(self, messages_of: impl Fn(&str) -> Vec<String>) -> Self {
         let Self::Failed(failures) = self else { return self };
         let describe = |failure: Failure| {
-            let is_crash = failure.symptom.reason == Reason::NodeExited;
-            let node = failure.detail.split(' ').next().filter(|_| is_crash);
-            let messages = node.map(&messages_of).unwrap_or_default();
+            let messages = failure.facts.exited_node().map(&messages_of).unwrap_or_default();
             if messages.is_empty() {
                 return vec![failure];
             }
@@ -245,22 +280,31 @@ impl Trial {
 }
 
 fn failures(verdict: &Verdict) -> Vec<Failure> {
-    let reasons = verdict.reason_codes.iter().zip(&verdict.reasons);
-    let reasons = reasons.filter(|(reason, _)| UNCONDITIONAL.contains(reason));
-    let mut failures: Vec<Failure> = reasons.map(|(reason, text)| unconditional(reason, text)).collect();
+    let of_problem = |problem: &Problem| {
+        let mut failure = unconditional(problem.clone());
+        // An exit that has made an expectation Invalid has no status.
+        if let Some(result) = source(verdict, problem).filter(|_| problem.reason == Reason::NodeExited) {
+            failure.symptom.what.clone_from(&result.detail);
+        }
+        failure
+    };
+    let problems = verdict.problems.iter().filter(|problem| UNCONDITIONAL.contains(&problem.reason));
+    let mut failures: Vec<Failure> = problems.map(of_problem).collect();
     for result in verdict.expectations.iter().filter(|result| result.outcome == Outcome::Failed) {
         let reason = result.reason.clone().unwrap_or(Reason::Unspecified);
+        let facts = result.facts.clone();
         if UNCONDITIONAL.contains(&reason) {
-            failures.push(unconditional(&reason, &result.detail));
+            failures.push(unconditional(Problem { facts, ..Problem::new(reason, result.detail.as_str()) }));
             continue;
         }
         let late = (reason == Reason::NotRecovered).then(|| late_recovery(verdict, result)).flatten();
         failures.push(Failure {
-            is_on_busy_host: reason.is_user_criterion()
-                && verdict.reason_codes.contains(&Reason::HostOverloaded),
-            symptom: Symptom { reason, what: Wording::of(result).limit.to_owned() },
-            detail: late.filter(|_| !result.detail.contains(STANDSTILL)).unwrap_or(result).detail.clone(),
+            is_on_busy_host: reason.is_user_criterion() && verdict.problem(&Reason::HostOverloaded).is_some(),
+            symptom: Symptom { reason, what: Symptom::name_of(result) },
+            detail: late.filter(|_| !facts.standstill).unwrap_or(result).detail.clone(),
             is_slow_recovery: late.is_some(),
+            expected: result.expected.clone(),
+            facts,
         });
     }
     // Failures that have to be repeated before they count come last, so that they hide no other.
@@ -271,18 +315,17 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
     failures
 }
 
-pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
-    let how = text.split_once(": ").filter(|_| *reason == Reason::NodeExited).map(|(_, how)| how);
-    // Drop the logged line, because it contains times and heights, and reports of earlier releases do not
-    // have it.
-    let how = how.and_then(|how| how.split(EXIT_MESSAGE).next());
-    // It is a matter of chance whether the process was seen running before it exited.
-    let how = how.map(|how| how.trim_end_matches(" at its start"));
+/// Returns the failure for a problem that needs no expectation. The symptom of an exit is only its status,
+/// because the logged line contains times and heights.
+pub(crate) fn unconditional(Problem { reason, text, facts, .. }: Problem) -> Failure {
+    let what = facts.exit.as_ref().map(|exit| exit.status.to_string()).unwrap_or_default();
     Failure {
-        symptom: Symptom { reason: reason.clone(), what: how.unwrap_or_default().to_owned() },
-        detail: text.to_owned(),
+        symptom: Symptom { reason, what },
+        detail: text,
         is_slow_recovery: false,
         is_on_busy_host: false,
+        expected: Expected::default(),
+        facts,
     }
 }
 
@@ -291,23 +334,24 @@ pub(crate) fn unconditional(reason: &Reason, text: &str) -> Failure {
 pub(crate) fn silence<'a>(run: &Measured<'a>) -> Option<&'a str> {
     run.faults.iter().find(|fault| fault.is_applied())?;
     let verdict = run.verdict;
-    let mut reasons = verdict.reasons.iter().map(String::as_str);
-    reasons.find(|text| {
-        NO_ANSWER.iter().any(|words| text.contains(words)) && !is_about_shorter_limit(verdict, text)
-    })
+    let is_silence = |problem: &&Problem| problem.facts.silent && !is_about_shorter_limit(verdict, problem);
+    verdict.problems.iter().find(is_silence).map(|problem| problem.text.as_str())
 }
 
 /// Returns whether a run is Invalid only for a limit of `recover`, and has met a longer one.
 pub(crate) fn is_only_late(verdict: &Verdict) -> bool {
-    let mut reasons = verdict.reason_codes.iter().zip(&verdict.reasons);
-    verdict.phase == Phase::Invalid
-        && has_recovered(verdict)
-        && reasons.all(|(code, text)| *code == Reason::ExitExcused || is_about_shorter_limit(verdict, text))
+    let is_harmless =
+        |problem: &Problem| problem.reason == Reason::ExitExcused || is_about_shorter_limit(verdict, problem);
+    verdict.phase == Phase::Invalid && has_recovered(verdict) && verdict.problems.iter().all(is_harmless)
 }
 
-fn is_about_shorter_limit(verdict: &Verdict, reason: &str) -> bool {
-    let mut results = verdict.expectations.iter();
-    results.any(|result| reason.starts_with(&result.text) && late_recovery(verdict, result).is_some())
+/// Returns the result of the expectation that this problem comes from.
+fn source<'a>(verdict: &'a Verdict, problem: &Problem) -> Option<&'a ExpectationResult> {
+    verdict.expectations.get(problem.expectation?)
+}
+
+fn is_about_shorter_limit(verdict: &Verdict, problem: &Problem) -> bool {
+    source(verdict, problem).is_some_and(|result| late_recovery(verdict, result).is_some())
 }
 
 /// Returns whether any `recover` expectation was met.
@@ -316,129 +360,14 @@ pub(crate) fn has_recovered(verdict: &Verdict) -> bool {
 }
 
 fn is_met_recovery(result: &ExpectationResult) -> bool {
-    result.outcome == Outcome::Passed && result.text.starts_with("recover ")
+    result.outcome == Outcome::Passed && result.expected.kind == ExpectationKind::Recover
 }
 
 /// Returns a `recover` expectation for the same heal as `missed` that was met.
 fn late_recovery<'a>(verdict: &'a Verdict, missed: &ExpectationResult) -> Option<&'a ExpectationResult> {
-    let mut results = verdict.expectations.iter();
-    results.find(|other| is_met_recovery(other) && Wording::of(other).fault == Wording::of(missed).fault)
-}
-
-/// The parts of ``recover within 5s of the heal of `split` ``.
-struct Wording<'a> {
-    limit: &'a str,
-    fault: &'a str,
-}
-
-impl<'a> Wording<'a> {
-    fn of(result: &'a ExpectationResult) -> Self {
-        let (limit, fault) = result.text.split_once(" of the heal of ").unwrap_or((&result.text, ""));
-        Self { limit, fault }
-    }
+    let mut results = verdict.expectations.iter().filter(|_| missed.expected.is_recovery());
+    results.find(|other| is_met_recovery(other) && other.expected.after == missed.expected.after)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn recover(within: &str, fault: &str, outcome: Outcome) -> ExpectationResult {
-        ExpectationResult {
-            text: format!("recover within {within} of the heal of `{fault}`"),
-            outcome,
-            reason: (outcome == Outcome::Failed).then_some(Reason::NotRecovered),
-            detail: format!("{outcome}"),
-            measured_ms: None,
-        }
-    }
-
-    fn titles(expectations: Vec<ExpectationResult>, reasons: &[(Reason, &str)]) -> Vec<String> {
-        let verdict = Verdict {
-            phase: Phase::Failed,
-            expectations,
-            reasons: reasons.iter().map(|(_, text)| (*text).to_owned()).collect(),
-            reason_codes: reasons.iter().map(|(code, _)| code.clone()).collect(),
-            lasted_ms: 0,
-        };
-        let Trial::Failed(failures) = Trial::of(&verdict) else { panic!("it has failed") };
-        failures.iter().map(Failure::title).collect()
-    }
-
-    #[test]
-    fn a_harmless_reason_does_not_cover_one_that_may_hide_a_failure() {
-        let verdict = Verdict {
-            phase: Phase::Invalid,
-            expectations: Vec::new(),
-            reasons: vec!["no load".to_owned(), "no answer".to_owned()],
-            reason_codes: vec![Reason::LoadNotSent, Reason::NodeNotWatched],
-            lasted_ms: 0,
-        };
-        assert_eq!(Trial::of(&verdict), Trial::Invalid(Reason::NodeNotWatched));
-        assert_eq!(Trial::of(&verdict).why_invalid(&verdict), Some("no answer"));
-    }
-
-    #[test]
-    fn only_a_check_of_the_user_is_marked_as_failed_on_a_busy_host() {
-        let missed = recover("10s", "a", Outcome::Failed);
-        let logged = ExpectationResult { reason: Some(Reason::LineLogged), ..missed.clone() };
-        let marks = |reason_codes| {
-            let expectations = vec![logged.clone(), missed.clone()];
-            let verdict = Verdict {
-                phase: Phase::Failed,
-                expectations,
-                reasons: Vec::new(),
-                reason_codes,
-                lasted_ms: 0,
-            };
-            failures(&verdict).iter().map(|failure| failure.is_on_busy_host).collect::<Vec<_>>()
-        };
-        assert_eq!(marks(vec![Reason::LineLogged]), [false, false]);
-        assert_eq!(marks(vec![Reason::LineLogged, Reason::HostOverloaded]), [false, true]);
-    }
-
-    #[test]
-    fn another_panic_is_another_failure_although_its_exit_status_is_the_same() {
-        let exit = Trial::Failed(vec![unconditional(&Reason::NodeExited, "n-2 exited, at 3 s: exited (2)")]);
-        let with = |line: &str| {
-            let lines = [line.to_owned()];
-            exit.clone().with_crash_messages(|node| (node == "n-2").then_some(&lines[..]))
-        };
-        assert_eq!(with("panic: no block 7"), with("panic: no block 12"));
-        assert_ne!(with("panic: no block 7"), with("panic: closed channel"));
-    }
-
-    #[test]
-    fn the_process_and_its_last_line_do_not_change_the_symptom_of_an_exit() {
-        let text = "n-2 exited (process `app`), at 3 s: exited (2) at its start; it logged: no block 7";
-        assert_eq!(unconditional(&Reason::NodeExited, text).symptom.what, "exited (2)");
-    }
-
-    #[test]
-    fn a_slow_recovery_is_told_from_none() {
-        let missed = || recover("10s", "a", Outcome::Failed);
-        let with = |other| titles(vec![other, missed()], &[])[0].clone();
-        assert_eq!(with(recover("30s", "a", Outcome::Passed)), "slow recovery (recover within 10s)");
-        assert_eq!(with(recover("30s", "a", Outcome::Failed)), "NotRecovered (recover within 30s)");
-        assert_eq!(with(recover("30s", "a", Outcome::Invalid)), "NotRecovered (recover within 10s)");
-        assert_eq!(with(recover("30s", "b", Outcome::Passed)), "NotRecovered (recover within 10s)");
-    }
-
-    #[test]
-    fn an_exit_comes_before_the_recovery_that_it_prevents_and_names_no_node() {
-        let exit = (Reason::NodeExited, "n-2 exited during the run, at 3.1 s: exited (7) at its start");
-        assert_eq!(
-            titles(vec![recover("10s", "a", Outcome::Failed)], &[exit]),
-            ["NodeExited (exited (7))", "NotRecovered (recover within 10s)"]
-        );
-    }
-
-    #[test]
-    fn a_crash_message_above_a_stack_trace_is_quoted_once() {
-        let text = "n-2 exited, at 3 s: killed (6); it logged: main+0x1d";
-        let lines = ["FATAL no tip", "main+0x1d"].map(str::to_owned);
-        let quote = |trial: Trial| trial.with_crash_messages(|_| Some(&lines[..]));
-        let exit = Trial::Failed(vec![unconditional(&Reason::NodeExited, text)]);
-        let Trial::Failed(failures) = quote(quote(exit)) else { panic!("it has failed") };
-        assert_eq!(failures[0].detail, format!("{text}; and before that: FATAL no tip"));
-    }
-}
+mod tests;

@@ -11,7 +11,7 @@ use netsplit_explore::{
 };
 use netsplit_plan::{
     Hang,
-    experiment::{ExitCode, Reason},
+    experiment::{ExitCode, Expected, Reason},
 };
 use netsplit_spec::{Document, FaultKind, Testnet};
 
@@ -49,6 +49,8 @@ fn failure(reason: Reason) -> Failure {
         detail: String::new(),
         is_slow_recovery: false,
         is_on_busy_host: false,
+        expected: Expected::default(),
+        facts: Box::default(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::{CpuWait, limits::STOPPED_MS, log::seconds};
+use crate::experiment::{CpuWait, Problem, Reason, limits::STOPPED_MS, log::seconds};
 
 /// A node hangs once its peers have gone on without it for this many block times, and for [`STOPPED_MS`].
 const HANG_BLOCKS: u64 = 5;
@@ -23,6 +23,12 @@ pub struct Hang {
     pub starved: Option<bool>,
     /// What was observed, as one sentence.
     pub detail: String,
+}
+
+impl Hang {
+    pub fn problem(&self) -> Problem {
+        Problem::new(Reason::NodeHung, self.detail.as_str()).on_nodes([&self.node])
+    }
 }
 
 /// One observation of a running node.

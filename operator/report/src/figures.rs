@@ -3,7 +3,8 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use serde::Serialize;
+use netsplit_plan::experiment::{ExpectationKind, Expected, legacy};
+use serde::{Deserialize as _, Serialize};
 use serde_json::Value;
 
 /// The quantity that a figure measures.
@@ -78,7 +79,7 @@ pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
         }
     };
     for expected in outcome["verdict"]["expectations"].as_array().into_iter().flatten() {
-        if let Some(name) = expected["text"].as_str().and_then(recovery) {
+        if let Some(name) = recovery(expected) {
             add(Kind::Recovery, &name, expected["measuredMs"].as_f64());
         }
     }
@@ -95,13 +96,17 @@ pub fn of(outcome: &Value) -> BTreeMap<Figure, f64> {
 
 /// Returns the name of the figure that an expectation measures. The name omits the limit, which may change
 /// between releases.
-fn recovery(text: &str) -> Option<String> {
-    let name = match text.split(' ').next()? {
-        "recover" => "recovery",
-        "converge" => "convergence",
+fn recovery(result: &Value) -> Option<String> {
+    let expected = match result.get("kind") {
+        Some(_) => Expected::deserialize(result).ok()?,
+        None => legacy::expected(result["text"].as_str()?),
+    };
+    let name = match expected.kind {
+        ExpectationKind::Recover => "recovery",
+        ExpectationKind::Converge => "convergence",
         _ => return None,
     };
-    Some(text.split('`').nth(1).map_or_else(|| name.to_owned(), |fault| format!("{name} after {fault}")))
+    Some(expected.after.map_or_else(|| name.to_owned(), |fault| format!("{name} after {fault}")))
 }
 
 /// Returns the highest peak memory of any node. Returns `None` if any node's peak is unknown, because that

@@ -36,7 +36,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
             (about.version)
             @if let Some(seed) = &about.seed { ", seed " (seed) }
         }
-        @for reason in &outcome.verdict.reasons { p.reason { (reason) } }
+        @for reason in outcome.verdict.reasons() { p.reason { (reason) } }
     };
     let sections = html! {
         (expectations(outcome))
@@ -381,7 +381,10 @@ mod tests {
     #[test]
     fn the_page_is_self_contained_and_escaped() {
         let mut outcome = sample::failed();
-        outcome.verdict.reasons.push("<script>alert(1)</script>".to_owned());
+        outcome
+            .verdict
+            .problems
+            .push(netsplit_plan::experiment::Problem::new("LineLogged".into(), "<script>alert(1)</script>"));
         let page = render(&outcome);
         assert!(!page.contains("<script"), "{page}");
         assert!(page.contains("&lt;script&gt;"));

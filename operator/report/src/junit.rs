@@ -158,8 +158,8 @@ fn cases(outcome: &RunOutcome) -> Vec<Case<'_>> {
         cases.push(Case {
             name: "verdict".to_owned(),
             outcome: own,
-            reason: verdict.reason_codes.first(),
-            detail: format!("{}: {}", verdict.phase, verdict.reasons.join("; ")),
+            reason: verdict.problems.first().map(|problem| &problem.reason),
+            detail: format!("{}: {}", verdict.phase, verdict.reasons().join("; ")),
         });
     }
     let mut uses: BTreeMap<String, usize> = BTreeMap::new();
@@ -202,7 +202,7 @@ fn test_case(case: &Case<'_>, class: &str, context: &str) -> TestCase {
 
 /// Returns what the reader of a single case needs to know about the run.
 fn context(outcome: &RunOutcome, about: &About, folder: Option<&str>) -> String {
-    let first_reason = outcome.verdict.reasons.first().map(|reason| format!(": {reason}"));
+    let first_reason = outcome.verdict.problems.first().map(|problem| format!(": {}", problem.text));
     let lines = [
         Some(format!("verdict: {}{}", outcome.verdict.phase, first_reason.unwrap_or_default())),
         about.started_at.as_ref().map(|time| format!("started: {time}")),
@@ -278,7 +278,10 @@ mod tests {
             lines: vec!["no <votes>".to_owned()],
             ..NodeLog::default()
         }];
-        outcome.verdict.reasons.push("it said \u{1b}[31mno".to_owned());
+        outcome
+            .verdict
+            .problems
+            .push(netsplit_plan::experiment::Problem::new(Reason::ScriptFailed, "it said \u{1b}[31mno"));
         outcome.verdict.expectations.clear();
         let text = render(&outcome);
         assert!(text.contains("<system-err>a: no &lt;votes&gt;\n</system-err>"), "{text}");

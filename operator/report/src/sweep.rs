@@ -165,7 +165,7 @@ impl View<'_> {
                         tr {
                             td { (self.sweep.range.text(run.value)) }
                             td { a href={ (RUNS) "/" (number) "/" (HTML) } { (run.row().name) } }
-                            td { (run.verdict.reasons.join("; ")) }
+                            td { (run.verdict.reasons().join("; ")) }
                         }
                     }
                 }

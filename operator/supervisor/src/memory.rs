@@ -28,7 +28,7 @@ impl OutOfMemory {
                 "the host ran out of memory, and {} was killed: use fewer nodes, or give the machine more",
                 node.name
             );
-            Problem::new(Reason::HostOutOfMemory, text)
+            Problem::new(Reason::HostOutOfMemory, text).on_nodes([&node.name])
         })
     }
 }

@@ -8,7 +8,7 @@ use netsplit_engine::{
 };
 use netsplit_plan::{
     Hang,
-    experiment::{Phase, Reason, TimelineEvent, TimelineKind, Verdict},
+    experiment::{Phase, Problem, TimelineEvent, TimelineKind, Verdict},
 };
 use netsplit_proto::control::{self, ExperimentEvent, Fault, Node, Testnet as State};
 use netsplit_spec::{Experiment, MAIN_PROCESS};
@@ -48,7 +48,7 @@ impl EventLog {
 
     /// Builds the outcome of a run that ended without a verdict, using the testnet's last state if it is
     /// known.
-    pub fn end(&self, phase: Phase, reason: String, testnet: Option<&State>) -> RunOutcome {
+    pub fn end(&self, phase: Phase, why: Problem, testnet: Option<&State>) -> RunOutcome {
         let lasted_ms = unix_ms().saturating_sub(self.started_ms);
         let mut timeline = self.timeline.clone();
         timeline.push(TimelineEvent {
@@ -76,13 +76,7 @@ impl EventLog {
             processes: Vec::new(),
         };
         let faults = testnet.iter().flat_map(|state| &state.faults);
-        let verdict = Verdict {
-            phase,
-            expectations: Vec::new(),
-            reasons: vec![reason],
-            reason_codes: Vec::new(),
-            lasted_ms,
-        };
+        let verdict = Verdict::unjudged(phase, why, lasted_ms);
         RunOutcome {
             faults: faults.filter(|fault| fault.owner == self.experiment).map(fault).collect(),
             nodes: testnet.iter().flat_map(|state| &state.nodes).map(node).collect(),
@@ -100,13 +94,12 @@ pub fn add_hangs(outcome: &mut RunOutcome, testnet: &State) {
         return;
     }
     for control::Hang { node, silent, starved, detail } in testnet.hangs.iter().cloned() {
+        let hang = Hang { node, silent, starved, detail };
         // A failed run already has the reason by which searches and comparisons identify it.
         if verdict.phase == Phase::Invalid {
-            verdict.reason_codes.resize(verdict.reasons.len(), Reason::Unspecified);
-            verdict.reason_codes.push(Reason::NodeHung);
-            verdict.reasons.push(detail.clone());
+            verdict.problems.push(hang.problem());
         }
-        outcome.hangs.push(Hang { node, silent, starved, detail });
+        outcome.hangs.push(hang);
     }
 }
 
@@ -144,6 +137,8 @@ fn software(testnet: &State) -> Vec<Ran> {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_plan::experiment::Reason;
+
     use super::*;
 
     #[test]
@@ -188,7 +183,11 @@ mod tests {
             faults: vec![fault("e"), fault("user")],
             ..State::default()
         };
-        let outcome = event_log.end(Phase::Invalid, "the disk is full".to_owned(), Some(&state));
+        let outcome = event_log.end(
+            Phase::Invalid,
+            Problem::new(Reason::StateNotWritten, "the disk is full"),
+            Some(&state),
+        );
         let kinds: Vec<TimelineKind> = outcome.timeline.iter().map(|event| event.kind).collect();
         assert_eq!(
             kinds,
@@ -196,6 +195,6 @@ mod tests {
         );
         assert!(outcome.verdict.lasted_ms >= 4_000 && outcome.timeline[3].at_ms >= 4_000);
         assert_eq!((outcome.faults.len(), outcome.nodes[0].final_height), (1, 7));
-        assert_eq!(outcome.verdict.reasons, ["the disk is full"]);
+        assert_eq!(outcome.verdict.reasons(), ["the disk is full"]);
     }
 }

@@ -309,14 +309,14 @@ impl<'a> Run<'a> {
         let mut outcome = match ended {
             Ok(Ended::Judged(outcome)) => *outcome,
             Ok(Ended::Early(why)) => {
-                self.without_verdict(Phase::Aborted, Problem::new(Reason::Interrupted, why), state.as_ref())
+                self.event_log.end(Phase::Aborted, Problem::new(Reason::Interrupted, why), state.as_ref())
             }
             Err(error) if problem::is_usage(&error) => return Err(error),
             Err(error) => {
                 say(&format!("error: {error:#}"));
                 let reason = if self.is_up { Reason::RunBrokeOff } else { start::reason_of(&error) };
                 let why = Problem::new(reason, format!("{error:#}"));
-                self.without_verdict(Phase::Invalid, why, state.as_ref())
+                self.event_log.end(Phase::Invalid, why, state.as_ref())
             }
         };
         if let Some(state) = &state {
@@ -379,13 +379,6 @@ impl<'a> Run<'a> {
         let Err(error) = write(dir, outcome, about, logs) else { return Ok(dir.to_owned()) };
         say(&format!("error: the report is not in {}: {error:#}", dir.display()));
         report::write_elsewhere(outcome, about, logs)
-    }
-
-    /// Builds the outcome of a run for which the testnet returned no verdict.
-    fn without_verdict(&self, phase: Phase, why: Problem, testnet: Option<&State>) -> RunOutcome {
-        let mut outcome = self.event_log.end(phase, why.text, testnet);
-        outcome.verdict.reason_codes = vec![why.reason];
-        outcome
     }
 
     /// Returns the testnet's state if it still responds.

@@ -107,7 +107,7 @@ impl SweepRunner<'_> {
                 break;
             }
             let verdict = finished.outcome.verdict;
-            let why = verdict.reasons.first().map(|reason| format!(": {reason}"));
+            let why = verdict.problems.first().map(|problem| format!(": {}", problem.text));
             eprintln!("    {}{}", verdict.phase, why.unwrap_or_default());
             self.sweep.record(value, &Trial::of(&verdict));
             self.runs.push(report::Run { value, verdict });

@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod};
 use kube::{Api, api::LogParams};
 use netsplit_backend_kubernetes::{LogLine, NODE_CONTAINER, Pods};
 use netsplit_engine::outcome::{NodeLog, RunOutcome};
-use netsplit_plan::experiment::{ExitCause, ExitEvent, Reason};
+use netsplit_plan::experiment::{ExitCause, ExitEvent, Problem};
 use tokio::{sync::watch, time::timeout};
 
 use crate::slim::shorten;
@@ -34,20 +34,17 @@ pub async fn explain(outcome: &mut RunOutcome, api: &Api<Pod>, pods: watch::Rece
     let all = join_all(exited.iter().map(|(_, node)| details(outcome, node, api, pods.clone()))).await;
     for ((index, _), Details { log, kubelet_reason }) in exited.into_iter().zip(all) {
         if let Some(reason) = kubelet_reason {
-            add_reason(&mut outcome.verdict.reasons[index], &reason);
+            add_reason(&mut outcome.verdict.problems[index], reason);
         }
         outcome.logs.push(log);
     }
 }
 
-/// Returns the nodes whose exits the verdict reports, each with the index of its sentence.
+/// Returns the nodes whose exits the verdict reports, each with the index of its problem.
 fn exited_nodes(outcome: &RunOutcome) -> Vec<(usize, String)> {
-    let reasons = outcome.verdict.reasons.iter().zip(&outcome.verdict.reason_codes).enumerate();
-    let exits = reasons.filter(|(_, (_, code))| **code == Reason::NodeExited);
-    let nodes = exits.filter_map(|(index, (text, _))| {
-        let node = outcome.nodes.iter().find(|node| text.split(' ').next() == Some(node.name.as_str()))?;
-        Some((index, node.name.clone()))
-    });
+    let problems = outcome.verdict.problems.iter().enumerate();
+    let nodes =
+        problems.filter_map(|(index, problem)| Some((index, problem.facts.exited_node()?.to_owned())));
     nodes.take(MAX_NODES).collect()
 }
 
@@ -129,12 +126,12 @@ fn lines_of(ended: &ContainerStateTerminated, log: &str) -> Vec<String> {
     log.lines().filter_map(line).collect()
 }
 
-/// Adds the kubelet's reason before the time of the exit, because `explore` and `compare` identify an exit by
-/// the text that follows the time.
-fn add_reason(sentence: &mut String, reason: &str) {
-    if !PLAIN_REASONS.contains(&reason) {
-        let place = sentence.find(", at ").unwrap_or(sentence.len());
-        sentence.insert_str(place, &format!(" (the kubelet reports {reason})"));
+fn add_reason(problem: &mut Problem, reason: String) {
+    if let Some(exit) = problem.facts.exit.as_mut().filter(|_| !PLAIN_REASONS.contains(&reason.as_str())) {
+        exit.kubelet_reason = Some(reason);
+        if let Some(text) = problem.facts.describe_exit() {
+            problem.text = text;
+        }
     }
 }
 
@@ -148,6 +145,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    fn exit_of(node: &str) -> Problem {
+        let exit = json!({"status": "exited (137)", "code": 137, "moment": "duringRun", "atMs": 3_000});
+        serde_json::from_value(
+            json!({"reason": "NodeExited", "text": "it exited", "nodes": [node], "exit": exit}),
+        )
+        .unwrap()
+    }
 
     /// Returns a mock API whose pod has logged at 00:05 in its previous container, and at 00:25 in its current
     /// one.
@@ -174,8 +179,7 @@ mod tests {
     async fn the_summary_has_the_recorded_lines_even_if_the_kubelet_reports_nothing() {
         let mut outcome = sample::failed();
         let node = outcome.nodes[0].name.clone();
-        outcome.verdict.reasons = vec![format!("{node} exited, at 3s: exited (2)")];
-        outcome.verdict.reason_codes = vec![Reason::NodeExited];
+        outcome.verdict.problems = vec![exit_of(&node)];
         let exit = json!({
             "atMs": 3_000, "node": node, "process": "node", "status": "exited (2)", "cause": "byItself",
             "lines": ["one", "two"],
@@ -188,9 +192,13 @@ mod tests {
 
     #[test]
     fn the_kubelets_reason_leaves_the_symptom_unchanged() {
-        let mut sentence = "a-0 exited, at 3s: exited (137)".to_owned();
-        add_reason(&mut sentence, "Error");
-        add_reason(&mut sentence, "OOMKilled");
-        assert_eq!(sentence, "a-0 exited (the kubelet reports OOMKilled), at 3s: exited (137)");
+        let mut problem = exit_of("a-0");
+        add_reason(&mut problem, "Error".to_owned());
+        assert_eq!(problem, exit_of("a-0"));
+        add_reason(&mut problem, "OOMKilled".to_owned());
+        assert_eq!(
+            problem.text,
+            "a-0 exited during the run (the kubelet reports OOMKilled), at 3.00s: exited (137)"
+        );
     }
 }

@@ -126,13 +126,7 @@ impl End {
 
     /// Creates the result of a run that ended before it reached a verdict of its own.
     fn early(phase: Phase, why: Problem) -> Self {
-        let verdict = Verdict {
-            phase,
-            expectations: Vec::new(),
-            reasons: vec![why.text],
-            reason_codes: vec![why.reason],
-            lasted_ms: 0,
-        };
+        let verdict = Verdict::unjudged(phase, why, 0);
         Self { verdict, summary: None, outcome: None }
     }
 }
@@ -154,7 +148,7 @@ async fn conclude(
     context.metrics.verdicts.with_label_values(&[phase.as_str()]).inc();
     let type_ = if phase == Phase::Passed { EventType::Normal } else { EventType::Warning };
     let note =
-        if end.verdict.reasons.is_empty() { phase.to_string() } else { end.verdict.reasons.join("\n") };
+        if end.verdict.problems.is_empty() { phase.to_string() } else { end.verdict.reasons().join("\n") };
     context.publish_event(reference, type_, phase.as_str(), note).await;
 }
 

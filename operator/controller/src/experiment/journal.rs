@@ -145,8 +145,8 @@ impl Journal {
         let verdict = &end.verdict;
         let mut status = self.kept.lock().status.clone();
         let is_passed = verdict.phase == Phase::Passed;
-        status.reason = verdict.reason_codes.first().map(ToString::to_string);
-        status.reasons.clone_from(&verdict.reasons);
+        status.reason = verdict.problems.first().map(|problem| problem.reason.to_string());
+        status.reasons = verdict.problems.iter().map(|problem| problem.text.clone()).collect();
         status.reasons.iter_mut().for_each(|reason| shorten(reason, SIZE_LIMITS.1));
         let mut reasons = match status.reasons.as_slice() {
             [] if is_passed => "every expectation was met, every fault was proven".to_owned(),

@@ -1,7 +1,7 @@
 //! Outcomes for tests.
 
 use netsplit_plan::experiment::{
-    ExpectationResult, Outcome, Phase, Reason, TimelineEvent, TimelineKind, Verdict,
+    ExpectationResult, Outcome, Phase, Problem, Reason, TimelineEvent, TimelineKind, Verdict, legacy,
 };
 use netsplit_spec::Links;
 
@@ -16,6 +16,8 @@ fn expectation(text: &str, outcome: Outcome, detail: &str) -> ExpectationResult 
         reason: (outcome == Outcome::Failed).then_some(Reason::NotRecovered),
         detail: detail.to_owned(),
         measured_ms: Some(412),
+        expected: legacy::expected(text),
+        facts: Box::default(),
     }
 }
 
@@ -52,8 +54,7 @@ pub fn passed() -> RunOutcome {
                 expectation("stall within 5s", Outcome::Passed, "no block finalized for 15.2 s"),
                 expectation("recover within 10s", Outcome::Passed, "every node after 0.41 s"),
             ],
-            reasons: Vec::new(),
-            reason_codes: Vec::new(),
+            problems: Vec::new(),
             lasted_ms: 30_000,
         },
         faults: vec![FaultOutcome {
@@ -108,7 +109,7 @@ pub fn failed() -> RunOutcome {
     outcome.verdict.phase = Phase::Failed;
     outcome.verdict.expectations[1] =
         expectation("recover within 10s", Outcome::Failed, "no new final block within 10 s");
-    outcome.verdict.reasons.push("recover within 10s: no new final block within 10 s".to_owned());
-    outcome.verdict.reason_codes.push(Reason::NotRecovered);
+    let miss = Problem::new(Reason::NotRecovered, "recover within 10s: no new final block within 10 s");
+    outcome.verdict.problems.push(Problem { expectation: Some(1), ..miss });
     outcome
 }

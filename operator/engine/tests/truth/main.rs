@@ -75,15 +75,15 @@ fn compare(seed: u64, world: &World, played: &Played) -> Trial {
         format!(
             "NETSPLIT_WORLD={seed}: {mistake:?}: {} {:?} {:?}\n{world:?}\n{reference:?}\nmisrecorded: {:?}\n{}",
             verdict.phase,
-            verdict.reason_codes,
-            verdict.reasons,
+            verdict.reason_codes(),
+            verdict.reasons(),
             played.misrecorded,
             timeline.join("\n")
         )
     };
     Trial {
         phase: verdict.phase,
-        codes: verdict.reason_codes.clone(),
+        codes: verdict.reason_codes(),
         must_not_pass: reference.must_not_pass() || played.misrecorded.is_some(),
         must_not_fail: reference.must_not_fail(),
         must_fail: reference.must_fail(),

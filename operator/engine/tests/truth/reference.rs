@@ -156,7 +156,7 @@ impl Reference {
         let is_failure = |code: &Reason| self.findings().any(|finding| finding.failures.contains(code));
         let is_doubt = |code: &Reason| self.findings().any(|finding| finding.doubts.contains(code));
         let is_true = |code: &Reason| is_doubt(code) || is_failure(code) || self.remarks.contains(code);
-        let codes = &verdict.reason_codes;
+        let codes = verdict.reason_codes();
         let has_right_codes = match verdict.phase {
             Phase::Passed if self.must_not_pass() => return Some(Mistake::WrongPassed),
             Phase::Passed => codes.iter().all(is_true),

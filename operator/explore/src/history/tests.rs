@@ -1,13 +1,13 @@
 use netsplit_plan::{
     Hang,
-    experiment::{ExitCode, ExpectationResult, Outcome, Phase},
+    experiment::{ExitCode, ExpectationResult, Outcome, Phase, Problem},
 };
 use netsplit_spec::Expectation;
 
 use super::*;
 use crate::{
     Limits, Search,
-    testing::{FOUR, documents, generator, measured},
+    testing::{FOUR, documents, generator, measured, result},
 };
 
 const QUICK: Recovery = Recovery { answer_ms: Some(100), progress_ms: Some(900), blocks: Some(3) };
@@ -17,7 +17,7 @@ fn intercepts(fault: &Fault) -> bool {
 }
 
 fn verdict(phase: Phase) -> Verdict {
-    Verdict { phase, expectations: Vec::new(), reasons: Vec::new(), reason_codes: Vec::new(), lasted_ms: 0 }
+    Verdict { phase, expectations: Vec::new(), problems: Vec::new(), lasted_ms: 0 }
 }
 
 /// Runs a search in which each run takes a minute, and each fault is followed by this recovery.
@@ -69,8 +69,7 @@ fn unless_intercepting(case: &Case, reasons: &[Reason]) -> Verdict {
         return verdict(Phase::Passed);
     }
     Verdict {
-        reasons: vec![String::new(); reasons.len()],
-        reason_codes: reasons.to_vec(),
+        problems: reasons.iter().map(|reason| Problem::new(reason.clone(), "")).collect(),
         ..verdict(Phase::Invalid)
     }
 }
@@ -123,13 +122,6 @@ fn each_named_kind_gets_one_try_even_if_the_time_is_over() {
 #[test]
 fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only_late() {
     const SHORTER: &str = "recover within 10s of the heal of `a`";
-    let result = |text: &str, outcome| ExpectationResult {
-        text: text.to_owned(),
-        outcome,
-        reason: None,
-        detail: String::new(),
-        measured_ms: None,
-    };
     for (missed, reason, code) in [
         ("agreement", Reason::NodeNotWatched, ExitCode::Invalid),
         ("agreement", Reason::HostOverloaded, ExitCode::Invalid),
@@ -140,8 +132,10 @@ fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only
                 result(missed, Outcome::Invalid),
                 result(&SHORTER.replace("10s", "30s"), Outcome::Passed),
             ],
-            reasons: vec![format!("{missed}: the block stream of n-2 was disconnected")],
-            reason_codes: vec![reason],
+            problems: vec![Problem {
+                expectation: Some(0),
+                ..Problem::new(reason, "the block stream of n-2 was disconnected").silent()
+            }],
             ..verdict(Phase::Invalid)
         }));
         let ended =
@@ -157,8 +151,9 @@ fn a_node_that_goes_silent_in_the_second_try_too_is_a_finding_that_is_shrunk() {
             return verdict(Phase::Passed);
         }
         Verdict {
-            reasons: vec!["n-2 did not answer the final audit".to_owned()],
-            reason_codes: vec![Reason::NodeNotWatched],
+            problems: vec![
+                Problem::new(Reason::NodeNotWatched, "n-2 did not answer the final audit").silent(),
+            ],
             lasted_ms: 55_000,
             ..verdict(Phase::Invalid)
         }
@@ -243,19 +238,19 @@ fn a_storm_that_fails_before_any_block_is_a_finding_but_not_tested() {
 #[test]
 fn a_limit_from_before_the_first_restart_does_not_fail_a_node_that_starts_slowly() {
     const TOOK_MS: u64 = 25_000;
-    let result = |expectation: &Expectation| {
+    let result_of = |expectation: &Expectation| {
         let Expectation::Recover { within, .. } = expectation else { return None };
         let is_missed = *within < Duration::from_millis(TOOK_MS);
+        let outcome = if is_missed { Outcome::Failed } else { Outcome::Passed };
         Some(ExpectationResult {
-            text: format!("recover within {within:?} of the heal of `a`"),
-            outcome: if is_missed { Outcome::Failed } else { Outcome::Passed },
             reason: is_missed.then_some(Reason::NotRecovered),
-            detail: String::new(),
             measured_ms: Some(TOOK_MS),
+            ..result(&format!("recover within {within:?} of the heal of `a`"), outcome)
         })
     };
     let judge = |case: &Case| {
-        let expectations: Vec<ExpectationResult> = case.experiment.expect.iter().filter_map(result).collect();
+        let expectations: Vec<ExpectationResult> =
+            case.experiment.expect.iter().filter_map(result_of).collect();
         let phase =
             if expectations.iter().any(|one| one.reason.is_some()) { Phase::Failed } else { Phase::Passed };
         Verdict { expectations, ..verdict(phase) }
@@ -267,11 +262,15 @@ fn a_limit_from_before_the_first_restart_does_not_fail_a_node_that_starts_slowly
         // A node that does not answer until it has started makes the miss Invalid.
         let unwatched = search(FOUR, &[Kind::Kill], 1, recovery, |case| {
             let mut seen = judge(case);
-            for missed in seen.expectations.iter_mut().filter(|one| one.outcome == Outcome::Failed) {
+            for (index, missed) in
+                seen.expectations.iter_mut().enumerate().filter(|(_, one)| one.outcome == Outcome::Failed)
+            {
                 missed.outcome = Outcome::Invalid;
                 seen.phase = Phase::Invalid;
-                seen.reasons.push(missed.text.clone());
-                seen.reason_codes.push(Reason::NodeNotWatched);
+                seen.problems.push(Problem {
+                    expectation: Some(index),
+                    ..Problem::new(Reason::NodeNotWatched, missed.text.as_str())
+                });
             }
             seen
         });

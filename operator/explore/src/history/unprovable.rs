@@ -45,7 +45,7 @@ pub(super) fn is_suspicious(job: &Job, kind: Kind, reason: &Reason, run: &Measur
     let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
     let has_worked = occurrences(&job.case, run)
         .any(|(fault, seen)| seen.is_proven && Kind::of(&fault.kind) == Some(kind));
-    verdict.reason_codes.iter().any(|code| !ABOUT_PROOFS.contains(code))
+    verdict.problems.iter().any(|problem| !ABOUT_PROOFS.contains(&problem.reason))
         || verdict.expectations.iter().any(|result| matches!(result.outcome, Outcome::Failed | Outcome::Invalid))
         // A storm has no follow-up that would show whether its earlier faults have made a node hang.
         || (is_storm && has_worked && is_about_one_fault(reason))

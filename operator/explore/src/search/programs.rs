@@ -47,7 +47,8 @@ mod tests {
     fn a_run_of_another_program_does_not_count_for_a_finding() {
         let (testnet, experiment) = documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}");
         let mut search = Search::shrinking(Case { experiment, load: None });
-        let fork = Trial::Failed(vec![unconditional(&Reason::Fork, "fork")]);
+        let fork =
+            Trial::Failed(vec![unconditional(netsplit_plan::experiment::Problem::new(Reason::Fork, "fork"))]);
         let mut run = |key: &str, digest: &str| {
             search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
             let job = search.next(None, Limits { time: Duration::from_hours(1), jobs: 1 }).unwrap();

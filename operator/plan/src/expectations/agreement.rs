@@ -1,17 +1,14 @@
 //! `agreement`: no two nodes have different final blocks at one height, ever.
 
 use super::{Sides, ruling::Ruling};
-use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
+use crate::experiment::{Problem, Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     if let Some(conflict) = record.agreement.conflict() {
-        return Some(Ruling::failed(
-            Reason::Fork,
-            format!("{}{}", fork_text(conflict, record.nodes), fork_context(conflict, record)),
-        ));
+        return Some(Ruling::failed(fork(conflict, record)));
     }
     if let Some(problem) = record.final_audit.mismatch.as_ref().filter(|it| it.reason == Reason::Fork) {
-        return Some(Ruling::failed(Reason::Fork, problem.text.clone()));
+        return Some(Ruling::failed(problem.clone()));
     }
     if !record.at_end {
         return None;
@@ -39,31 +36,29 @@ pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
     }
 }
 
-/// Describes the sides of a fork, the last common block, and the faults. The text is meant to follow
-/// [`fork_text`].
-pub(crate) fn fork_context(conflict: &Conflict, record: &Record<'_>) -> String {
+/// Returns the problem for a fork, with its sides, the last common block, and the faults.
+pub(crate) fn fork(conflict: &Conflict, record: &Record<'_>) -> Problem {
     let Conflict { height, nodes: (first, second), is_next, .. } = conflict;
-    let mut parts = vec![String::new()];
-    parts.extend(sides_so_far(conflict, record));
+    let problem = Problem::new(Reason::Fork, fork_text(conflict, record.nodes));
+    let mut problem = with_sides(problem.on_nodes(record.nodes.names([*first, *second])), conflict, record);
     if *is_next && first != second && record.nodes.list[*first].has_reported(height - 1) {
-        parts.push(format!("their last common block is {}", height - 1));
+        problem = problem.reworded(|text| format!("{text}; their last common block is {}", height - 1));
     }
-    parts.push(record.faults_so_far());
-    parts.join("; ")
+    problem.reworded(|text| format!("{text}; {}", record.faults_so_far()))
 }
 
-/// Lists the nodes on each side of a conflict, if more than two have reported its height.
-pub(super) fn sides_so_far(conflict: &Conflict, record: &Record<'_>) -> Option<String> {
+/// Adds the nodes on each side of a conflict to its problem, if more than two have reported its height.
+pub(super) fn with_sides(problem: Problem, conflict: &Conflict, record: &Record<'_>) -> Problem {
     let Conflict { height, nodes: (first, second), dissenters, is_next, .. } = conflict;
     let dissents = |node: &usize| node == second || dissenters.contains(node);
     let reporting = record.honest().filter(|(_, node)| node.has_reported(*height)).map(|(index, _)| index);
     let (others, agreeing): (Vec<usize>, Vec<usize>) = reporting.partition(dissents);
     // Only streams that are compared block by block show the side of each node.
-    (*is_next && first != second && others.len() + agreeing.len() > 2).then(|| {
-        format!(
-            "so far {} against {}",
-            record.nodes.with_chains(&agreeing),
-            record.nodes.with_chains(&others)
-        )
-    })
+    if !*is_next || first == second || others.len() + agreeing.len() <= 2 {
+        return problem;
+    }
+    let sides =
+        format!("{} against {}", record.nodes.with_chains(&agreeing), record.nodes.with_chains(&others));
+    let names = record.nodes.names(agreeing.into_iter().chain(others));
+    problem.reworded(|text| format!("{text}; so far {sides}")).on_nodes(names)
 }

@@ -4,7 +4,7 @@ use netsplit_spec::Share;
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{Guesses, Reason, evidence::Need, record::Record};
+use crate::experiment::{Guesses, Problem, Reason, evidence::Need, record::Record};
 
 /// The minimum number of guesses. If there were fewer, one transfer would change the share by more than two
 /// percentage points.
@@ -47,7 +47,7 @@ impl Anonymity {
         );
         Some(
             if right * u64::from(Share::ALL.as_millionths()) > all * u64::from(self.at_most.as_millionths()) {
-                Ruling::failed(Reason::OriginsGuessed, detail)
+                Ruling::failed(Problem::new(Reason::OriginsGuessed, detail))
             } else {
                 Ruling::passed_with(record, &[Need::Streams], detail, None)
             },

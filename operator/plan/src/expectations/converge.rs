@@ -315,21 +315,22 @@ impl Converge {
             nodes().find(|node| node.backlog.is_some()).or(unread.map(|(node, _)| &record.nodes.list[node]))
         };
         let unwatched = nodes().find(|node| !node.is_watched());
-        let detail = match unwatched
+        let (detail, named) = match unwatched
             .or_else(|| has_just_returned().filter(|_| record.interference(delay.window).is_none()))
         {
             Some(node) if !node.is_known_down() => {
                 return Ruling::invalid_because(record.not_watched(&[node], delay.window));
             }
-            Some(node) => format!("{} does not run", node.name),
-            None if self.seen.agreed > self.target => self.agreement(after),
+            Some(node) => (format!("{} does not run", node.name), vec![&node.name]),
+            None if self.seen.agreed > self.target => (self.agreement(after), Vec::new()),
             None if group.len() < record.honest().count() => {
                 let names = listed(nodes().map(|node| node.name.clone()));
-                format!("{names} had no block above {} in common {after}", self.target)
+                let text = format!("{names} had no block above {} in common {after}", self.target);
+                (text, nodes().map(|node| &node.name).collect())
             }
-            None => format!("{}, and on none above {}", self.agreement(after), self.target),
+            None => (format!("{}, and on none above {}", self.agreement(after), self.target), Vec::new()),
         };
-        Ruling::late(record, delay, Reason::NotConverged, detail)
+        Ruling::late(record, delay, Problem::new(Reason::NotConverged, detail).on_nodes(named))
     }
 
     fn agreement(&self, after: &str) -> String {

@@ -4,7 +4,7 @@ use netsplit_spec::{Share, format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
-use crate::experiment::{Downloaded, Reason, Speeds, evidence::Need, record::Record, span::Span};
+use crate::experiment::{Downloaded, Problem, Reason, Speeds, evidence::Need, record::Record, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Download {
@@ -54,20 +54,21 @@ impl Download {
         }
     }
 
-    fn late(&self, record: &Record<'_>, detail: String, goes_on: bool) -> Ruling {
+    fn late(&self, record: &Record<'_>, detail: &str, goes_on: bool) -> Ruling {
         let now_ms = record.now_ms;
         let from_ms = self.overrun.map_or(now_ms, |overrun| overrun.from_ms);
         let within_ms = self.wanted.within.as_millis() as u64;
         let window = Span::new(from_ms.saturating_sub(within_ms), from_ms);
         let delay = Delay::new(record, window, now_ms - from_ms).awaiting_chain(record, within_ms, goes_on);
-        Ruling::late(record, delay, Reason::NotDownloaded, detail)
+        let miss = Problem::new(Reason::NotDownloaded, detail).on_nodes(record.nodes.named_in(detail));
+        Ruling::late(record, delay, miss)
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
-            Downloaded::Overdue { detail } => self.late(record, detail, true),
-            Downloaded::Late(detail) => self.late(record, detail, false),
+            Downloaded::Overdue { detail } => self.late(record, &detail, true),
+            Downloaded::Late(detail) => self.late(record, &detail, false),
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
                 (true, detail) => match record.evidence(&[Need::Streams]) {
                     Ok(evidence) => Ruling::passed(evidence, detail, Some(speeds.took_ms)),
@@ -76,8 +77,7 @@ impl Download {
                 (false, detail) => Ruling::late(
                     record,
                     Delay::unknown(record, record.so_far()),
-                    Reason::LeechersNotChoked,
-                    detail,
+                    Problem::new(Reason::LeechersNotChoked, detail),
                 ),
             },
         })

@@ -91,7 +91,8 @@ impl Judge {
     pub fn doubt_about_recovery(&self) -> Option<Problem> {
         let result = self.result.as_ref().or(self.earlier.worst.as_ref().map(|turn| &turn.result))?;
         let is_doubt = matches!(self.rule, Rule::Recover(_)) && result.outcome == Outcome::Invalid;
-        Some(Problem::new(result.reason.clone().filter(|_| is_doubt)?, result.detail.as_str()))
+        let doubt = Problem::new(result.reason.clone().filter(|_| is_doubt)?, result.detail.as_str());
+        Some(Problem { facts: result.facts.clone(), ..doubt })
     }
 }
 
@@ -192,7 +193,11 @@ impl EarlierTurns {
             return;
         }
         if let Some(Decision { result, .. }) = &self.worst {
-            *last = ExpectationResult { text: last.text.clone(), ..result.clone() };
+            *last = ExpectationResult {
+                text: last.text.clone(),
+                expected: last.expected.clone(),
+                ..result.clone()
+            };
             return;
         }
         last.measured_ms = last.measured_ms.max(self.slowest_ms);

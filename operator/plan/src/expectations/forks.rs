@@ -4,7 +4,7 @@ use netsplit_spec::{ForkLimits, Share};
 use serde::{Deserialize, Serialize};
 
 use super::ruling::Ruling;
-use crate::experiment::{Branches, Reason, evidence::Need, record::Record};
+use crate::experiment::{Branches, Problem, Reason, evidence::Need, record::Record};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Forks {
@@ -71,6 +71,9 @@ impl Forks {
         // A busy host explains at most as many stale blocks as were mined while it was busy.
         let run = record.so_far();
         let mining_ms = too_deep.max(too_many) * run.lasts_ms() / mined;
-        Some(Ruling::failed_unless(record.invalidating_cause_lasting(run, mining_ms), reason, detail))
+        Some(Ruling::failed_unless(
+            record.invalidating_cause_lasting(run, mining_ms),
+            Problem::new(reason, detail),
+        ))
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
-    Observed, Reason,
+    Observed, Problem, Reason,
     evidence::Need,
     is_default,
     limits::{GAP_MS, STEP_GAP_MS, UNWATCHED_MS},
@@ -134,7 +134,8 @@ impl HonestPeer {
         let detail =
             format!("{} had no honest outbound peer for {}", record.nodes.name(node), seconds(peerless_ms));
         let delay = Delay::new(record, window, by_ms).awaiting_chain(record, self.within_ms, true);
-        Some(Ruling::late(record, delay, Reason::NoHonestPeer, detail).measured(Some(peerless_ms)))
+        let miss = Problem::new(Reason::NoHonestPeer, detail).on_nodes([record.nodes.name(node)]);
+        Some(Ruling::late(record, delay, miss).measured(Some(peerless_ms)))
     }
 
     /// Returns an Invalid ruling if a node's limit has expired and its stream is disconnected, or if netsplit
@@ -172,7 +173,7 @@ impl HonestPeer {
                 "no honest peer was seen for {longest}, but netsplit was delayed or the node's block stream was \
                  disconnected for a part of that time"
             );
-            Ruling::invalid(Reason::NodeNotWatched, detail)
+            Ruling::invalid_because(Problem::new(Reason::NodeNotWatched, detail).silent())
         }
     }
 

@@ -5,7 +5,8 @@ use netsplit_spec::{LatencyLimits, units::format_duration};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Reason, evidence::Need, limits::UNWATCHED_MS, load::Window, log::seconds, record::Record, span::Span,
+    Problem, Reason, evidence::Need, limits::UNWATCHED_MS, load::Window, log::seconds, record::Record,
+    span::Span,
 };
 
 pub(super) fn text(limits: &LatencyLimits) -> String {
@@ -61,7 +62,11 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         Ok(window) => window,
         Err(missing) => return Some(Ruling::invalid_because(missing)),
     };
-    let missed = |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), reason, detail));
+    let miss = |reason, detail: String| {
+        Problem::new(reason, detail).on_nodes(record.nodes.named_in(window.error().unwrap_or_default()))
+    };
+    let missed =
+        |reason, detail| Some(Ruling::late(record, delay(record, &window, limits), miss(reason, detail)));
     if window.measured() == 0 && window.offered <= window.refused_under_faults {
         return Some(Ruling::invalid(
             Reason::LoadNotSent,
@@ -86,7 +91,7 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
         // A busy host delays transfers, but does not make them fail in their blocks.
         if window.failed > window.unfinished() {
             let excuse = record.interference(window.span);
-            return Some(Ruling::failed_unless(excuse, Reason::NoTransferFinalized, detail));
+            return Some(Ruling::failed_unless(excuse, miss(Reason::NoTransferFinalized, detail)));
         }
         return missed(Reason::NoTransferFinalized, detail);
     }

@@ -25,9 +25,9 @@ use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    agreement::{fork_context, fork_text},
+    agreement::{fork, fork_text},
     checks::{Check, Turn},
-    validity::{states_context, states_text},
+    validity::{states_differ, states_text},
 };
 use self::{
     anonymity::Anonymity, converge::Converge, delay::Delay, download::Download, earlier_turns::EarlierTurns,
@@ -35,7 +35,7 @@ use self::{
     stall::Stall, watch::Watch,
 };
 use crate::experiment::{
-    ExpectationResult, Observed, Outcome, Problem, Reason, TimelineKind,
+    ExpectationResult, Expected, Observed, Outcome, Problem, Reason, TimelineKind,
     agreement::Conflict,
     laggards::Stopped,
     log::{Log, seconds},
@@ -49,6 +49,8 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Judge {
     text: String,
+    #[serde(flatten)]
+    expected: Expected,
     rule: Rule,
     pub result: Option<ExpectationResult>,
     /// The time of the miss, if the result is not Passed.
@@ -116,7 +118,15 @@ impl Judge {
                 (throughput::text(at_least), Rule::Throughput { at_least })
             }
         };
-        Self { text, rule, result: None, missed_at_ms: None, earlier: EarlierTurns::default(), watch: None }
+        Self {
+            text,
+            expected: Expected::of(expectation, fault_ids),
+            rule,
+            result: None,
+            missed_at_ms: None,
+            earlier: EarlierTurns::default(),
+            watch: None,
+        }
     }
 
     /// Makes this judge also cover the earlier turns of the fault that the expectation is about.
@@ -126,14 +136,8 @@ impl Judge {
 
     /// Returns the result. If none is decided, that is `NotJudged`, or Invalid during a watch.
     pub fn result(&self) -> ExpectationResult {
-        let excused = || self.watch.as_ref().map(|watch| watch.excused().of(&self.text));
-        self.result.clone().or_else(excused).unwrap_or_else(|| ExpectationResult {
-            text: self.text.clone(),
-            outcome: Outcome::NotJudged,
-            reason: Some(Reason::RunEnded),
-            detail: "the run ended first".to_owned(),
-            measured_ms: None,
-        })
+        let undecided = || self.watch.as_ref().map_or_else(Ruling::not_judged, Watch::excused);
+        self.result.clone().unwrap_or_else(|| undecided().of(&self.text, &self.expected))
     }
 
     /// Records that the heal of the fault `healed` was requested. Call it before this step's blocks are
@@ -210,7 +214,11 @@ impl Judge {
         }
         self.earlier.judge(record);
         if let Some(failure) = self.earlier.failure() {
-            self.result = Some(ExpectationResult { text: self.text.clone(), ..failure.result.clone() });
+            self.result = Some(ExpectationResult {
+                text: self.text.clone(),
+                expected: self.expected.clone(),
+                ..failure.result.clone()
+            });
             self.missed_at_ms = failure.at_ms;
             return true;
         }
@@ -265,7 +273,7 @@ impl Judge {
         let reviewed = ruling.map(|ruling| Watch::review(&mut self.watch, ruling, record));
         if let Some(ruling) = reviewed.filter(|ruling| record.at_end || !ruling.is_open()) {
             self.missed_at_ms = ruling.missed_at_ms(record.now_ms);
-            self.result = Some(ruling.of(&self.text));
+            self.result = Some(ruling.of(&self.text, &self.expected));
             self.watch = None;
         }
     }
@@ -327,11 +335,11 @@ impl Judge {
 
     fn nodes_stopped_at_end(&self, record: &Record<'_>) -> Option<Ruling> {
         let limit_ms = self.limit_for_nodes_ms()?;
-        let Stopped { nodes, text, window, by_ms } = record.laggards.stopped(record, limit_ms)?;
+        let Stopped { nodes, problem, window, by_ms } = record.laggards.stopped(record, limit_ms)?;
         let is_recover = matches!(self.rule, Rule::Recover(_));
         let reason = if is_recover { Reason::NotRecovered } else { Reason::NoBlockFinalized };
         let delay = Delay { awaited: nodes, limit_ms, ..Delay::new(record, window, by_ms) };
-        Some(Ruling::late(record, delay, reason, text))
+        Some(Ruling::late(record, delay, Problem { reason, ..problem }))
     }
 
     /// Replaces an earlier result if a node has stopped following the chain. Returns whether it did.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    Reason,
+    Problem, Reason,
     evidence::Need,
     limits::{REPORT_GRACE_MS, UNWATCHED_MS},
     log::seconds,
@@ -140,11 +140,12 @@ impl Progress {
         if let Some(node) = unwatched.or(record.unwatched().filter(|_| pause.to_ms == record.now_ms)) {
             return Ruling::invalid_because(record.not_watched(&[node], pause));
         }
-        let detail = format!("no block finalized {}; {}", record.during(pause), record.causes(pause));
+        let miss =
+            Problem::new(Reason::NoBlockFinalized, format!("no block finalized {}", record.during(pause)));
         let by_ms = least_ms - self.within_ms;
         let window = Span::new(pause.from_ms, pause.to_ms.saturating_sub(by_ms));
         let delay = Delay { until_ms: pause.to_ms, ..Delay::new(record, window, by_ms) };
         let delay = delay.awaiting_chain(record, self.within_ms, goes_on);
-        Ruling::late(record, delay, Reason::NoBlockFinalized, detail).measured(Some(pause.lasts_ms()))
+        Ruling::late(record, delay, record.with_causes(miss, pause)).measured(Some(pause.lasts_ms()))
     }
 }

@@ -203,6 +203,7 @@ impl Recover {
                 Some(node) => record.unseen_before_suspension(node, block.height, &doubt),
                 None => record.read_late(block.at_ms, &doubt),
             };
+            let problem = problem.on_nodes([name]);
             return is_over.then(|| Ruling::invalid_because(problem).missed_at(one.window.to_ms));
         }
         let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
@@ -262,7 +263,10 @@ impl Recover {
             format!("no new final block within {} of {since} on {names}", seconds(self.within_ms))
         };
         let delay = self.delay(record, worst, healed_ms);
-        Some(Ruling::late(record, delay, Reason::NotRecovered, detail).measured(worst.took_ms))
+        let is_named = |one: &&Recovery| one.node == worst.node || one.back_ms.is_none();
+        let miss = Problem::new(Reason::NotRecovered, detail)
+            .on_nodes(sure.iter().filter(is_named).map(|one| &node(one).name));
+        Some(Ruling::late(record, delay, miss).measured(worst.took_ms))
     }
 
     /// Returns the miss by a node that had a block after this fault, and then stood still for too long.
@@ -271,11 +275,9 @@ impl Recover {
         let is_too_long = |relapse: &Relapse| relapse.still.lasts_ms() > allowed_ms;
         let Some(relapse) = record.relapses.proven_after(fault).filter(is_too_long) else {
             let relapse = record.relapses.possible_after(fault).filter(is_too_long)?;
-            let text = relapse.text(record, fault, "may have stopped");
-            let problem = Problem::new(
-                Reason::NodeNotWatched,
-                format!("{text}, and no answer for a part of that time"),
-            );
+            let problem = relapse
+                .problem(record, fault, Reason::NodeNotWatched, "may have stopped")
+                .reworded(|text| format!("{text}, and no answer for a part of that time"));
             let ruling =
                 Ruling::invalid_because(problem.with_excuse(record.invalidating_cause(relapse.still)));
             return Some(ruling.measured(Some(relapse.still.lasts_ms())));
@@ -283,8 +285,8 @@ impl Recover {
         let still = relapse.still;
         let window = Span::new(still.from_ms, still.from_ms + allowed_ms);
         let delay = Delay { until_ms: still.to_ms, ..Delay::new(record, window, still.to_ms - window.to_ms) };
-        let text = relapse.text(record, fault, "stopped");
-        Some(Ruling::late(record, delay, Reason::NotRecovered, text).measured(Some(still.lasts_ms())))
+        let miss = relapse.problem(record, fault, Reason::NotRecovered, "stopped");
+        Some(Ruling::late(record, delay, miss).measured(Some(still.lasts_ms())))
     }
 
     /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one

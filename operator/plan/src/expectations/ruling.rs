@@ -3,7 +3,7 @@
 
 use super::{delay::Delay, watch::OpenMiss};
 use crate::experiment::{
-    ExpectationResult, Outcome, Problem, Reason,
+    ExpectationResult, Expected, Facts, Outcome, Problem, Reason,
     evidence::{Evidence, Need},
     record::Record,
 };
@@ -13,6 +13,7 @@ pub(super) struct Ruling {
     /// The reason code, or `None` if the expectation is met.
     reason: Option<Reason>,
     detail: String,
+    facts: Box<Facts>,
     measured_ms: Option<u64>,
     /// When the expectation was missed, if that was before this ruling.
     missed_at_ms: Option<u64>,
@@ -28,6 +29,7 @@ impl Ruling {
             outcome,
             reason,
             detail,
+            facts: Box::default(),
             measured_ms: None,
             missed_at_ms: None,
             limit_from_ms: None,
@@ -55,22 +57,25 @@ impl Ruling {
         Self::new(Outcome::Invalid, Some(reason), detail.into())
     }
 
-    /// Returns an Invalid ruling with the reason and text of this problem.
-    pub fn invalid_because(Problem { reason, text }: Problem) -> Self {
-        Self::invalid(reason, text)
+    /// Returns an Invalid ruling for this problem.
+    pub fn invalid_because(Problem { reason, text, facts, .. }: Problem) -> Self {
+        Self { facts, ..Self::invalid(reason, text) }
+    }
+
+    pub fn not_judged() -> Self {
+        Self::new(Outcome::NotJudged, Some(Reason::RunEnded), "the run ended first".to_owned())
     }
 
     /// Returns a Failed ruling, which stands however busy the host was.
-    pub fn failed(reason: Reason, detail: String) -> Self {
-        Self::new(Outcome::Failed, Some(reason), detail)
+    pub fn failed(miss: Problem) -> Self {
+        Self { outcome: Outcome::Failed, ..Self::invalid_because(miss) }
     }
 
     /// Returns the ruling for a missed time limit. It is Failed, or Invalid if the record has an excuse for
     /// the delay.
-    pub fn late(record: &Record<'_>, delay: Delay, reason: Reason, detail: String) -> Self {
+    pub fn late(record: &Record<'_>, delay: Delay, miss: Problem) -> Self {
         let excuse = delay.excuse(record);
-        let miss = Problem::new(reason.clone(), detail.clone());
-        let ruling = Self::failed_unless(excuse.clone(), reason, detail).missed_at(delay.window.to_ms);
+        let ruling = Self::failed_unless(excuse.clone(), miss.clone()).missed_at(delay.window.to_ms);
         let overload =
             excuse.filter(|excuse| excuse.reason == Reason::HostOverloaded && !delay.awaited.is_empty());
         let limit_from_ms = Some(delay.window.from_ms);
@@ -78,10 +83,10 @@ impl Ruling {
     }
 
     /// Returns a Failed ruling, or an Invalid one if there is an excuse.
-    pub fn failed_unless(excuse: Option<Problem>, reason: Reason, detail: String) -> Self {
+    pub fn failed_unless(excuse: Option<Problem>, miss: Problem) -> Self {
         match excuse {
-            Some(_) => Self::invalid_because(Problem::new(reason, detail).with_excuse(excuse)),
-            None => Self::failed(reason, detail),
+            Some(_) => Self::invalid_because(miss.with_excuse(excuse)),
+            None => Self::failed(miss),
         }
     }
 
@@ -126,9 +131,20 @@ impl Ruling {
     }
 
     /// Converts the ruling into the result of the expectation with this text.
-    pub fn of(self, text: &str) -> ExpectationResult {
-        let Self { outcome, reason, detail, measured_ms, .. } = self;
-        ExpectationResult { text: text.to_owned(), outcome, reason, detail, measured_ms }
+    pub fn of(self, text: &str, expected: &Expected) -> ExpectationResult {
+        let Self { outcome, reason, detail, mut facts, measured_ms, .. } = self;
+        if let Some(id) = expected.after.as_ref().filter(|_| facts.fault.is_none()) {
+            facts.set_fault(id);
+        }
+        ExpectationResult {
+            text: text.to_owned(),
+            outcome,
+            reason,
+            detail,
+            measured_ms,
+            expected: expected.clone(),
+            facts,
+        }
     }
 }
 
@@ -138,5 +154,6 @@ impl ExpectationResult {
         self.outcome = Outcome::Invalid;
         self.reason = Some(problem.reason.clone());
         self.detail = format!("{}; {}", problem.text, self.detail);
+        self.facts.add_excuse(&problem.facts);
     }
 }

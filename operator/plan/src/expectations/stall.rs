@@ -120,10 +120,13 @@ impl Seen {
         let exited = || {
             let is_before_heal = |at_ms: u64| (record.zero_ms..=fault.to_ms).contains(&at_ms);
             let node = record.nodes.list.iter().find(|node| node.exited_at_ms.is_some_and(is_before_heal))?;
-            Some(Problem::new(
-                Reason::NodeExited,
-                format!("{} exited, which may have stopped the chain", node.name),
-            ))
+            Some(
+                Problem::new(
+                    Reason::NodeExited,
+                    format!("{} exited, which may have stopped the chain", node.name),
+                )
+                .on_nodes([&node.name]),
+            )
         };
         let hung = || {
             let Mute { node, during } = self.hung()?;
@@ -135,10 +138,14 @@ impl Seen {
                      and if that does not help, look for a hang in the node's log",
                     disk.plan.id
                 );
-                return Some(Problem::new(Reason::NodeNotWatched, text));
+                return Some(Problem::new(Reason::NodeNotWatched, text).on_nodes([name]));
             }
             let text = format!("{name} did not answer, which may have stopped the chain");
-            Some(Problem::new(Reason::NodeNotWatched, text).with_excuse(record.invalidating_cause(during)))
+            Some(
+                Problem::new(Reason::NodeNotWatched, text)
+                    .on_nodes([name])
+                    .with_excuse(record.invalidating_cause(during)),
+            )
         };
         let hidden = || {
             let name = record.nodes.name(*self.unread.iter().find(|(_, unread)| unread.was_suspended)?.0);
@@ -146,7 +153,7 @@ impl Seen {
                 "{name} did not answer, or may have been catching up, because of another fault, so it may have finalized \
                  blocks unseen: leave more time between the two faults"
             );
-            Some(Problem::new(Reason::NodeNotWatched, text))
+            Some(Problem::new(Reason::NodeNotWatched, text).on_nodes([name]))
         };
         record.other_fault(fault).or_else(exited).or_else(hung).or_else(hidden)
     }
@@ -377,10 +384,11 @@ impl Stall {
         let reported_ms = fault.heals_from_ms().filter(|_| has_waited(REPORT_GRACE_MS));
         // A node whose stream is disconnected may have had the block in time.
         if let Some(offence) = self.offence.filter(|_| unwatched.is_none() || is_given_up) {
-            let detail = |Offence { node, height, at_ms }| {
+            let miss = |Offence { node, height, at_ms }| {
                 let after = seconds(at_ms.saturating_sub(applied_ms));
                 let node = record.nodes.name(node);
-                format!("{node} still finalized height {height} {after} after the fault's start")
+                let text = format!("{node} still finalized height {height} {after} after the fault's start");
+                Problem::new(Reason::NotStalled, text).on_nodes([node])
             };
             let window = Span::new(applied_ms, offence.at_ms);
             let measured_ms = Some(window.lasts_ms());
@@ -388,12 +396,11 @@ impl Stall {
             if record.invalidating_cause(window).is_some_and(|excuse| excuse.reason == Reason::HostOverloaded)
             {
                 if let Some(later) = self.kept_finalizing(fault) {
-                    return Some(Ruling::failed(Reason::NotStalled, detail(later)).measured(measured_ms));
+                    return Some(Ruling::failed(miss(later)).measured(measured_ms));
                 }
                 reported_ms?;
             }
-            let ruling =
-                Ruling::failed_unless(record.invalidating_cause(window), Reason::NotStalled, detail(offence));
+            let ruling = Ruling::failed_unless(record.invalidating_cause(window), miss(offence));
             return Some(ruling.measured(measured_ms).missed_at(window.to_ms));
         }
         let heal_ms = reported_ms?;

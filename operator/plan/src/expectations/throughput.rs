@@ -5,7 +5,7 @@ use super::{
     ruling::Ruling,
 };
 use crate::experiment::{
-    Reason,
+    Problem, Reason,
     evidence::Need,
     limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, STALE_LOAD_MS},
     load::Window,
@@ -43,7 +43,12 @@ fn miss_by_dropped(record: &Record<'_>, window: &Window, at_least: f64) -> Optio
     let lasted = seconds(window.span.lasts_ms());
     let detail = format!("{rate:.1}/s: the chain kept only {} new transfers in {lasted}", window.kept());
     let delay = delay(record, window, rate / at_least, true);
-    Some(Ruling::late(record, delay, Reason::ThroughputTooLow, window.with_unmeasured(detail)))
+    Some(Ruling::late(record, delay, too_low(record, window, window.with_unmeasured(detail))))
+}
+
+fn too_low(record: &Record<'_>, window: &Window, detail: String) -> Problem {
+    let refusing = record.nodes.named_in(window.error().unwrap_or_default());
+    Problem::new(Reason::ThroughputTooLow, detail).on_nodes(refusing)
 }
 
 /// Returns a delay as long as the missing transfers would take at the expected rate. The chain has reached
@@ -118,7 +123,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
             hindrance: record.load.has_finalized_straggler_since(lately_ms).then_some(CATCHING_UP),
             ..delay(record, &window, rate / at_least, goes_on)
         };
-        let ruling = Ruling::late(record, delay, Reason::ThroughputTooLow, detail.clone());
+        let ruling = Ruling::late(record, delay, too_low(record, &window, detail.clone()));
         // If the load was too small, an idle host would not have helped.
         if offered < at_least && !goes_on && !ruling.has_failed() { sent_too_few() } else { ruling }
     })

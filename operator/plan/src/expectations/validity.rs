@@ -1,17 +1,16 @@
 //! `validity`: no two nodes ever compute different states after one block.
 
-use super::{Sides, agreement::sides_so_far, ruling::Ruling};
-use crate::experiment::{Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
+use super::{Sides, agreement::with_sides, ruling::Ruling};
+use crate::experiment::{Problem, Reason, agreement::Conflict, evidence::Need, nodes::Nodes, record::Record};
 
 pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     let seen = record.validity?;
     if let Some(conflict) = seen.conflict() {
-        let text = format!("{}{}", states_text(conflict, record.nodes), states_context(conflict, record));
-        return Some(Ruling::failed(Reason::StatesDiffer, text));
+        return Some(Ruling::failed(states_differ(conflict, record)));
     }
     if let Some(problem) = record.final_audit.mismatch.as_ref().filter(|it| it.reason == Reason::StatesDiffer)
     {
-        return Some(Ruling::failed(Reason::StatesDiffer, problem.text.clone()));
+        return Some(Ruling::failed(problem.clone()));
     }
     record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
@@ -28,8 +27,10 @@ pub(crate) fn states_text(conflict: &Conflict, nodes: &Nodes) -> String {
     format!("after height {} the state of {first} is {one}, and that of {second} is {other}", conflict.height)
 }
 
-/// Describes the sides in a testnet with several Chains. The text is meant to follow [`states_text`].
-pub(crate) fn states_context(conflict: &Conflict, record: &Record<'_>) -> String {
-    let sides = sides_so_far(conflict, record).filter(|_| !record.nodes.chains.is_empty());
-    sides.map(|sides| format!("; {sides}")).unwrap_or_default()
+/// Returns the problem for different states. It names their sides only in a testnet with several Chains.
+pub(crate) fn states_differ(conflict: &Conflict, record: &Record<'_>) -> Problem {
+    let (first, second) = conflict.nodes;
+    let problem = Problem::new(Reason::StatesDiffer, states_text(conflict, record.nodes));
+    let problem = problem.on_nodes(record.nodes.names([first, second]));
+    if record.nodes.chains.is_empty() { problem } else { with_sides(problem, conflict, record) }
 }

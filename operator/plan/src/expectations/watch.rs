@@ -123,17 +123,15 @@ impl Watch {
         let hindrance = running.find_map(|node| self.hindrance(*node, record));
         let hindrance = hindrance.or_else(|| open.delay.hindrance.map(str::to_owned));
         if let Some(hindrance) = hindrance {
-            let Problem { reason, text } = &self.excused;
-            return Ruling::invalid(
-                reason.clone(),
-                format!("{text}; netsplit watched for {elapsed} more, but {hindrance}"),
-            );
+            let watched =
+                |text: &str| format!("{text}; netsplit watched for {elapsed} more, but {hindrance}");
+            return Ruling::invalid_because(self.excused.clone().reworded(watched));
         }
-        let detail = format!(
+        let text = format!(
             "{}; the host was busy, but the expectation was still not met after {elapsed} more, although the late nodes answered and were not starved",
             open.miss.text
         );
-        Ruling::failed(open.miss.reason.clone(), detail)
+        Ruling::failed(Problem { text, ..open.miss.clone() })
     }
 
     /// Returns the reason, if any, why the node may have been unable to work during the watch.

@@ -37,7 +37,9 @@ impl State {
             let watched_ms = if is_paused || self.awaits_its_node(n) { 0 } else { watched_ms };
             let fault = &mut self.faults[n];
             let healing = fault.heal_requested_at_ms.is_some();
-            invalid.extend(fault.see(log, watched_ms, observed, &up));
+            invalid.extend(
+                fault.see(log, watched_ms, observed, &up).map(|problem| problem.of_fault(&fault.plan.id)),
+            );
             if !healing && fault.heal_requested_at_ms.is_some() {
                 self.note_heal_request(n);
             }

@@ -140,8 +140,9 @@ impl State {
     }
 
     pub(super) fn without_effect(&self) -> Option<Problem> {
-        let text =
-            |fault: &FaultState| Some(format!("fault `{}` had {}", fault.plan.id, self.no_effect(fault)?));
-        self.faults.iter().find_map(text).map(|text| Problem::new(Reason::FaultNotProven, text))
+        self.faults.iter().find_map(|fault| {
+            let text = format!("fault `{}` had {}", fault.plan.id, self.no_effect(fault)?);
+            Some(Problem::new(Reason::FaultNotProven, text).of_fault(&fault.plan.id))
+        })
     }
 }

@@ -11,19 +11,19 @@ use super::proven_misses::unnoticed_ms;
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::validity::Validity;
-use super::{ExpectationResult, Observed, Outcome, Phase, State, TimelineKind, Verdict};
-use crate::expectations::{Judge, fork_context, fork_text, states_context, states_text};
+use super::{
+    ExitMoment, ExpectationResult, Facts, NodeExit, Observed, Outcome, Phase, State, TimelineKind, Verdict,
+};
+use crate::expectations::{Judge, fork, fork_text, states_differ, states_text};
 
 /// The end of a run whose outcome is known, but whose faults are still being healed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Ending {
     pub phase: Phase,
-    pub reasons: Vec<String>,
-    /// The code of each reason. The list is empty if a release without reason codes decided the outcome.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reason_codes: Vec<Reason>,
+    pub problems: Vec<Problem>,
+    /// The [conflict](State::conflict) that `problems` reports.
+    conflict: Option<Problem>,
     /// How long the run has waited for the heals, excluding any time without an operator.
-    #[serde(default)]
     waited_ms: u64,
 }
 
@@ -71,7 +71,13 @@ impl State {
         self.ending.take_if(|ending| has_exit && ending.phase == Phase::Passed);
         let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
         if let Some(conflict) = self.conflict() {
-            self.end_by_conflict(log, conflict);
+            // A conflict replaces any other outcome, but only once.
+            if self.ending.as_ref().is_none_or(|ending| ending.conflict.as_ref() != Some(&conflict)) {
+                self.end_by_conflict(log, conflict.clone());
+                if let Some(ending) = &mut self.ending {
+                    ending.conflict = Some(conflict);
+                }
+            }
         } else if self.ending.is_some() {
             // The outcome that was decided first stands.
         } else if self.listeners.has_problem() {
@@ -103,17 +109,13 @@ impl State {
         }
     }
 
-    /// Ends the run because nodes disagree. A conflict replaces any other outcome, but only once.
+    /// Ends the run because nodes disagree.
     fn end_by_conflict(&mut self, log: &mut Log, mut conflict: Problem) {
-        let is_reported =
-            |ending: &Ending| ending.reasons.iter().any(|reason| reason.contains(&conflict.text));
-        if self.ending.as_ref().is_some_and(is_reported) {
-            return;
-        }
-        if let Some(fork) = self.agreement.conflict() {
-            conflict.text.push_str(&fork_context(fork, &self.record(log.now_ms, false)));
+        let record = self.record(log.now_ms, false);
+        if let Some(blocks) = self.agreement.conflict() {
+            conflict = fork(blocks, &record).reworded(|text| format!("fork: {text}"));
         } else if let Some(states) = self.validity.as_ref().and_then(Validity::conflict) {
-            conflict.text.push_str(&states_context(states, &self.record(log.now_ms, false)));
+            conflict = states_differ(states, &record).reworded(|text| format!("different states: {text}"));
         }
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork just as they do in a partition.
@@ -122,13 +124,11 @@ impl State {
             Span::new(log.now_ms.saturating_sub(AUDIT_FINALITIES * depth * self.block_time_ms), log.now_ms);
         let is_mined_fork = depth > 0 && self.agreement.conflict().is_some();
         if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
-            let text = format!("{overload}; {}", conflict.text);
+            let excused = conflict.with_excuse(Some(Problem::new(Reason::HostOverloaded, overload)));
             if let Some(failed) = self.ending.as_mut().filter(|ending| ending.phase == Phase::Failed) {
-                failed.reason_codes.resize(failed.reasons.len(), Reason::Unspecified);
-                failed.reason_codes.push(Reason::HostOverloaded);
-                failed.reasons.push(text);
+                failed.problems.push(excused);
             } else {
-                self.end_invalid(log.now_ms, vec![Problem::new(Reason::HostOverloaded, text)]);
+                self.end_invalid(log.now_ms, vec![excused]);
             }
             return;
         }
@@ -183,14 +183,11 @@ impl State {
             event.exit.name(),
             event.exit.status
         );
-        Some(Problem::new(
-            if event.exit.out_of_memory_bytes.is_some() {
-                Reason::HostOutOfMemory
-            } else {
-                Reason::LogNotWhole
-            },
-            text,
-        ))
+        let is_killed = event.exit.out_of_memory_bytes.is_some();
+        let reason = if is_killed { Reason::HostOutOfMemory } else { Reason::LogNotWhole };
+        let mut problem = Problem::new(reason, text).on_nodes([&event.node]);
+        problem.facts.process = Some(event.exit.process.clone());
+        Some(problem)
     }
 
     fn had_failing_disk(&self, exit: &ExitEvent) -> bool {
@@ -200,36 +197,42 @@ impl State {
     }
 
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {
-        let at = seconds(exit.at_ms.saturating_sub(self.started_ms));
-        let what = if exit.is_in_shutdown {
-            "crashed in its shutdown"
+        let moment = if exit.is_in_shutdown {
+            ExitMoment::InShutdown
         } else if self.is_after_power_loss(&node.name, exit.at_ms) {
-            "exited after a power loss"
+            ExitMoment::AfterPowerLoss
         } else {
-            "exited during the run"
+            ExitMoment::DuringRun
         };
-        // `explore` and `compare` distinguish exits by the text between the colon and the logged message.
-        let (process, message) = exit
-            .process
-            .as_ref()
-            .map(|process| (process.name_in_reason(), process.message()))
-            .unwrap_or_default();
-        let start = if exit.is_at_start { " at its start" } else { "" };
-        let text = format!("{} {what}{process}, at {at}: {}{start}{message}", node.name, exit.how);
-        Problem::new(Reason::NodeExited, text)
+        let process = exit.process.as_ref();
+        let facts = Box::new(Facts {
+            nodes: vec![node.name.clone()],
+            process: process.map(|process| process.process.clone()),
+            message: process.and_then(|process| process.message().map(str::to_owned)),
+            exit: Some(NodeExit {
+                status: exit.how.clone(),
+                moment,
+                at_start: exit.is_at_start,
+                at_ms: Some(exit.at_ms.saturating_sub(self.started_ms)),
+                child_of: process.and_then(|process| process.child_of.clone()),
+                kubelet_reason: None,
+            }),
+            ..Facts::default()
+        });
+        let text = facts.describe_exit().unwrap_or_default();
+        Problem { facts, ..Problem::new(Reason::NodeExited, text) }
     }
 
     /// Returns a problem if two nodes have different blocks or states, or if a node has changed a final
-    /// block.
+    /// block. It leaves out the circumstances, so that it stays the same at later steps.
     fn conflict(&self) -> Option<Problem> {
         if let Some(fork) = self.agreement.conflict() {
-            return Some(Problem::new(Reason::Fork, format!("fork: {}", fork_text(fork, &self.nodes))));
+            return Some(Problem::new(Reason::Fork, fork_text(fork, &self.nodes)));
         }
         let Some(conflict) = self.validity.as_ref().and_then(Validity::conflict) else {
             return self.closing.mismatch.clone();
         };
-        let text = format!("different states: {}", states_text(conflict, &self.nodes));
-        Some(Problem::new(Reason::StatesDiffer, text))
+        Some(Problem::new(Reason::StatesDiffer, states_text(conflict, &self.nodes)))
     }
 
     pub(super) fn end(&mut self, end: End) {
@@ -240,23 +243,19 @@ impl State {
             End::Invalid(problems) => (Phase::Invalid, problems),
             End::Aborted(problem) => (Phase::Aborted, vec![problem]),
         };
-        let (reason_codes, reasons) =
-            problems.into_iter().map(|problem| (problem.reason, problem.text)).unzip();
-        self.ending = Some(Ending { phase, reasons, reason_codes, waited_ms: 0 });
+        self.ending = Some(Ending { phase, problems, conflict: None, waited_ms: 0 });
     }
 
     /// Returns a problem for each expectation that has this outcome.
     pub(super) fn problems_of(&self, outcome: Outcome) -> Vec<Problem> {
-        let problem = |result: ExpectationResult| Problem {
+        let problem = |(index, result): (usize, ExpectationResult)| Problem {
             reason: result.reason.unwrap_or(Reason::Unspecified),
             text: format!("{}: {}", result.text, result.detail),
+            expectation: Some(index),
+            facts: result.facts,
         };
-        self.expect
-            .iter()
-            .map(Judge::result)
-            .filter(|result| result.outcome == outcome)
-            .map(problem)
-            .collect()
+        let results = self.expect.iter().map(Judge::result).enumerate();
+        results.filter(|(_, result)| result.outcome == outcome).map(problem).collect()
     }
 
     /// Derives the outcome from the expectations, all of which are judged.
@@ -273,10 +272,13 @@ impl State {
         for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {
                 None => {}
-                Some(0) => invalid.push(Problem::new(
-                    Reason::AttackNotSeen,
-                    format!("{} is Byzantine, but has not attacked during the run", node.name),
-                )),
+                Some(0) => invalid.push(
+                    Problem::new(
+                        Reason::AttackNotSeen,
+                        format!("{} is Byzantine, but has not attacked during the run", node.name),
+                    )
+                    .on_nodes([&node.name]),
+                ),
                 Some(acts) => {
                     log.note(TimelineKind::Note, format!("{} has attacked {acts} times", node.name));
                 }
@@ -326,30 +328,27 @@ impl State {
         if awaits_listeners || (!out.is_empty() && ending.waited_ms <= PROOF_MS) {
             return None;
         }
-        let (mut reasons, mut reason_codes) = (ending.reasons.clone(), ending.reason_codes.clone());
-        reason_codes.resize(reasons.len(), Reason::Unspecified);
+        let mut problems = ending.problems.clone();
         let seen = |id: &str| observed.faults.iter().find(|seen| seen.id == id);
         for id in out.into_iter().filter(|id| seen(id).is_none_or(|seen| !seen.is_withdrawn)) {
-            reasons.push(format!("the heal of `{id}` was not confirmed: the fault ends with its lease"));
-            reason_codes.push(Reason::FaultNotHealed);
+            let text = format!("the heal of `{id}` was not confirmed: the fault ends with its lease");
+            problems.push(Problem::new(Reason::FaultNotHealed, text).of_fault(id));
         }
         let nodes = || self.nodes.list.iter();
         let exits = nodes().filter_map(|node| Some(self.exit_problem(node, node.exit.as_ref()?)));
         let host =
             if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
         let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
-        for Problem { reason, text } in exits.chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
-            if !reasons.contains(&text) {
-                reasons.push(text);
-                reason_codes.push(reason);
+        for remark in exits.chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
+            if problems.iter().all(|known| known.text != remark.text) {
+                problems.push(remark);
             }
         }
         let zero_ms = self.zero_ms.unwrap_or(self.started_ms);
         let verdict = Verdict {
             phase,
             expectations: self.expect.iter().map(Judge::result).collect(),
-            reasons,
-            reason_codes,
+            problems,
             lasted_ms: log.now_ms.saturating_sub(zero_ms),
         };
         let verdict = self.listeners.overrule(verdict);

@@ -9,11 +9,6 @@ use super::{
     span::Span,
 };
 
-const NOT_AUDITED: &str = "did not answer the final audit";
-const DISCONNECTED: &str = "was disconnected";
-/// These words mark a reason that is about running nodes that do not answer. Its code may be that of an excuse.
-pub const NO_ANSWER: [&str; 2] = [NOT_AUDITED, DISCONNECTED];
-
 /// A token which proves that the record contains the required evidence. Only [`Record::evidence`] creates
 /// one, and nothing passes without one.
 #[derive(Debug)]
@@ -55,9 +50,11 @@ impl Record<'_> {
         match need {
             Need::Proof(fault) => (!self.faults[fault].was_proven()).then(|| {
                 Problem::new(Reason::FaultNotProven, format!("fault `{}` was not proven", id(fault)))
+                    .of_fault(id(fault))
             }),
             Need::Heal(fault) => (!self.faults[fault].is_over()).then(|| {
                 Problem::new(Reason::HealNotProven, format!("the heal of `{}` was not seen", id(fault)))
+                    .of_fault(id(fault))
             }),
             Need::Answers(fault) => self.faults[fault].unanswered.first().map(|node| {
                 let is_replaced = self.replaced_at_ms(fault, *node).is_some();
@@ -69,6 +66,8 @@ impl Record<'_> {
                     id(fault)
                 );
                 Problem::new(Reason::HealNotProven, text)
+                    .of_fault(id(fault))
+                    .on_nodes([self.nodes.name(*node)])
             }),
             Need::Halts => self
                 .faults
@@ -92,45 +91,49 @@ impl Record<'_> {
         if running().next().is_none() {
             return Some(Problem::new(Reason::NodeExited, "no honest node runs"));
         }
-        if let Some(silent) = self.unaudited_nodes() {
-            let text = format!("{silent} {NOT_AUDITED}");
-            return Some(self.unanswered(text, self.lately()));
+        let silent = self.unaudited_nodes();
+        if !silent.is_empty() {
+            let text = format!("{} did not answer the final audit", listed(silent.iter().cloned()));
+            return Some(self.unanswered(&silent, text, self.lately()));
         }
-        let behind = running().filter_map(|(index, node)| {
-            let height = self.final_audit.audited_height(index)?.min(node.height);
-            (height < needed).then(|| format!("{} at {height}", node.name))
-        });
-        let behind = listed(behind);
-        (!behind.is_empty()).then(|| {
+        let behind = || {
+            running().filter_map(|(index, node)| {
+                let height = self.final_audit.audited_height(index)?.min(node.height);
+                (height < needed).then_some((&node.name, height))
+            })
+        };
+        let heights = listed(behind().map(|(name, height)| format!("{name} at {height}")));
+        (!heights.is_empty()).then(|| {
             let text = format!(
-                "blocks up to height {needed} had to be compared, but some nodes are behind: {behind}"
+                "blocks up to height {needed} had to be compared, but some nodes are behind: {heights}"
             );
-            Problem::new(Reason::BlocksNotCompared, text)
+            Problem::new(Reason::BlocksNotCompared, text).on_nodes(behind().map(|(name, _)| name))
         })
     }
 
-    /// Names the honest nodes that may run, and have not answered the newest audit.
-    pub fn unaudited_nodes(&self) -> Option<String> {
+    /// Returns the honest nodes that may run, and have not answered the newest audit.
+    pub fn unaudited_nodes(&self) -> Vec<String> {
         let silent = self.honest().filter(|(index, node)| {
             !node.is_known_down() && self.final_audit.audited_height(*index).is_none()
         });
-        Some(listed(silent.map(|(_, node)| node.name.clone()))).filter(|names| !names.is_empty())
+        silent.map(|(_, node)| node.name.clone()).collect()
     }
 
     /// Returns the problem that explains why the silence of these nodes in this window proves nothing.
     pub fn not_watched(&self, nodes: &[&NodeState], window: Span) -> Problem {
-        let names = listed(nodes.iter().map(|node| node.name.clone()));
+        let all: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
+        let names = listed(all.iter().cloned());
         if nodes.iter().all(|node| node.outran_stream) {
             let text = format!("{names} made blocks faster than netsplit could read them");
-            return Problem::new(Reason::ObserverBehind, text);
+            return Problem::new(Reason::ObserverBehind, text).on_nodes(all);
         }
-        self.unanswered(format!("the block stream of {names} {DISCONNECTED}"), window)
+        self.unanswered(&all, format!("the block stream of {names} was disconnected"), window)
     }
 
     /// Returns the problem for nodes that did not answer. It names an overload or a manual fault if there was
     /// one, because a starved or paused node looks like one that hangs, but needs a different fix.
-    fn unanswered(&self, text: String, window: Span) -> Problem {
+    fn unanswered(&self, nodes: &[String], text: String, window: Span) -> Problem {
         let excuse = self.invalidating_cause(window).filter(|excuse| excuse.reason != Reason::RunNotWatched);
-        Problem::new(Reason::NodeNotWatched, text).with_excuse(excuse)
+        Problem::new(Reason::NodeNotWatched, text).on_nodes(nodes).silent().with_excuse(excuse)
     }
 }

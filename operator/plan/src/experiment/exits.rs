@@ -2,13 +2,10 @@
 
 use std::fmt;
 
-use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
 
 use super::{ExitStatus, is_default, log::Log, verdict::TimelineKind};
 
-/// In the reason for a node's exit, these words separate the exit status from what the process logged.
-pub const EXIT_MESSAGE: &str = "; it logged: ";
 /// The maximum number of exits that a run keeps with their log lines. The run's state has to fit into the
 /// status of a Kubernetes object.
 const MAX_EXITS: usize = 64;
@@ -103,29 +100,30 @@ impl ProcessExit {
     }
 
     pub(super) fn name(&self) -> String {
-        match &self.child_of {
-            Some(parent) => format!("process `{}` below `{parent}`", self.process),
-            None => format!("process `{}`", self.process),
-        }
+        process_name(&self.process, self.child_of.as_deref())
     }
 
-    /// Returns ``" (process `signer`)"``, or nothing for the node's own process.
-    pub(super) fn name_in_reason(&self) -> String {
-        let is_own = self.process == MAIN_PROCESS && self.child_of.is_none();
-        if is_own { String::new() } else { format!(" ({})", self.name()) }
-    }
-
-    /// Returns [`EXIT_MESSAGE`] followed by the process's panic message, the error that ended it, or else its
-    /// last line. Returns an empty string if the process has logged nothing.
-    pub(super) fn message(&self) -> String {
+    /// Returns the process's panic message, the error that ended it, or else its last line.
+    pub(super) fn message(&self) -> Option<&str> {
         let error = last_error(&self.lines).filter(|_| self.cause == ExitCause::ByItself);
         self.panic
             .as_ref()
             .or_else(|| error.and_then(|error| self.lines.iter().rfind(|line| line.ends_with(error))))
             .or(self.lines.last())
-            .map(|line| format!("{EXIT_MESSAGE}{line}"))
-            .unwrap_or_default()
+            .map(String::as_str)
     }
+}
+
+pub(super) fn process_name(process: &str, child_of: Option<&str>) -> String {
+    match child_of {
+        Some(parent) => format!("process `{process}` below `{parent}`"),
+        None => format!("process `{process}`"),
+    }
+}
+
+/// Returns the end of a sentence that quotes this message, or nothing if there is none.
+pub(super) fn logged(message: Option<&str>) -> String {
+    message.map(|line| format!("; it logged: {line}")).unwrap_or_default()
 }
 
 impl fmt::Display for ProcessExit {
@@ -138,7 +136,7 @@ impl fmt::Display for ProcessExit {
             ExitCause::Killed => "on request",
             ExitCause::Dependency => "while another process was kept down",
         };
-        write!(f, "{} {} {when}{}", self.name(), self.status, self.message())
+        write!(f, "{} {} {when}{}", self.name(), self.status, logged(self.message()))
     }
 }
 
@@ -226,9 +224,9 @@ mod tests {
     fn an_exit_quotes_its_error_rather_than_the_end_of_its_shutdown() {
         let message = |first: &str| {
             let lines = vec![first.to_owned(), "Shutdown complete".to_owned()];
-            ProcessExit { cause: ExitCause::ByItself, lines, ..exit(false) }.message()
+            ProcessExit { cause: ExitCause::ByItself, lines, ..exit(false) }.message().map(str::to_owned)
         };
-        assert_eq!(message("10:19 [ERR] no cursor"), "; it logged: 10:19 [ERR] no cursor");
-        assert_eq!(message("10:19 [INF] new block"), "; it logged: Shutdown complete");
+        assert_eq!(message("10:19 [ERR] no cursor"), Some("10:19 [ERR] no cursor".to_owned()));
+        assert_eq!(message("10:19 [INF] new block"), Some("Shutdown complete".to_owned()));
     }
 }

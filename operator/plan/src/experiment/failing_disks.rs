@@ -123,6 +123,6 @@ impl ExcusedExits {
         };
         let exits = self.0.iter().map(describe).collect::<Vec<_>>().join(", ");
         let text = format!("{node} exited under a disk fault, which is allowed: {exits}");
-        (!exits.is_empty()).then(|| Problem::new(Reason::ExitExcused, text))
+        (!exits.is_empty()).then(|| Problem::new(Reason::ExitExcused, text).on_nodes([node]))
     }
 }

@@ -174,7 +174,7 @@ fn rewrite(node: &str, Replaced { height, field, was, is }: &Replaced) -> Option
     };
     let text =
         format!("{node} has changed its final block {height}: `block.{name}` was {was}, and is now {is}");
-    Some(Problem::new(reason, text))
+    Some(Problem::new(reason, text).on_nodes([node]))
 }
 
 #[cfg(test)]

@@ -222,7 +222,7 @@ impl Halt {
             return None;
         };
         let text = format!("a node may have exited at its halt, but {}{advice}", self.missing(nodes));
-        Some(Problem::new(Reason::FaultNotApplied, text))
+        Some(Problem::new(Reason::FaultNotApplied, text).on_nodes([nodes.name(self.node)]))
     }
 
     /// Returns a crash up to `until_ms` that was set aside with the exit at the halt, although its process has
@@ -258,7 +258,8 @@ impl State {
                 halt.early_until_ms = Some(log.now_ms);
                 halt.was_below = true;
             } else {
-                problems.extend(self.see_halt(log, observed, n, &mut halt));
+                let problem = self.see_halt(log, observed, n, &mut halt);
+                problems.extend(problem.map(|problem| problem.of_fault(&self.faults[n].plan.id)));
             }
             self.faults[n].halt = Some(halt);
         }
@@ -301,7 +302,7 @@ impl State {
                 "fault `{}` expects a halt before height {}, but {} was at {} before the end of the baseline: raise the height, or use a new testnet",
                 self.faults[fault].plan.id, halt.height, node.name, halt.shown_height
             );
-            return Some(Problem::new(Reason::FaultNotApplied, text));
+            return Some(Problem::new(Reason::FaultNotApplied, text).on_nodes([&node.name]));
         }
         halt.see_log(&record, observed.logs_of(fault).first());
         let is_near = halt.is_near(&record);
@@ -338,7 +339,9 @@ impl State {
                 fault.plan.id,
                 halt.last_old_height()
             );
-            Some((Problem::new(Reason::NotHalted, text), halt.has_line()))
+            let problem =
+                Problem::new(Reason::NotHalted, text).of_fault(&fault.plan.id).on_nodes([&node.name]);
+            Some((problem, halt.has_line()))
         };
         let Some((problem, has_line)) = self.faults.iter().find_map(beyond) else { return };
         // A script often schedules the halt. If it has not done its work, the node may be right to go on.
@@ -347,7 +350,7 @@ impl State {
         if let Some(script) = unfinished.filter(|_| !has_line) {
             let text =
                 format!("{}; {} had not succeeded by then ({})", problem.text, script.text, script.detail);
-            self.end_invalid(now_ms, vec![Problem::new(Reason::FaultNotApplied, text)]);
+            self.end_invalid(now_ms, vec![Problem { reason: Reason::FaultNotApplied, text, ..problem }]);
         } else {
             let earlier = self.earlier_failure(now_ms, std::slice::from_ref(&problem));
             self.end(earlier.unwrap_or(End::Failed(vec![problem])));

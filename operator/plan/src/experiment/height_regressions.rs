@@ -57,6 +57,6 @@ impl HeightRegressions {
             record.nodes.name(*node),
             record.faults_so_far()
         );
-        Some(Problem::new(Reason::FinalBlocksLost, text))
+        Some(Problem::new(Reason::FinalBlocksLost, text).on_nodes([record.nodes.name(*node)]))
     }
 }

@@ -15,9 +15,6 @@ use super::{
     span::Span,
 };
 
-/// These words mark the miss of an expectation by nodes that have stopped.
-pub const STANDSTILL: &str = "no new block for";
-
 /// The nodes that answer the audit with a height below the one that they have to reach.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Laggards(BTreeMap<NodeIndex, Laggard>);
@@ -42,7 +39,8 @@ struct Laggard {
 /// The nodes that have stopped following the chain.
 pub(crate) struct Stopped {
     pub nodes: Vec<NodeIndex>,
-    pub text: String,
+    /// The problem for a run in which no expectation limits the time that a node may stand still.
+    pub problem: Problem,
     /// The time in which none of these nodes advanced.
     pub window: Span,
     /// How much longer that time is than allowed.
@@ -108,18 +106,22 @@ impl Laggards {
         let still = seconds(still_ms);
         let needed = height_to_reach(record);
         let mut text = if record.nodes.height < needed {
-            format!("the chain stopped again after the heal: {STANDSTILL} {still} on {names}")
+            format!("the chain stopped again after the heal: no new block for {still} on {names}")
         } else {
             format!(
-                "{names} stopped following the chain: {STANDSTILL} {still}, although block {needed} is final"
+                "{names} stopped following the chain: no new block for {still}, although block {needed} is final"
             )
         };
-        if let Some(silent) = record.unaudited_nodes() {
-            text = format!("{text}; the cause may be that {silent} did not answer");
+        let silent = record.unaudited_nodes();
+        if !silent.is_empty() {
+            text = format!("{text}; the cause may be that {} did not answer", listed(silent.iter().cloned()));
         }
+        let nodes: Vec<NodeIndex> = stopped().map(|(node, _)| *node).collect();
+        let problem =
+            Problem::new(Reason::BlocksNotCompared, text).on_nodes(record.nodes.names(nodes.iter().copied()));
         Some(Stopped {
-            nodes: stopped().map(|(node, _)| *node).collect(),
-            text,
+            nodes,
+            problem: problem.on_nodes(silent).standstill(),
             window: Span::new(record.now_ms.saturating_sub(still_ms), record.now_ms),
             by_ms: still_ms - stop_threshold_ms(record, limit_ms),
         })
@@ -128,13 +130,17 @@ impl Laggards {
     pub fn missing_evidence(&self, record: &Record<'_>) -> Option<Problem> {
         let (node, Laggard { height, .. }) = self.0.first_key_value()?;
         let behind = || {
-            format!("{} is at {height}, behind block {}", record.nodes.name(*node), height_to_reach(record))
+            let name = record.nodes.name(*node);
+            let text = format!("{name} is at {height}, behind block {}", height_to_reach(record));
+            Problem::new(Reason::BlocksNotCompared, text).on_nodes([name])
         };
-        let mut text = self.stuck_nodes(record, 0).map_or_else(behind, |stopped| stopped.text);
-        if let Some(down) = self.down_node().map(|node| record.nodes.name(node)) {
-            text = format!("{text}; {down} was down, which may be the cause");
-        }
-        Some(Problem::new(Reason::BlocksNotCompared, text))
+        let problem = self.stuck_nodes(record, 0).map_or_else(behind, |stopped| stopped.problem);
+        let Some(down) = self.down_node().map(|node| record.nodes.name(node)) else { return Some(problem) };
+        Some(
+            problem
+                .reworded(|text| format!("{text}; {down} was down, which may be the cause"))
+                .on_nodes([down]),
+        )
     }
 }
 

@@ -97,7 +97,7 @@ impl Listeners {
 
     /// Makes the verdict Invalid if a listener had a problem. Its own reasons then follow those problems.
     pub fn overrule(&self, mut verdict: Verdict) -> Verdict {
-        let may_be_delay = verdict.phase == Phase::Failed && !verdict.reason_codes.iter().any(is_about_data);
+        let may_be_delay = verdict.phase == Phase::Failed && !verdict.problems.iter().any(is_about_data);
         let problems =
             if may_be_delay && !self.has_problem() { self.silence.as_slice() } else { &self.problems };
         let Some(first) = problems.first().filter(|_| verdict.phase != Phase::Aborted) else {
@@ -105,20 +105,17 @@ impl Listeners {
         };
         verdict.phase = Phase::Invalid;
         for result in verdict.expectations.iter_mut().filter(|result| result.outcome == Outcome::Failed) {
-            result.outcome = Outcome::Invalid;
-            result.reason = Some(first.reason.clone());
-            result.detail = format!("{}; {}", first.text, result.detail);
+            result.invalidate(first);
         }
-        verdict.reasons.splice(..0, problems.iter().map(|problem| problem.text.clone()));
-        verdict.reason_codes.splice(..0, problems.iter().map(|problem| problem.reason.clone()));
+        verdict.problems.splice(..0, problems.iter().cloned());
         verdict
     }
 }
 
 /// Returns whether a failure is one that no delay of a node can excuse.
-fn is_about_data(reason: &Reason) -> bool {
+fn is_about_data(problem: &Problem) -> bool {
     matches!(
-        reason,
+        problem.reason,
         Reason::Fork
             | Reason::StatesDiffer
             | Reason::FinalBlocksLost
@@ -162,6 +159,7 @@ impl State {
                     Reason::ListenerLost,
                     format!("{}: netsplit's seccomp listener {what}", node.name),
                 )
+                .on_nodes([&node.name])
             };
             if listener.blocking_ms > LISTENER_SILENT_MS && self.listeners.silence.is_none() {
                 let silent = seconds(LISTENER_SILENT_MS);
@@ -184,7 +182,7 @@ impl State {
     pub(super) fn awaits_listeners(&self) -> bool {
         let Some(ending) = &self.ending else { return false };
         let blames_machine = ending.phase == Phase::Invalid
-            && ending.reason_codes.iter().any(|reason| unnoticed_ms(reason).is_some());
+            && ending.problems.iter().any(|problem| unnoticed_ms(&problem.reason).is_some());
         let is_settled = ending.phase == Phase::Aborted || blames_machine || self.listeners.has_problem();
         self.depends_on_listeners()
             && !is_settled
@@ -196,13 +194,10 @@ impl State {
     pub fn failure_of(&self, node: NodeIndex) -> Option<String> {
         let ending = self.ending.as_ref().filter(|ending| ending.phase == Phase::Failed)?;
         let node = self.nodes.list.get(node)?;
-        let names_node = |reason: &&String| {
-            reason.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == node.name)
-        };
+        let own = ending.problems.iter().filter(|problem| problem.facts.nodes.contains(&node.name));
         let process = node.exit.iter().filter_map(|exit| exit.process.as_ref());
         let output = process.flat_map(|process| process.lines.iter().chain(&process.panic));
-        let lines: Vec<&str> =
-            ending.reasons.iter().filter(names_node).chain(output).map(String::as_str).collect();
+        let lines: Vec<&str> = own.map(|problem| &problem.text).chain(output).map(String::as_str).collect();
         (node.exit.is_some() || !lines.is_empty()).then(|| lines.join("\n"))
     }
 

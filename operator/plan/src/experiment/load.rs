@@ -335,11 +335,14 @@ impl Window {
         let counts = counts.into_iter().filter(|(count, _)| *count > 0);
         let mut parts = vec![detail];
         parts.extend(counts.map(|(count, what)| format!("{count} more {what}")));
-        if self.refused + self.refused_under_faults + self.unusable + self.blamed_on_load > 0 {
-            parts
-                .extend(self.most_frequent_error.iter().map(|error| format!("most frequent error: {error}")));
-        }
+        parts.extend(self.error().map(|error| format!("most frequent error: {error}")));
         parts.join("; ")
+    }
+
+    /// Returns the load's most frequent error, if any of its errors is from this window.
+    pub fn error(&self) -> Option<&str> {
+        let errors = self.refused + self.refused_under_faults + self.unusable + self.blamed_on_load;
+        self.most_frequent_error.as_deref().filter(|_| errors > 0)
     }
 
     /// Counts the lost and refused transfers, which are slower than any limit.

@@ -104,10 +104,13 @@ impl Loss<'_> {
             (Reason::LossNotBounded, why)
         };
         let blocks = blocks_text(from, peak);
-        Some(Problem::new(
-            reason,
-            format!("all nodes crashed at once, and {node} has lost the final {blocks}; {why}"),
-        ))
+        Some(
+            Problem::new(
+                reason,
+                format!("all nodes crashed at once, and {node} has lost the final {blocks}; {why}"),
+            )
+            .on_nodes([node]),
+        )
     }
 }
 
@@ -138,7 +141,7 @@ impl LostBlocks {
                     node.name,
                     blocks_text(from, height)
                 );
-                Problem::new(Reason::LossNotBounded, text)
+                Problem::new(Reason::LossNotBounded, text).on_nodes([&node.name])
             });
             let Some(problem) = loss.problem(bound).or(unclear) else { continue };
             is_excused = false;

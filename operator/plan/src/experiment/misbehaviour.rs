@@ -87,7 +87,9 @@ impl State {
                 Ok(true) => {
                     log.note(TimelineKind::Note, accusation.to_string());
                     let text = format!("{accusation}; {}", self.record(log.now_ms, false).faults_so_far());
-                    self.misbehaviour.failures.push(Problem::new(Reason::Misbehaviour, text));
+                    self.misbehaviour
+                        .failures
+                        .push(Problem::new(Reason::Misbehaviour, text).on_nodes(&accusation.node));
                 }
                 Ok(false) => {}
                 Err(why) => self.misbehaviour.add_doubt(log, format!("{accusation}; {why}")),

@@ -286,6 +286,16 @@ impl Nodes {
         &self.list[index].name
     }
 
+    pub fn names(&self, nodes: impl IntoIterator<Item = usize>) -> impl Iterator<Item = &str> {
+        nodes.into_iter().map(|node| self.name(node))
+    }
+
+    /// Returns the nodes whose names occur in a text from outside the judge, such as the output of a script.
+    pub fn named_in<'a>(&'a self, text: &'a str) -> impl Iterator<Item = &'a str> {
+        let words = text.split(|c: char| !c.is_alphanumeric() && c != '-');
+        words.filter(|word| self.list.iter().any(|node| node.name == *word))
+    }
+
     /// Lists nodes for a message. In a testnet with several Chains, it groups them by Chain.
     pub fn with_chains(&self, nodes: &[usize]) -> String {
         let mut by_chain = std::collections::BTreeMap::<_, Vec<String>>::new();

@@ -52,8 +52,8 @@ impl State {
                 let what = if node.up { "has not reported its blocks" } else { "does not run" };
                 log.note(TimelineKind::Note, format!("waiting for {}, which {what}", node.name));
             }
-            if let Some(why) = self.exit_before_the_run(now_ms, observed) {
-                self.end(End::Invalid(vec![Problem::new(Reason::NodeNotReady, why)]));
+            if let Some(problem) = self.exit_before_the_run(now_ms, observed) {
+                self.end(End::Invalid(vec![problem]));
             } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
                 let problem = self.not_ready_problem(node, now_ms, observed);
                 self.end(End::Invalid(vec![problem]));
@@ -80,6 +80,7 @@ impl State {
             Some(_) => "never answered",
         };
         Problem::new(Reason::NodeNotReady, format!("{} {what} within {}", node.name, seconds(PENDING_MS)))
+            .on_nodes([&node.name])
     }
 
     /// Returns whether Pending has to wait for the nodes' earlier blocks. Polls deliver these in batches,
@@ -90,7 +91,7 @@ impl State {
     }
 
     /// Describes a node that has exited and that only a user would start again, so that waiting is of no use.
-    fn exit_before_the_run(&self, now_ms: u64, observed: &Observed) -> Option<String> {
+    fn exit_before_the_run(&self, now_ms: u64, observed: &Observed) -> Option<Problem> {
         let is_long_ago = |since_ms: u64| now_ms > since_ms + EXIT_GRACE_MS;
         let name =
             &self.nodes.list.iter().find(|node| node.stays_down_since_ms.is_some_and(is_long_ago))?.name;
@@ -100,7 +101,8 @@ impl State {
                 .map_or_else(|| status.to_string(), ToString::to_string)
         };
         let how = seen.ending.as_ref().map_or_else(|| "for an unknown reason".to_owned(), describe);
-        Some(format!("{name} has exited before the run ({how}): `netsplit restart {name}` starts it"))
+        let text = format!("{name} has exited before the run ({how}): `netsplit restart {name}` starts it");
+        Some(Problem::new(Reason::NodeNotReady, text).on_nodes([name]))
     }
 
     fn baseline(&mut self, log: &mut Log, observed: &Observed) {
@@ -143,8 +145,9 @@ impl State {
                     ),
                 },
             };
-            let problem =
-                self.no_progress_problem(Span::new(began_ms, now_ms), &seen, &observed.other_faults);
+            let problem = self
+                .no_progress_problem(Span::new(began_ms, now_ms), &seen, &observed.other_faults)
+                .on_nodes(stalled.map(|(node, _)| &node.name));
             self.end_invalid(now_ms, vec![problem]);
         }
     }

@@ -68,7 +68,10 @@ impl State {
         let of_fault = |fault: &FaultState| {
             let since_ms = fault.unconfirmed_since_ms(now_ms)?;
             let text = format!("fault `{}` was not proven to be working at that time", fault.plan.id);
-            Some(Unsound { since_ms, problem: Problem::new(Reason::FaultNotProven, text) })
+            Some(Unsound {
+                since_ms,
+                problem: Problem::new(Reason::FaultNotProven, text).of_fault(&fault.plan.id),
+            })
         };
         let all = of_machine.chain(of_links).chain(self.faults.iter().filter_map(of_fault));
         all.min_by_key(|unsound| unsound.since_ms)

@@ -7,6 +7,8 @@ use serde::{
     de::value::{Error, StrDeserializer},
 };
 
+use super::Facts;
+
 /// A reason code. It is serialized by name, and the names are stable, so add variants but never rename them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reason {
@@ -127,25 +129,62 @@ impl From<&str> for Reason {
     }
 }
 
-/// Why a run did not pass: a code for programs and a sentence for people.
+/// Why a run did not pass: a code and facts for programs, and a sentence for people.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub reason: Reason,
+    /// The status of an Experiment leaves this out, and has the sentence only under `reasons`.
+    #[serde(default)]
     pub text: String,
+    /// The index of the expectation whose result this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expectation: Option<usize>,
+    #[serde(flatten)]
+    pub facts: Box<Facts>,
 }
 
 impl Problem {
     pub fn new(reason: Reason, text: impl Into<String>) -> Self {
-        Self { reason, text: text.into() }
+        Self { reason, text: text.into(), expectation: None, facts: Box::default() }
+    }
+
+    /// Names the fault that this is about, by an id such as `crash/2`.
+    #[must_use]
+    pub fn of_fault(mut self, id: &str) -> Self {
+        self.facts.set_fault(id);
+        self
+    }
+
+    #[must_use]
+    pub fn on_nodes<T: AsRef<str>>(mut self, names: impl IntoIterator<Item = T>) -> Self {
+        self.facts.add_nodes(names);
+        self
+    }
+
+    /// Sets [`Facts::silent`].
+    #[must_use]
+    pub fn silent(mut self) -> Self {
+        self.facts.silent = true;
+        self
+    }
+
+    /// Sets [`Facts::standstill`].
+    pub(crate) fn standstill(mut self) -> Self {
+        self.facts.standstill = true;
+        self
+    }
+
+    /// Returns the same problem with another sentence, which is made from the present one.
+    pub(crate) fn reworded(self, text: impl FnOnce(&str) -> String) -> Self {
+        Self { text: text(&self.text), ..self }
     }
 
     /// Returns this problem unchanged if there is no excuse. Otherwise, the result has the excuse's reason,
     /// and the excuse's text comes first.
-    pub(crate) fn with_excuse(self, excuse: Option<Self>) -> Self {
-        match excuse {
-            Some(excuse) => Self::new(excuse.reason, format!("{}; {}", excuse.text, self.text)),
-            None => self,
-        }
+    pub(crate) fn with_excuse(mut self, excuse: Option<Self>) -> Self {
+        let Some(excuse) = excuse else { return self };
+        self.facts.add_excuse(&excuse.facts);
+        Self { reason: excuse.reason, text: format!("{}; {}", excuse.text, self.text), ..self }
     }
 }
 

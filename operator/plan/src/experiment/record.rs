@@ -252,7 +252,7 @@ impl Record<'_> {
         let text = format!(
             "the time of a block is not known: {name} reported it late, or after it had not been watched"
         );
-        Problem::new(Reason::NodeNotWatched, text)
+        Problem::new(Reason::NodeNotWatched, text).on_nodes([name])
     }
 
     /// Returns the problem for a result that depends on the time of a block which may have been read late.
@@ -275,14 +275,14 @@ impl Record<'_> {
                  tell which blocks are new; lower the load, or use a faster host",
                 self.nodes.name(node)
             );
-            return Problem::new(Reason::ObserverBehind, text);
+            return Problem::new(Reason::ObserverBehind, text).on_nodes([self.nodes.name(node)]);
         }
         let name = self.nodes.name(node);
         let text = format!(
             "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \
              allow at least the time of the node's shutdown, of its start, and of two steps of finality"
         );
-        Problem::new(Reason::NodeNotWatched, text)
+        Problem::new(Reason::NodeNotWatched, text).on_nodes([name])
     }
 
     /// Formats a span in the times of the timeline, such as `for 7.10s from 6.00s on`.
@@ -291,8 +291,8 @@ impl Record<'_> {
         format!("for {} from {from} on", seconds(span.lasts_ms()))
     }
 
-    /// Describes what the faults were doing in the middle of this window.
-    pub fn causes(&self, window: Span) -> String {
+    /// Adds to a miss what the faults were doing in the middle of this window.
+    pub fn with_causes(&self, mut miss: Problem, window: Span) -> Problem {
         let middle_ms = window.from_ms + window.lasts_ms() / 2;
         let during = |span: Span| {
             let overlaps =
@@ -301,9 +301,14 @@ impl Record<'_> {
         };
         let (suspending, others): (Vec<&FaultState>, Vec<&FaultState>) =
             during(Span::new(middle_ms, middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
+        if let ([only], []) | ([], [only]) = (&suspending[..], &others[..]) {
+            miss = miss.of_fault(&only.plan.id);
+        }
         let mut parts = Vec::new();
         if !suspending.is_empty() {
-            parts.push(format!("{} suspended {}", names(&suspending), self.describe_suspended(&suspending)));
+            let (suspended, nodes) = self.describe_suspended(&suspending);
+            parts.push(format!("{} suspended {suspended}", names(&suspending)));
+            miss = miss.on_nodes(nodes);
         }
         if !others.is_empty() {
             parts.push(format!(
@@ -312,14 +317,13 @@ impl Record<'_> {
                 if others.len() == 1 { "was" } else { "were" }
             ));
         }
-        if !parts.is_empty() {
-            return parts.join("; ");
-        }
-        match during(window).collect::<Vec<_>>().as_slice() {
+        let causes = match during(window).collect::<Vec<_>>().as_slice() {
+            _ if !parts.is_empty() => parts.join("; "),
             [] if self.others.during(window).is_some() => "no fault of this run was in force".to_owned(),
             [] => "no fault was in force".to_owned(),
             some => format!("for a part of that time: {}", names(some)),
-        }
+        };
+        miss.reworded(|text| format!("{text}; {causes}"))
     }
 
     /// Names the faults that are in force or, if there are none, the faults that have been healed.
@@ -334,20 +338,20 @@ impl Record<'_> {
         }
     }
 
-    /// Describes the nodes that these faults suspend, such as `2 of 4 validators, and a block needs 3`.
-    fn describe_suspended(&self, faults: &[&FaultState]) -> String {
+    /// Describes the nodes that these faults suspend, such as `2 of 4 validators, and a block needs 3`. Also
+    /// returns the nodes that the description names.
+    fn describe_suspended(&self, faults: &[&FaultState]) -> (String, Vec<&str>) {
         let is_suspended =
             |node: &NodeIndex| faults.iter().any(|fault| fault.plan.effect.kind().nodes().contains(node));
         let Finality { makers, stakes, quorum, .. } = self.finality;
         let suspended = self.finality.votes(makers.iter().filter(|node| is_suspended(node)));
         if let Some(quorum) = quorum.filter(|_| suspended > 0) {
             let unit = if stakes.is_empty() { "validators" } else { "units of stake" };
-            return format!(
-                "{suspended} of {} {unit}, and a block needs {quorum}",
-                self.finality.votes(makers)
-            );
+            let all = self.finality.votes(makers);
+            return (format!("{suspended} of {all} {unit}, and a block needs {quorum}"), Vec::new());
         }
-        listed((0..self.nodes.list.len()).filter(is_suspended).map(|node| self.nodes.name(node).to_owned()))
+        let nodes: Vec<&str> = self.nodes.names((0..self.nodes.list.len()).filter(is_suspended)).collect();
+        (listed(nodes.iter().map(|name| (*name).to_owned())), nodes)
     }
 }
 

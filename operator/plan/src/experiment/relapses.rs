@@ -9,14 +9,8 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FaultState,
-    laggards::{STANDSTILL, stop_threshold_ms},
-    limits::REPORT_GRACE_MS,
-    log::seconds,
-    nodes::Fresh,
-    record::Record,
-    recoveries::nodes_of,
-    span::Span,
+    FaultState, Problem, Reason, laggards::stop_threshold_ms, limits::REPORT_GRACE_MS, log::seconds,
+    nodes::Fresh, record::Record, recoveries::nodes_of, span::Span,
 };
 use crate::SuspensionFault;
 
@@ -180,15 +174,17 @@ impl Surroundings {
 }
 
 impl Relapse {
-    /// Describes the relapse after this fault. `verb` says how certain it is.
-    pub fn text(self, record: &Record<'_>, fault: usize, verb: &str) -> String {
-        format!(
-            "{} {verb} again after the heal of `{}`: {STANDSTILL} {} from {} on",
-            if self.has_chain_stopped { "the chain" } else { record.nodes.name(self.node) },
-            record.faults[fault].plan.id,
+    /// Returns the problem for the relapse after this fault. `verb` says how certain it is.
+    pub fn problem(self, record: &Record<'_>, fault: usize, reason: Reason, verb: &str) -> Problem {
+        let id = &record.faults[fault].plan.id;
+        let node = (!self.has_chain_stopped).then(|| record.nodes.name(self.node));
+        let text = format!(
+            "{} {verb} again after the heal of `{id}`: no new block for {} from {} on",
+            node.unwrap_or("the chain"),
             seconds(self.still.lasts_ms()),
             seconds(self.still.from_ms.saturating_sub(record.started_ms)),
-        )
+        );
+        Problem::new(reason, text).of_fault(id).on_nodes(node).standstill()
     }
 }
 

@@ -37,6 +37,7 @@ pub(super) fn difference(audit: &[Audited], nodes: &Nodes) -> Option<Problem> {
     let ((height, _), sides) = blocks
         .into_iter()
         .find(|(_, sides)| sides.keys().map(|(_, digest, _)| digest).collect::<BTreeSet<_>>().len() > 1)?;
+    let named = nodes.names(sides.values().flatten().copied());
     let sides: Vec<String> = sides
         .iter()
         .map(|((failed, _, all), side)| format!("{failed} of {all} on {}", nodes.with_chains(side)))
@@ -45,7 +46,7 @@ pub(super) fn difference(audit: &[Audited], nodes: &Nodes) -> Option<Problem> {
         "different results: the nodes disagree on which transactions of block {height} have failed: {}",
         sides.join("; ")
     );
-    Some(Problem::new(Reason::StatesDiffer, text))
+    Some(Problem::new(Reason::StatesDiffer, text).on_nodes(named))
 }
 
 /// Returns a problem if the `block.results` of one Chain has never given a usable value, while that of another

@@ -129,7 +129,10 @@ impl State {
             return;
         }
         let of_fault = |(n, fault): (usize, &FaultState)| {
-            let step = || Problem::new(Reason::FaultNotApplied, format!("fault `{}`", fault.plan.id));
+            let step = || {
+                Problem::new(Reason::FaultNotApplied, format!("fault `{}`", fault.plan.id))
+                    .of_fault(&fault.plan.id)
+            };
             match fault.plan.trigger.filter(|_| fault.requested_at_ms.is_none())? {
                 Trigger::Height { height, .. } => self.height_obstacle(now_ms, height, height_before, step()),
                 Trigger::Log { within_ms, .. } => {
@@ -139,12 +142,10 @@ impl State {
                     let halt = fault.halt.as_ref()?;
                     let last_block_ms = self.nodes.list[halt.node()].last_final_at_ms;
                     let silent = seconds(self.permanent_stall_ms(now_ms, last_block_ms)?);
-                    let Problem { reason, text } = step();
                     let missing = halt.missing(&self.nodes);
-                    Some(Obstacle::Stalled(Problem::new(
-                        reason,
-                        format!("{text} has waited {silent} for a halt, but {missing}"),
-                    )))
+                    let problem = step()
+                        .reworded(|name| format!("{name} has waited {silent} for a halt, but {missing}"));
+                    Some(Obstacle::Stalled(problem.on_nodes([self.nodes.name(halt.node())])))
                 }
                 Trigger::AfterPrevious { .. } | Trigger::After { .. } => {
                     self.milestone_obstacle(now_ms, n, observed)
@@ -176,20 +177,20 @@ impl State {
         height_before: Option<u64>,
         step: Problem,
     ) -> Option<Obstacle> {
-        let Problem { reason, text: name } = step;
+        let name = &step.text;
         let reached = self.nodes.height;
         // Blocks come in batches, so a height that the chain has jumped over since the last step counts.
         if height_before.unwrap_or(reached) > height {
             let text =
                 format!("{name} was to begin at height {height}, but the chain was at {reached} by then");
-            return Some(Obstacle::Missed(Problem::new(reason, text)));
+            return Some(Obstacle::Missed(Problem { text, ..step }));
         }
         let silent_ms =
             self.permanent_stall_ms(now_ms, self.nodes.advanced_at_ms).filter(|_| reached < height)?;
         let silent = seconds(silent_ms);
         let text =
             format!("{name} waits for height {height}, but the chain has been at {reached} for {silent}");
-        Some(Obstacle::Stalled(Problem::new(reason, text)))
+        Some(Obstacle::Stalled(Problem { text, ..step }))
     }
 
     fn line_obstacle(&self, now_ms: u64, fault: usize, within_ms: u64, logs: &[LogRead]) -> Option<Obstacle> {
@@ -211,7 +212,7 @@ impl State {
         let id = &self.faults[fault].plan.id;
         let text =
             format!("fault `{id}` waited {} for a log line that did not come: {advice}", seconds(within_ms));
-        Some(Obstacle::Missed(Problem::new(Reason::FaultNotApplied, text)))
+        Some(Obstacle::Missed(Problem::new(Reason::FaultNotApplied, text).of_fault(id)))
     }
 
     /// Gives up on a fault whose `awaits` is not met. The fault must not begin anyway, because a restart could
@@ -235,7 +236,9 @@ impl State {
         }
         let text = format!("fault `{}` has waited {}, but {missing}", plan.id, seconds(waited_ms));
         let doubt = self.expect.iter().find_map(Judge::doubt_about_recovery);
-        Some(Obstacle::Stalled(Problem::new(Reason::FaultNotApplied, text).with_excuse(doubt)))
+        Some(Obstacle::Stalled(
+            Problem::new(Reason::FaultNotApplied, text).of_fault(&plan.id).with_excuse(doubt),
+        ))
     }
 
     /// Returns how long there has been no block, if it is time to give up waiting for one.

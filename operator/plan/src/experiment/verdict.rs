@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::reason::Reason;
+use super::{Expected, Facts, Problem, Reason, legacy};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
@@ -69,7 +69,7 @@ pub enum ExitCode {
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(from = "StoredVerdict", into = "StoredVerdict")]
 pub struct Verdict {
     /// One of the four final phases.
     pub phase: Phase,
@@ -77,16 +77,69 @@ pub struct Verdict {
     pub expectations: Vec<ExpectationResult>,
     /// The reasons why the run did not pass, and anything else that a reader must know, such as a heal that
     /// was not confirmed.
-    pub reasons: Vec<String>,
-    /// The code of each of `reasons`, in their order.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reason_codes: Vec<Reason>,
+    pub problems: Vec<Problem>,
     /// The time from the start of the baseline to this verdict, or from the start of the run if it had no
     /// baseline.
     pub lasted_ms: u64,
 }
 
+/// The JSON of a verdict. It repeats the sentences and the codes of `problems` in two lists, which are all that
+/// earlier releases write and read.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StoredVerdict {
+    phase: Phase,
+    expectations: Vec<ExpectationResult>,
+    reasons: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    reason_codes: Vec<Reason>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    problems: Vec<Problem>,
+    lasted_ms: u64,
+}
+
+impl From<Verdict> for StoredVerdict {
+    fn from(Verdict { phase, expectations, problems, lasted_ms }: Verdict) -> Self {
+        let (reasons, reason_codes) =
+            problems.iter().map(|problem| (problem.text.clone(), problem.reason.clone())).unzip();
+        Self { phase, expectations, reasons, reason_codes, problems, lasted_ms }
+    }
+}
+
+impl From<StoredVerdict> for Verdict {
+    fn from(stored: StoredVerdict) -> Self {
+        let StoredVerdict { phase, mut expectations, reasons, reason_codes, problems, lasted_ms } = stored;
+        expectations.iter_mut().for_each(legacy::complete);
+        let (mut typed, mut codes) = (problems.into_iter(), reason_codes.into_iter());
+        let problem = |text: String| match (typed.next(), codes.next()) {
+            (Some(problem), _) => Problem { text, ..problem },
+            (None, code) => legacy::problem(code.unwrap_or(Reason::Unspecified), text, &expectations),
+        };
+        let problems = reasons.into_iter().map(problem).collect();
+        Self { phase, expectations, problems, lasted_ms }
+    }
+}
+
 impl Verdict {
+    /// Returns the verdict of a run that ended before its expectations could be judged.
+    pub fn unjudged(phase: Phase, why: Problem, lasted_ms: u64) -> Self {
+        Self { phase, expectations: Vec::new(), problems: vec![why], lasted_ms }
+    }
+
+    /// Returns the sentence of each problem.
+    pub fn reasons(&self) -> Vec<&str> {
+        self.problems.iter().map(|problem| problem.text.as_str()).collect()
+    }
+
+    pub fn reason_codes(&self) -> Vec<Reason> {
+        self.problems.iter().map(|problem| problem.reason.clone()).collect()
+    }
+
+    /// Returns the first problem with this code.
+    pub fn problem(&self, reason: &Reason) -> Option<&Problem> {
+        self.problems.iter().find(|problem| problem.reason == *reason)
+    }
+
     pub fn exit_code(&self) -> ExitCode {
         match self.phase {
             Phase::Passed => ExitCode::Passed,
@@ -109,6 +162,12 @@ pub struct ExpectationResult {
     pub detail: String,
     /// The time that was measured against `within`, if the expectation has that limit.
     pub measured_ms: Option<u64>,
+    #[serde(flatten)]
+    pub expected: Expected,
+    /// What the result is about. Its fault is that of `expected`, unless another one has decided the result, such
+    /// as an earlier turn.
+    #[serde(flatten)]
+    pub facts: Box<Facts>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -119,10 +119,10 @@ fn a_forbidden_line_fails_a_run_that_ends_in_its_baseline() {
     };
     let (logged, silent) = (halting(&[1_000]), halting(&[]));
     assert_eq!(
-        (logged.phase, logged.reason_codes),
+        (logged.phase, logged.reason_codes()),
         (Phase::Failed, vec![Reason::LineLogged, Reason::NoProgressInBaseline])
     );
-    assert_eq!((silent.phase, silent.reason_codes), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
+    assert_eq!((silent.phase, silent.reason_codes()), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
 }
 
 #[test]
@@ -139,10 +139,10 @@ fn the_criteria_of_the_user_fail_on_a_busy_host_and_the_verdict_says_that_it_was
         (run_in(busy(), metric, 0, samples(|_| Some(vec![1.0]))), Reason::MetricOutOfBounds),
     ] {
         fails(&run, reason.clone(), "");
-        assert_eq!(run.verdict.reason_codes, [reason, Reason::HostOverloaded]);
-        assert!(run.verdict.reasons[1].starts_with("the host was busy"), "{:?}", run.verdict.reasons);
+        assert_eq!(run.verdict.reason_codes(), [reason, Reason::HostOverloaded]);
+        assert!(run.verdict.reasons()[1].starts_with("the host was busy"), "{:?}", run.verdict.reasons());
     }
-    assert_eq!(run(never, line()).verdict.reason_codes, [Reason::LineLogged]);
+    assert_eq!(run(never, line()).verdict.reason_codes(), [Reason::LineLogged]);
     let late = |_| vec![Checked::Script(ScriptEnd::Late { last_line: String::new() })];
     is_invalid(&run_in(busy(), script, 0, late), Reason::HostOverloaded, "was killed");
     let manual_fault = World { other_fault_at: Some(5_500), ..World::default() };

@@ -51,7 +51,7 @@ fn a_clock_that_was_not_seen_off_or_right_again_is_invalid() {
     for (mut world, part) in [unproven, stays, strays].into_iter().zip(parts) {
         let run = run(&mut world);
         assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
-        assert!(run.verdict.reasons[0].contains(part), "{part}: {:?}", run.verdict.reasons);
+        assert!(run.verdict.reasons()[0].contains(part), "{part}: {:?}", run.verdict.reasons());
     }
 }
 
@@ -68,7 +68,7 @@ fn a_loss_of_the_offset_that_is_reported_only_with_the_heal_is_invalid() {
 fn a_node_with_a_wrong_clock_must_recover_like_the_others() {
     let run = run(&mut World { lost_node: Some(1), ..World::default() });
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
-    assert!(run.verdict.reasons[0].contains("validator-1"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons()[0].contains("validator-1"), "{:?}", run.verdict.reasons());
 }
 
 #[test]

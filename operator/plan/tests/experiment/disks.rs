@@ -16,7 +16,11 @@ fn a_slow_disk_is_proven_and_healed_and_its_node_is_expected_to_go_on() {
     let run = World { lost_node: Some(1), ..World::default() }.run(&valid, &|_| false);
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
     let run = World { confirms: false, ..World::default() }.run(&valid, &|_| false);
-    assert!(run.verdict.reasons[0].contains("its disks were not seen restored within"), "{:?}", run.verdict);
+    assert!(
+        run.verdict.reasons()[0].contains("its disks were not seen restored within"),
+        "{:?}",
+        run.verdict
+    );
 }
 
 #[test]
@@ -73,7 +77,11 @@ fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
         let edit = |now, observed: &mut netsplit_plan::experiment::Observed| {
             observed.nodes[1].is_mute = (6_000..19_000).contains(&now);
         };
-        World { edit: Box::new(edit), ..World::default() }.run(&valid, &|_| false).verdict.reasons.join("; ")
+        World { edit: Box::new(edit), ..World::default() }
+            .run(&valid, &|_| false)
+            .verdict
+            .reasons()
+            .join("; ")
     };
     assert!(reason("validator-1").contains("slowed down its disk"), "{}", reason("validator-1"));
     assert!(reason("validator-2").contains("validator-1 did not answer, which may"));
@@ -98,7 +106,7 @@ fn a_silence_that_a_slow_disk_or_a_slow_link_can_explain_proves_no_stall() {
         link("loss: 50%"),
         link("rate: 500kbit"),
     ] {
-        let reasons = verdict(&other).reasons.join("; ");
+        let reasons = verdict(&other).reasons().join("; ");
         assert!(reasons.contains("because `slow` slowed down the chain"), "{other}: {reasons}");
     }
     for other in [

@@ -17,9 +17,8 @@ fn ends(name: &str, mut world: World, phase: Phase, outcomes: [Outcome; 3], part
     let run = split_brain(&mut world);
     let verdict = &run.verdict;
     let said: Vec<&str> = verdict
-        .reasons
-        .iter()
-        .map(String::as_str)
+        .reasons()
+        .into_iter()
         .chain(verdict.expectations.iter().map(|result| result.detail.as_str()))
         .collect();
     assert_eq!(verdict.phase, phase, "{name}: {verdict:#?}");
@@ -32,7 +31,7 @@ fn ends(name: &str, mut world: World, phase: Phase, outcomes: [Outcome; 3], part
     let seen: Vec<Outcome> = verdict.expectations.iter().map(|result| result.outcome).collect();
     assert_eq!(seen, outcomes, "{name}: {verdict:#?}");
     assert!(said.iter().any(|line| line.contains(part)), "{name}: {part} not in {said:#?}");
-    assert!(verdict.phase == Phase::Passed || !verdict.reasons.is_empty(), "{name}");
+    assert!(verdict.phase == Phase::Passed || !verdict.reasons().is_empty(), "{name}");
     // Every applied fault is healed, however the run ends.
     assert_eq!(world.is_cut(), !world.heals && !world.applied.is_empty(), "{name}");
     let unhealed = said.iter().any(|line| line.contains("was not confirmed"));
@@ -65,7 +64,7 @@ fn a_good_run_passes_with_its_measurements() {
         [Phase::Pending, Phase::Baseline, Phase::Running, Phase::Recovering, Phase::Passed]
     );
     assert_eq!(verdict.exit_code(), ExitCode::Passed);
-    assert_eq!(verdict.reasons, Vec::<String>::new());
+    assert_eq!(verdict.reasons(), Vec::<String>::new());
     // Pending takes the first step. The fault follows right after 5 s of baseline, and lasts for exactly 15 s
     // from the time when it was applied.
     let sides = [vec![0, 1, 4], vec![2, 3, 5]];
@@ -343,14 +342,14 @@ fn an_aborted_run_heals_first() {
         let run = split_brain(&mut world);
         assert_eq!(run.verdict.phase, Phase::Aborted, "at {at}");
         assert_eq!(run.verdict.exit_code(), ExitCode::Invalid);
-        assert_eq!(run.verdict.reasons, ["interrupted by the user"], "at {at}");
+        assert_eq!(run.verdict.reasons(), ["interrupted by the user"], "at {at}");
         assert!(!world.is_cut(), "at {at}");
         assert!(run.ended_at <= at + 3 * STEP, "at {at}: ended at {}", run.ended_at);
     }
     let mut world = World { abort_at: Some(12_000), heals: false, ..World::default() };
     let run = split_brain(&mut world);
     assert_eq!(
-        run.verdict.reasons[1],
+        run.verdict.reasons()[1],
         "the heal of `split` was not confirmed: the fault ends with its lease"
     );
     assert!(world.healed.len() >= 4, "the heal is requested again: {:?}", world.healed);
@@ -445,11 +444,11 @@ fn a_chain_that_is_silent_for_longer_than_abort_allows_is_healed_and_aborted() {
     let run = world.run(&experiment(&format!("{split}\n  abort: {{silent: 8s}}")), &|_| false);
     assert_eq!(run.verdict.phase, Phase::Aborted, "{:?}", run.verdict);
     assert!(
-        run.verdict.reasons[0].starts_with("aborted: no block finalized for 9.1"),
+        run.verdict.reasons()[0].starts_with("aborted: no block finalized for 9.1"),
         "{:?}",
-        run.verdict.reasons
+        run.verdict.reasons()
     );
-    assert_eq!(run.verdict.reason_codes, [Reason::NoBlockFinalized]);
+    assert_eq!(run.verdict.reason_codes(), [Reason::NoBlockFinalized]);
     assert!(!world.is_cut(), "the fault is healed");
 }
 
@@ -485,7 +484,7 @@ fn a_fault_that_did_not_work_names_a_recent_fault_from_outside() {
             observed.other_faults.extend((now > at_ms + 100).then_some(restart));
         };
         let mut world = World { violated: after(12_000), edit: Box::new(edit), ..World::default() };
-        split_brain(&mut world).verdict.reasons.remove(0)
+        split_brain(&mut world).verdict.problems.remove(0).text
     };
     assert!(reason(11_000).ends_with("a fault from outside this run was in force (restart a-0)"));
     assert!(!reason(6_000).contains("outside"));

@@ -15,8 +15,8 @@ fn verdict(mut world: World, fields: &str) -> Verdict {
 
 #[track_caller]
 fn ends(verdict: &Verdict, phase: Phase, reason: &Reason, part: &str) {
-    assert_eq!((verdict.phase, verdict.reason_codes.first()), (phase, Some(reason)), "{verdict:#?}");
-    assert!(verdict.reasons[0].contains(part), "{verdict:#?}");
+    assert_eq!((verdict.phase, verdict.reason_codes().first()), (phase, Some(reason)), "{verdict:#?}");
+    assert!(verdict.reasons()[0].contains(part), "{verdict:#?}");
 }
 
 #[test]

@@ -88,7 +88,7 @@ impl Old {
 
 #[track_caller]
 fn passes(run: &Run) {
-    assert!(run.verdict.phase == Phase::Passed && run.verdict.reasons.is_empty(), "{:#?}", run.verdict);
+    assert!(run.verdict.phase == Phase::Passed && run.verdict.reasons().is_empty(), "{:#?}", run.verdict);
 }
 
 #[test]

@@ -30,8 +30,8 @@ fn a_node_that_stops_after_it_has_recovered_is_named() {
         ("agreement: {}", Phase::Invalid, Reason::BlocksNotCompared),
     ] {
         let verdict = verdict(World::default(), expect, |_| 34);
-        assert_eq!((verdict.phase, verdict.reason_codes), (phase, vec![reason]));
-        assert!(verdict.reasons[0].contains("full-0 at 34 stopped following"), "{:?}", verdict.reasons);
+        assert_eq!((verdict.phase, verdict.reason_codes()), (phase, vec![reason]));
+        assert!(verdict.reasons()[0].contains("full-0 at 34 stopped following"), "{:?}", verdict.reasons());
     }
 }
 
@@ -42,8 +42,8 @@ fn a_chain_that_is_silent_at_the_end_has_recovered_only_if_it_goes_on() {
         verdict(World { dead, ..World::default() }, expect, |_| u64::MAX)
     };
     let stopped = silent_until(u64::MAX, RECOVER);
-    assert_eq!((stopped.phase, stopped.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
-    assert!(stopped.reasons[0].contains("the chain stopped again"), "{:?}", stopped.reasons);
+    assert_eq!((stopped.phase, stopped.reason_codes()), (Phase::Failed, vec![Reason::NotRecovered]));
+    assert!(stopped.reasons()[0].contains("the chain stopped again"), "{:?}", stopped.reasons());
     assert_eq!(silent_until(22_000, RECOVER).phase, Phase::Passed);
     assert_eq!(silent_until(25_000, RECOVER).phase, Phase::Failed, "the time before the audit counts too");
     assert_eq!(silent_until(u64::MAX, "agreement: {}").phase, Phase::Passed);
@@ -61,16 +61,16 @@ fn a_chain_that_has_stopped_names_the_nodes_that_do_not_answer() {
     let mut world = World { dead: Box::new(|now| now >= 13_000), edit: Box::new(edit), ..World::default() };
     let verdict = world.run(&experiment(&fields), &|_| false).verdict;
     assert!(
-        verdict.reasons[0].ends_with("; the cause may be that full-0 did not answer"),
+        verdict.reasons()[0].ends_with("; the cause may be that full-0 did not answer"),
         "{:?}",
-        verdict.reasons
+        verdict.reasons()
     );
 }
 
 #[test]
 fn a_chain_that_stops_shortly_before_the_end_has_not_recovered() {
     let world = World { dead: Box::new(|now| now >= 18_100), ..World::default() };
-    assert_eq!(verdict(world, RECOVER, |_| u64::MAX).reason_codes, [Reason::NotRecovered]);
+    assert_eq!(verdict(world, RECOVER, |_| u64::MAX).reason_codes(), [Reason::NotRecovered]);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn a_slow_audit_does_not_make_a_node_look_stopped() {
 fn a_node_is_not_blamed_if_the_host_or_an_attack_may_have_stopped_it() {
     let host = Box::new(|_| HostPressure { cpu_pressure: Some(1.0), ..HostPressure::default() });
     assert_eq!(
-        verdict(World { host, ..World::default() }, RECOVER, |_| 34).reason_codes,
+        verdict(World { host, ..World::default() }, RECOVER, |_| 34).reason_codes(),
         [Reason::HostOverloaded]
     );
     let without_honest_peers = World { conduct: ConductObserved::Byzantine(1), ..World::default() };
@@ -144,8 +144,8 @@ fn an_excused_delay_does_not_hide_a_node_that_stops_later() {
             move |now| HostPressure { cpu_pressure: is_busy(now).then_some(1.0), ..HostPressure::default() };
         let world = World { dead: Box::new(is_busy), host: Box::new(host), ..World::default() };
         let verdict = verdict(world, expect, |_| 32);
-        assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![reason]));
-        assert!(verdict.reasons[0].contains("full-0 at 32 stopped following"), "{:?}", verdict.reasons);
+        assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![reason]));
+        assert!(verdict.reasons()[0].contains("full-0 at 32 stopped following"), "{:?}", verdict.reasons());
     }
 }
 
@@ -159,6 +159,10 @@ fn an_allowed_exit_of_one_node_does_not_let_another_one_stop() {
     };
     assert_eq!(verdict(world(), RECOVER, |_| u64::MAX).phase, Phase::Passed);
     let verdict = verdict(world(), RECOVER, |_| 34);
-    assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Invalid, &Reason::BlocksNotCompared));
-    assert!(verdict.reasons[0].ends_with("full-1 was down, which may be the cause"), "{:?}", verdict.reasons);
+    assert_eq!((verdict.phase, &verdict.reason_codes()[0]), (Phase::Invalid, &Reason::BlocksNotCompared));
+    assert!(
+        verdict.reasons()[0].ends_with("full-1 was down, which may be the cause"),
+        "{:?}",
+        verdict.reasons()
+    );
 }

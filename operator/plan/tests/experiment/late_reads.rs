@@ -37,7 +37,7 @@ fn lagging(at_ms: u64, world: World) -> World {
 fn verdict(mut world: World, faults: &str, expect: &str) -> (Phase, Vec<Reason>) {
     let valid = experiment(&format!("faults: [{faults}]\n  expect: [{{{expect}}}]"));
     let verdict = world.run(&valid, &|_| false).verdict;
-    (verdict.phase, verdict.reason_codes)
+    (verdict.phase, verdict.reason_codes())
 }
 
 fn overloaded() -> (Phase, Vec<Reason>) {
@@ -333,7 +333,7 @@ fn blocks_from_before_the_run_are_no_progress_in_the_baseline() {
         };
         let verdict =
             world.run(&experiment("baseline: 1s\n  settle: 1s\n  expect: [agreement]"), &|_| false).verdict;
-        (verdict.phase, verdict.reason_codes)
+        (verdict.phase, verdict.reason_codes())
     };
     assert_eq!(verdict(1_800, 2_000), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
     assert_eq!(verdict(u64::MAX, 2_000), PASSED);
@@ -345,7 +345,7 @@ fn the_baseline_does_not_end_with_a_node_that_has_just_stopped() {
     let edit = |now: u64, observed: &mut Observed| observed.nodes[2].new_blocks.retain(|_| now < 1_000);
     let mut world = World { edit: Box::new(edit), ..World::default() };
     let verdict = world.run(&experiment("baseline: 2s\n  expect: [agreement]"), &|_| false).verdict;
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::NoProgressInBaseline]));
 }
 
 #[test]

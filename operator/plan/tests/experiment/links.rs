@@ -1,12 +1,12 @@
 //! Links that are not as the testnet or a fault configures them.
 
 use crate::world::{World, after, experiment, split_brain};
-use netsplit_plan::experiment::{HostPressure, Lateness, Observed, Phase, Reason, Verdict};
+use netsplit_plan::experiment::{HostPressure, Lateness, Observed, Phase, Reason};
 
 fn invalid(mut world: World, reason: &str) {
-    let Verdict { phase, reasons, .. } = split_brain(&mut world).verdict;
-    assert_eq!(phase, Phase::Invalid, "{reasons:?}");
-    assert_eq!(reasons, [reason]);
+    let verdict = split_brain(&mut world).verdict;
+    assert_eq!(verdict.phase, Phase::Invalid, "{verdict:?}");
+    assert_eq!(verdict.reasons(), [reason]);
     assert!(!world.is_cut());
 }
 
@@ -59,7 +59,7 @@ fn with_late_links(lateness: Lateness, cpu_pressure: f64, world: World) -> (Phas
         Box::new(move |_| HostPressure { cpu_pressure: Some(cpu_pressure), ..HostPressure::default() });
     let edit = Box::new(move |_, observed: &mut Observed| observed.link_lateness = Some(lateness));
     let verdict = split_brain(&mut World { links_off: after(0), host, edit, ..world }).verdict;
-    (verdict.phase, verdict.reason_codes)
+    (verdict.phase, verdict.reason_codes())
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn stuck() -> World {
 
 #[track_caller]
 fn assert_ends(verdict: &Verdict, phase: Phase, reason: Option<&Reason>) {
-    assert_eq!((verdict.phase, verdict.reason_codes.first()), (phase, reason), "{verdict:?}");
+    assert_eq!((verdict.phase, verdict.reason_codes().first()), (phase, reason), "{verdict:?}");
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn a_problem_of_a_listener_outweighs_the_failure_of_a_node() {
         };
         let verdict = power_off(exits(), edit).verdict;
         assert_eq!(
-            (verdict.phase, verdict.reason_codes),
+            (verdict.phase, verdict.reason_codes()),
             (Phase::Invalid, vec![Reason::NodeDisturbed, Reason::NodeExited])
         );
     }
@@ -212,7 +212,7 @@ fn a_crash_at_the_start_fails_the_run_even_if_the_next_attempt_works() {
             observed.nodes[1].exits.extend((now >= recorded_at).then(|| exit.clone()));
         };
         let up = Box::new(|node, now| node != 1 || !(6_000..11_000).contains(&now));
-        run(kind.clone(), World { up, ..World::default() }, edit).verdict.reasons.concat()
+        run(kind.clone(), World { up, ..World::default() }, edit).verdict.reasons().concat()
     };
     let full = FaultKind::FullDisk { disk: vec![1], full: true };
     assert_eq!(

@@ -50,7 +50,7 @@ fn old_block(height: u64) -> FinalBlock {
 #[track_caller]
 fn assert_fork(verdict: &Verdict) {
     assert_eq!(
-        (verdict.phase, &verdict.reason_codes[..]),
+        (verdict.phase, &verdict.reason_codes()[..]),
         (Phase::Failed, &[Reason::Fork][..]),
         "{verdict:?}"
     );
@@ -60,8 +60,8 @@ fn assert_fork(verdict: &Verdict) {
 fn a_loss_on_all_nodes_at_once_is_excused_and_named() {
     let verdict = verdict(ALL, |_, _| ());
     assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
-    assert_eq!(verdict.reason_codes, [Reason::RecentBlocksLost]);
-    assert!(verdict.reasons[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
+    assert_eq!(verdict.reason_codes(), [Reason::RecentBlocksLost]);
+    assert!(verdict.reasons()[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
     assert!(verdict.lasted_ms > 14_000, "`settle` counts from the loss: {verdict:?}");
 }
 
@@ -93,7 +93,7 @@ fn a_shutdown_is_a_crash_only_if_kill_after_has_hit_it() {
             }
         })
     };
-    assert_eq!(ended_by(ExitCause::Killed).reason_codes, [Reason::RecentBlocksLost]);
+    assert_eq!(ended_by(ExitCause::Killed).reason_codes(), [Reason::RecentBlocksLost]);
     assert_fork(&ended_by(ExitCause::Shutdown));
 }
 
@@ -136,8 +136,8 @@ fn a_loss_just_before_the_run_is_no_fork() {
 #[test]
 fn lost_transfers_do_not_count_as_throughput() {
     let verdict = verdict_of("throughput: {atLeast: 1}", ALL, |_, _| ());
-    assert_eq!(verdict.reason_codes, [Reason::LoadReplaced, Reason::RecentBlocksLost], "{verdict:?}");
-    assert!(verdict.reasons[0].contains("the chain lost final blocks"), "{verdict:?}");
+    assert_eq!(verdict.reason_codes(), [Reason::LoadReplaced, Reason::RecentBlocksLost], "{verdict:?}");
+    assert!(verdict.reasons()[0].contains("the chain lost final blocks"), "{verdict:?}");
 }
 
 #[test]
@@ -145,14 +145,14 @@ fn each_node_is_held_to_the_bound_of_its_own_chain() {
     let within = verdict(ALL, |_, observed| observed.nodes[4].loss_bound = Some(15));
     assert_eq!(within.phase, Phase::Passed, "{within:?}");
     let beyond = verdict(ALL, |_, observed| observed.nodes[4].loss_bound = Some(14));
-    assert_eq!((beyond.phase, beyond.reason_codes), (Phase::Failed, vec![Reason::FinalBlocksLost]));
-    assert!(beyond.reasons[0].contains("full-0 has lost the final blocks 6 to 20; that is 15 blocks"));
+    assert_eq!((beyond.phase, beyond.reason_codes()), (Phase::Failed, vec![Reason::FinalBlocksLost]));
+    assert!(beyond.reasons()[0].contains("full-0 has lost the final blocks 6 to 20; that is 15 blocks"));
 }
 
 #[test]
 fn a_loss_that_may_be_the_whole_chain_is_invalid_without_a_bound() {
     let verdict = verdict(ALL, |now, observed| observed.nodes[1].new_blocks.retain(|_| now != 7_500));
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::LossNotBounded]));
 }
 
 #[test]
@@ -170,6 +170,6 @@ fn a_loss_from_before_an_earlier_graceful_shutdown_is_invalid() {
     for kill_that_misses in ["", ", killAfter: 500ms"] {
         let faults = format!("{ALL}}}, {{at: 2s, for: 1500ms, restart: [full-0]{kill_that_misses}");
         let verdict = verdict_of("agreement", &faults, |_, _| ());
-        assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LossNotBounded]));
+        assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::LossNotBounded]));
     }
 }

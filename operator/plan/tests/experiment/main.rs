@@ -7,6 +7,7 @@ mod disks;
 mod endings;
 mod evidence;
 mod expectations;
+mod facts;
 mod forks;
 mod halts;
 mod laggards;

@@ -27,9 +27,9 @@ fn verdict(seen: impl Fn(u64) -> Option<MisbehaviourObserved> + 'static) -> Verd
 #[test]
 fn evidence_fails_a_run_only_if_it_is_against_an_honest_node() {
     let failed = verdict(|now| (now == 3_000).then(|| against(Some("validator-1"), 15)));
-    assert_eq!((failed.phase, failed.reason_codes), (Phase::Failed, vec![Reason::Misbehaviour]));
+    assert_eq!((failed.phase, failed.reason_codes()), (Phase::Failed, vec![Reason::Misbehaviour]));
     let said = "block 15 has evidence against validator-1 (validator 17): double vote; seen during `new`";
-    assert_eq!(failed.reasons, [said]);
+    assert_eq!(failed.reasons(), [said]);
     assert_eq!(verdict(|now| (now == 3_000).then(|| against(Some("validator-2"), 15))).phase, Phase::Passed);
 }
 
@@ -47,17 +47,17 @@ fn what_cannot_be_attributed_never_passes_even_after_a_takeover() {
     ] {
         let verdict = verdict(move |now| (now == at_ms).then(|| seen.clone()));
         assert_eq!(
-            (verdict.phase, verdict.reason_codes),
+            (verdict.phase, verdict.reason_codes()),
             (Phase::Invalid, vec![Reason::MisbehaviourNotJudged])
         );
-        assert!(verdict.reasons[0].contains(said), "{:?}", verdict.reasons);
+        assert!(verdict.reasons()[0].contains(said), "{:?}", verdict.reasons());
     }
 }
 
 #[test]
 fn earlier_evidence_hides_no_later_one_and_counts_on_a_new_testnet() {
     let later = verdict(|now| Some(against(Some("validator-1"), if now < 3_000 { 5 } else { 15 })));
-    assert!(later.phase == Phase::Failed && later.reasons[0].starts_with("block 15 "), "{later:?}");
+    assert!(later.phase == Phase::Failed && later.reasons()[0].starts_with("block 15 "), "{later:?}");
     let new = |_| Some(MisbehaviourObserved { begins_with_testnet: true, ..against(Some("validator-1"), 5) });
     assert_eq!(verdict(new).phase, Phase::Failed);
 }

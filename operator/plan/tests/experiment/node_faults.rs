@@ -25,7 +25,7 @@ fn the_chain_progresses_without_a_killed_validator_which_recovers() {
     let mut world = World::default();
     let run = run(&mut world, KILL, EXPECT);
     assert_eq!(run.verdict.phase, Phase::Passed, "{:?}", run.verdict);
-    assert!(run.verdict.reasons.is_empty(), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons().is_empty(), "{:?}", run.verdict.reasons());
     let (_, id, link_sets) = &world.applied[0];
     assert_eq!((id.as_str(), link_sets.len()), ("crash", 0));
     let story = timeline(&run);
@@ -53,7 +53,7 @@ fn an_exit_beside_a_killed_node_is_reported() {
     let up = |node, now| node != 5 || now < 7_000;
     let run = run(&mut World { up: Box::new(up), ..World::default() }, KILL, EXPECT);
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
-    let reasons = run.verdict.reasons.join("\n");
+    let reasons = run.verdict.reasons().join("\n");
     assert!(reasons.contains("full-1 exited during the run"), "{reasons}");
     assert!(!reasons.contains("validator-1 exited"), "{reasons}");
 }
@@ -62,7 +62,7 @@ fn an_exit_beside_a_killed_node_is_reported() {
 fn a_killed_node_that_makes_no_blocks_has_not_recovered() {
     let run = run(&mut World { lost_node: Some(1), ..World::default() }, KILL, EXPECT);
     assert_eq!(outcomes(&run), [Outcome::Passed, Outcome::Failed, Outcome::Invalid], "{:?}", run.verdict);
-    assert!(run.verdict.reasons[0].contains("validator-1"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons()[0].contains("validator-1"), "{:?}", run.verdict.reasons());
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn a_node_that_does_not_run_after_the_heal_is_not_healed() {
     let up = |node, now| node != 1 || now < 9_000;
     let run = run(&mut World { up: Box::new(up), ..World::default() }, KILL, EXPECT);
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
-    let reasons = run.verdict.reasons.join("\n");
+    let reasons = run.verdict.reasons().join("\n");
     assert!(reasons.contains("its nodes were not seen running within"), "{reasons}");
 }
 
@@ -107,7 +107,7 @@ fn a_stall_while_every_node_is_suspended_proves_nothing() {
     let faults = "faults: [{name: crash, at: 5s, for: 8s, kill: [validator, full]}]";
     let run = run(&mut World::default(), faults, "expect: [{stall: {within: 2s}}]");
     assert_eq!(run.verdict.phase, Phase::Invalid, "{:?}", run.verdict);
-    assert!(run.verdict.reasons[0].contains("suspended every node"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons()[0].contains("suspended every node"), "{:?}", run.verdict.reasons());
 }
 
 /// The pause disconnects the node's block stream. The other nodes are judged.
@@ -116,7 +116,7 @@ fn a_paused_node_does_not_make_progress_undecidable() {
     let faults = "faults: [{name: hang, at: 5s, for: 8s, pause: [validator-0, validator-1]}]";
     let run = run(&mut World::default(), faults, "expect: [{progress: {within: 3s}}]");
     assert_eq!(run.verdict.phase, Phase::Failed, "{:?}", run.verdict);
-    assert!(run.verdict.reasons[0].contains("no block finalized"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons()[0].contains("no block finalized"), "{:?}", run.verdict.reasons());
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn the_exit_of_a_paused_node_is_not_the_doing_of_its_fault() {
     let faults = "faults: [{name: hang, at: 5s, for: 8s, pause: [validator-0]}]";
     let up = |node, now| node != 0 || now < 8_000;
     let run = run(&mut World { up: Box::new(up), ..World::default() }, faults, EXPECT);
-    let reasons = run.verdict.reasons.join("\n");
+    let reasons = run.verdict.reasons().join("\n");
     assert!(reasons.contains("validator-0 exited during the run"), "{reasons}");
 }
 

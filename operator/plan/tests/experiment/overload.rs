@@ -39,17 +39,17 @@ fn hang(world: World) -> Run {
 fn is_excused(run: &Run, words: &str) {
     let verdict = &run.verdict;
     assert_eq!(
-        (verdict.phase, &verdict.reason_codes[0]),
+        (verdict.phase, &verdict.reason_codes()[0]),
         (Phase::Invalid, &Reason::HostOverloaded),
         "{verdict:#?}"
     );
-    assert!(verdict.reasons[0].contains(words), "{verdict:#?}");
+    assert!(verdict.reasons()[0].contains(words), "{verdict:#?}");
 }
 
 #[test]
 fn a_node_that_never_comes_back_fails_after_the_watch() {
     let Run { verdict, ended_at, .. } = hang(World { thorough: true, ..overloaded(50, |_, _| ()) });
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![Reason::NotRecovered]));
     assert!((43_000..44_000).contains(&ended_at), "{ended_at}");
 }
 
@@ -139,7 +139,7 @@ fn an_overdue_script_fails_by_its_code_and_is_not_blamed_if_it_was_starved() {
     let with = |code, waited_ms| {
         run(overloaded(0, move |now, seen| slow_script(now, code, waited_ms, seen)), KILL, SCRIPT)
     };
-    assert_eq!(with(Some(3), 90).verdict.reason_codes[0], Reason::ScriptFailed);
+    assert_eq!(with(Some(3), 90).verdict.reason_codes()[0], Reason::ScriptFailed);
     is_excused(&with(None, 90), "the script was starved");
 }
 
@@ -155,7 +155,7 @@ fn an_overdue_download_fails_unless_it_ends_in_the_watch_or_its_nodes_are_starve
             .run(&valid, &|_| false)
     };
     let stuck = with(0, |_| Downloaded::Overdue { detail: "half".to_owned() }).verdict;
-    assert_eq!((stuck.phase, stuck.reason_codes), (Phase::Failed, vec![Reason::NotDownloaded]));
+    assert_eq!((stuck.phase, stuck.reason_codes()), (Phase::Failed, vec![Reason::NotDownloaded]));
     is_excused(&with(STEP, |_| Downloaded::Overdue { detail: "half".to_owned() }), "was starved");
     let late = with(0, |now| match now {
         ..20_000 => Downloaded::Overdue { detail: "half".to_owned() },
@@ -194,8 +194,8 @@ fn each_time_limit_is_invalid_if_the_chain_comes_back_and_failed_if_not() {
         };
         is_excused(&until(25_000), "host overloaded");
         let verdict = until(NEVER).verdict;
-        assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Failed, &reason), "{verdict:#?}");
-        assert!(verdict.reasons[0].contains("was still not met after"), "{verdict:#?}");
+        assert_eq!((verdict.phase, &verdict.reason_codes()[0]), (Phase::Failed, &reason), "{verdict:#?}");
+        assert!(verdict.reasons()[0].contains("was still not met after"), "{verdict:#?}");
     }
 }
 
@@ -230,7 +230,7 @@ fn refuse_half(now: u64, observed: &mut Observed) {
 #[test]
 fn refusals_fail_latency_unless_a_node_is_starved() {
     let with = |waited_ms| run(overloaded(waited_ms, refuse_half), KILL, "latency: {p90: 1s}");
-    assert_eq!(with(0).verdict.reason_codes, [Reason::LatencyTooHigh]);
+    assert_eq!(with(0).verdict.reason_codes(), [Reason::LatencyTooHigh]);
     is_excused(&with(90), "was starved");
 }
 
@@ -238,7 +238,7 @@ fn refusals_fail_latency_unless_a_node_is_starved() {
 fn throughput_is_excused_only_if_the_missing_transfers_come_late() {
     let expect = "throughput: {atLeast: 15/s}";
     assert_eq!(
-        run(overloaded(0, refuse_half), KILL, expect).verdict.reason_codes,
+        run(overloaded(0, refuse_half), KILL, expect).verdict.reason_codes(),
         [Reason::ThroughputTooLow]
     );
     // A hundred transfers are sent at 6 s, and become final at 20 s.
@@ -259,7 +259,7 @@ fn an_excused_time_without_a_peer_does_not_hide_a_later_eclipse() {
         seen.nodes[5].has_honest_peer = now < 5_500 || (8_000..8_500).contains(&now);
     });
     let verdict = run(world, KILL, "honestPeer: {of: [full-1], within: 2s}").verdict;
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoHonestPeer]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![Reason::NoHonestPeer]));
 }
 
 #[test]
@@ -268,7 +268,7 @@ fn an_overload_does_not_excuse_transfers_that_fail_in_their_blocks() {
         observed.load = Some(LoadObserved { offered: now / 50, failed: now / 50, ..LoadObserved::default() });
     });
     let verdict = run(world, KILL, "latency: {p50: 1s}").verdict;
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NoTransferFinalized]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![Reason::NoTransferFinalized]));
 }
 
 #[test]
@@ -282,6 +282,6 @@ fn a_node_that_cannot_be_followed_at_the_start_is_not_said_to_have_never_answere
             seen.nodes[4].outruns_stream = outruns_stream;
         });
         let verdict = run(world, KILL, RECOVER).verdict;
-        assert!(verdict.reason_codes == [reason] && verdict.reasons[0].starts_with(words), "{verdict:?}");
+        assert!(verdict.reason_codes() == [reason] && verdict.reasons()[0].starts_with(words), "{verdict:?}");
     }
 }

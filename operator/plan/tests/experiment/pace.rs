@@ -50,7 +50,7 @@ fn a_baseline_ends_if_the_head_advances_and_nothing_becomes_final() {
     };
     let mut world = World { edit: Box::new(edit), thorough: false, ..World::default() };
     let run = world.run(&experiment("expect: [agreement]"), &|_| false);
-    assert_eq!((run.verdict.reason_codes, run.ended_at), (vec![Reason::NoProgressInBaseline], 51_300));
+    assert_eq!((run.verdict.reason_codes(), run.ended_at), (vec![Reason::NoProgressInBaseline], 51_300));
 }
 
 #[test]
@@ -62,8 +62,8 @@ fn a_stall_must_be_longer_than_the_usual_pause() {
         run(16_000, &fields).verdict
     };
     let short = stall("7s");
-    assert_eq!((short.phase, short.reason_codes), (Phase::Invalid, vec![Reason::FaultTooShort]));
-    assert!(short.reasons[0].contains("`split` must last longer than 17."), "{:?}", short.reasons);
+    assert_eq!((short.phase, short.reason_codes()), (Phase::Invalid, vec![Reason::FaultTooShort]));
+    assert!(short.reasons()[0].contains("`split` must last longer than 17."), "{:?}", short.reasons());
     assert_eq!(stall("18s").phase, Phase::Passed);
 }
 
@@ -72,7 +72,7 @@ fn the_closing_waits_for_the_epoch_that_has_the_blocks_of_the_fault() {
     // The fault lasts from 16 s to 18 s. Block 44 is made at 17 s, and becomes final at 32 s.
     let fields = "faults: [{at: 5s, for: 2s, kill: [full-0]}]\n  expect: [agreement]";
     let verdict = |forks_at| run_in(World { forks_at, ..World::default() }, 16_000, fields).verdict;
-    assert_eq!(verdict(Some(44)).reason_codes, [Reason::Fork]);
+    assert_eq!(verdict(Some(44)).reason_codes(), [Reason::Fork]);
     assert_eq!(verdict(None).phase, Phase::Passed);
 }
 
@@ -81,7 +81,7 @@ fn throughput_is_not_decided_by_where_the_epochs_begin() {
     let codes = |settle: &str, at_least: u32| {
         run(8_000, &format!("settle: {settle}\n  expect: [{{throughput: {{atLeast: {at_least}/s}}}}]"))
             .verdict
-            .reason_codes
+            .reason_codes()
     };
     assert_eq!(codes("5s", 8), [Reason::RunTooShort]);
     assert_eq!(codes("9s", 8), [Reason::RunTooShort]);

@@ -35,7 +35,7 @@ fn a_miss_stays_failed_when_something_goes_wrong_later() {
         (World { confirms: false, ..w() }, Reason::HealNotProven),
     ] {
         let verdict = after_a_missed_stall(world);
-        assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NotStalled, later]));
+        assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![Reason::NotStalled, later]));
     }
     assert_eq!(after_a_missed_stall(World { abort_at: Some(15_000), ..w() }).phase, Phase::Aborted);
 }
@@ -73,5 +73,5 @@ fn a_pause_that_was_too_long_fails_a_run_that_ends_early() {
 fn an_exit_fails_the_run_though_it_takes_the_load_script_with_it() {
     let world = World { up: Box::new(|node, now| node != 2 || now < 6_000), ..load_script_fails_at(6_200) };
     let verdict = verdict(world, "expect: [agreement]");
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Failed, vec![Reason::NodeExited]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Failed, vec![Reason::NodeExited]));
 }

@@ -9,8 +9,8 @@ fn ends(mut world: World, expected: &[Option<Reason>; 3], codes: &[Reason]) {
     let Run { verdict, .. } = split_brain(&mut world);
     let of_expectations: Vec<_> = verdict.expectations.iter().map(|result| result.reason.clone()).collect();
     assert_eq!(of_expectations, *expected, "{verdict:#?}");
-    assert_eq!(verdict.reason_codes, codes, "{verdict:#?}");
-    assert_eq!(verdict.reasons.len(), codes.len(), "{verdict:#?}");
+    assert_eq!(verdict.reason_codes(), codes, "{verdict:#?}");
+    assert_eq!(verdict.reasons().len(), codes.len(), "{verdict:#?}");
 }
 
 const NOT_JUDGED: [Option<Reason>; 3] = [const { Some(Reason::RunEnded) }; 3];

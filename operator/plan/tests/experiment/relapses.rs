@@ -20,11 +20,11 @@ fn verdict(mut world: World, faults: &str, recover: &str) -> Verdict {
 #[test]
 fn a_long_settle_does_not_hide_a_stop_that_exceeds_the_limit() {
     let missed = verdict(relapsing(), KILL, "within: 5s");
-    assert_eq!((missed.phase, missed.reason_codes), (Phase::Failed, vec![Reason::NotRecovered]));
+    assert_eq!((missed.phase, missed.reason_codes()), (Phase::Failed, vec![Reason::NotRecovered]));
     assert!(
-        missed.reasons[0].contains("the chain stopped again after the heal of `a`: no new block for 17."),
+        missed.reasons()[0].contains("the chain stopped again after the heal of `a`: no new block for 17."),
         "{:?}",
-        missed.reasons
+        missed.reasons()
     );
     assert_eq!(verdict(relapsing(), KILL, "within: 18s").phase, Phase::Passed);
 }
@@ -41,14 +41,14 @@ fn only_the_time_before_the_next_fault_counts() {
 #[test]
 fn a_stop_after_an_earlier_turn_counts() {
     let turns = "{at: 5s, for: 5s, every: 24s, repeat: 2, kill: [full-0]}";
-    assert_eq!(verdict(relapsing(), turns, "within: 5s").reason_codes, [Reason::NotRecovered]);
+    assert_eq!(verdict(relapsing(), turns, "within: 5s").reason_codes(), [Reason::NotRecovered]);
 }
 
 #[test]
 fn a_fault_that_ends_at_almost_the_same_time_is_no_excuse() {
     let faults = format!("{KILL}, {{at: 5s, for: 5400ms, pause: [full-1]}}");
     for world in [relapsing(), World { dead: Box::new(|now| now >= 13_000), ..World::default() }] {
-        assert_eq!(verdict(world, &faults, "within: 5s, after: a").reason_codes, [Reason::NotRecovered]);
+        assert_eq!(verdict(world, &faults, "within: 5s, after: a").reason_codes(), [Reason::NotRecovered]);
     }
 }
 
@@ -75,7 +75,7 @@ fn repeated_stops_do_not_become_the_usual_pause() {
     let valid =
         experiment(&format!("settle: 100s\n  faults: [{KILL}]\n  expect: [{{recover: {{within: 5s}}}}]"));
     let mut world = World { dead: Box::new(|now| now > 11_000 && now % 11_000 != 0), ..World::default() };
-    assert_eq!(world.run(&valid, &|_| false).verdict.reason_codes, [Reason::NotRecovered]);
+    assert_eq!(world.run(&valid, &|_| false).verdict.reason_codes(), [Reason::NotRecovered]);
 }
 
 /// Returns a world in which the polls of full-0 show no block from 13 s until `until_ms`.
@@ -91,7 +91,7 @@ fn with_stuck_node(until_ms: u64) -> World {
 fn a_stop_counts_if_only_the_audit_has_seen_its_end() {
     let missed = verdict(with_stuck_node(u64::MAX), KILL, "within: 5s");
     assert!(
-        missed.phase == Phase::Failed && missed.reasons[0].contains("full-0 stopped again"),
+        missed.phase == Phase::Failed && missed.reasons()[0].contains("full-0 stopped again"),
         "{missed:?}"
     );
 }

@@ -26,7 +26,7 @@ fn expected() -> BTreeMap<String, String> {
 /// Returns the phase and its reason codes, followed by the outcome and the code of each expectation.
 fn summary(verdict: &Verdict) -> String {
     let mut words = vec![verdict.phase.to_string()];
-    words.extend(verdict.reason_codes.iter().map(ToString::to_string));
+    words.extend(verdict.reason_codes().iter().map(ToString::to_string));
     for result in &verdict.expectations {
         words.push(format!("| {:?}", result.outcome));
         words.extend(result.reason.as_ref().map(ToString::to_string));
@@ -74,7 +74,7 @@ fn each_recorded_run_gets_its_verdict() {
     let difference = |(name, expected): (String, String)| match replay(&read(&name)) {
         Ok(verdict) if summary(&verdict) == expected => None,
         Ok(verdict) => {
-            Some(format!("-{name}: {expected}\n+{name}: {}\n{:#?}", summary(&verdict), verdict.reasons))
+            Some(format!("-{name}: {expected}\n+{name}: {}\n{:#?}", summary(&verdict), verdict.reasons()))
         }
         Err(why) => Some(format!("{name} must be converted or recorded again: {why}")),
     };

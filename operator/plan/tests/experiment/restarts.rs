@@ -57,7 +57,7 @@ fn time_without_an_operator_does_not_count_against_a_proof() {
         let mut world =
             World { asleep: Box::new(away), proves: Box::new(proves), opens_at, ..World::default() };
         let run = world.run(&split_brain_experiment(), &|tick| tick * STEP == from);
-        assert_eq!(run.verdict.reasons, Vec::<String>::new(), "away from {from} ms on");
+        assert_eq!(run.verdict.reasons(), Vec::<String>::new(), "away from {from} ms on");
     }
     // Without a proof afterwards, the run is Invalid.
     let from = (applied_at_ms + 5 * STEP).next_multiple_of(STEP);
@@ -67,7 +67,7 @@ fn time_without_an_operator_does_not_count_against_a_proof() {
         ..World::default()
     };
     let run = world.run(&split_brain_experiment(), &|tick| tick * STEP == from);
-    assert!(run.verdict.reasons[0].contains("not proven for 5.00s"), "{:?}", run.verdict.reasons);
+    assert!(run.verdict.reasons()[0].contains("not proven for 5.00s"), "{:?}", run.verdict.reasons());
 }
 
 fn same(expected: &Run, run: &Run, what: &str) {

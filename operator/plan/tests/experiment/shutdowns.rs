@@ -70,7 +70,7 @@ fn a_crash_of_any_process_in_a_shutdown_fails_the_run_and_is_named() {
     let verdict = run(reporting(5_400, child), RESTART).verdict;
     assert_eq!(verdict.phase, Phase::Failed);
     assert_eq!(
-        verdict.reasons,
+        verdict.reasons(),
         ["validator-2 crashed in its shutdown (process `geth` below `node`), at 5.40s: exited (2); \
           it logged: panic: closed channel"]
     );
@@ -79,7 +79,7 @@ fn a_crash_of_any_process_in_a_shutdown_fails_the_run_and_is_named() {
 #[test]
 fn a_nonzero_exit_code_in_a_shutdown_is_noted_once_and_does_not_fail_the_run() {
     let Run { verdict, state, .. } = run(reporting(5_400, exit("app", ExitCause::Shutdown, false)), RESTART);
-    assert_eq!((verdict.phase, verdict.reasons.len()), (Phase::Passed, 0));
+    assert_eq!((verdict.phase, verdict.reasons().len()), (Phase::Passed, 0));
     let note = "validator-2: process `app` exited (2) in the shutdown; it logged: last";
     assert_eq!(state.timeline().iter().filter(|event| event.text == note).count(), 1);
     assert_eq!(state.process_exits().len(), 1);
@@ -91,7 +91,7 @@ fn a_nonzero_exit_code_makes_the_run_invalid_if_the_end_of_the_output_is_lost() 
         reporting(5_400, ProcessExit { may_have_crashed: true, ..exit("app", ExitCause::Shutdown, false) })
     };
     let verdict = run(world(), RESTART).verdict;
-    assert_eq!((verdict.phase, verdict.reason_codes), (Phase::Invalid, vec![Reason::LogNotWhole]));
+    assert_eq!((verdict.phase, verdict.reason_codes()), (Phase::Invalid, vec![Reason::LogNotWhole]));
     assert_eq!(run(world(), &format!("{RESTART}\n  allowExits: true")).verdict.phase, Phase::Passed);
 }
 
@@ -129,7 +129,7 @@ fn a_sidecar_that_exits_fails_the_run_while_its_node_still_shuts_down() {
     let verdict = run(world, "expect: [agreement]").verdict;
     assert_eq!(verdict.phase, Phase::Failed);
     assert_eq!(
-        verdict.reasons,
+        verdict.reasons(),
         ["validator-2 exited during the run (process `signer`), at 3.00s: exited (2); \
           it logged: last"]
     );
@@ -154,7 +154,7 @@ fn the_verdict_names_a_node_that_exited_before_the_baseline_even_if_another_is_s
     let Run { verdict, ended_at, .. } = run(world, "expect: [agreement]");
     assert!(verdict.phase == Phase::Invalid && ended_at < 3_000, "{ended_at}: {verdict:#?}");
     assert!(
-        verdict.reasons[0].starts_with("validator-3 has exited before the run (killed (9))"),
+        verdict.reasons()[0].starts_with("validator-3 has exited before the run (killed (9))"),
         "{verdict:#?}"
     );
 }
@@ -163,6 +163,6 @@ fn the_verdict_names_a_node_that_exited_before_the_baseline_even_if_another_is_s
 fn a_fault_does_not_excuse_an_exit_that_came_before_its_signal() {
     for fields in [RESTART.to_owned(), RESTART.replace("restart", "kill")] {
         let verdict = run(reporting(5_400, exit("node", ExitCause::ByItself, false)), &fields).verdict;
-        assert_eq!((verdict.phase, &verdict.reason_codes[0]), (Phase::Failed, &Reason::NodeExited));
+        assert_eq!((verdict.phase, &verdict.reason_codes()[0]), (Phase::Failed, &Reason::NodeExited));
     }
 }

@@ -113,7 +113,11 @@ fn a_node_that_never_makes_progress_fails_every_recover() {
         let expect = format!("recover: {{within: 3s, {after}}}, recover: {{within: 9s, {after}}}");
         let ended = run(&mut World { lost_node: Some(4), ..quick() }, &expecting(faults, &expect));
         ends(&ended, Phase::Failed, &Reason::FaultNotApplied, "full-0 has had no new block");
-        assert_eq!(ended.verdict.reason_codes[..2], [Reason::NotRecovered, Reason::NotRecovered], "{after}");
+        assert_eq!(
+            ended.verdict.reason_codes()[..2],
+            [Reason::NotRecovered, Reason::NotRecovered],
+            "{after}"
+        );
         assert!(ended.ended_at < 20_000, "{}", ended.ended_at);
     }
 }

@@ -35,7 +35,7 @@ impl Runs {
         for event in run.state.timeline().iter().filter(|event| !is_routine(event.kind)) {
             self.0.push(format!("{:6} {}", event.at_ms - EPOCH, event.text));
         }
-        for (code, reason) in run.verdict.reason_codes.iter().zip(&run.verdict.reasons) {
+        for (code, reason) in run.verdict.reason_codes().iter().zip(&run.verdict.reasons()) {
             let is_said = run.verdict.expectations.iter().any(|one| reason.starts_with(&one.text));
             self.0.push(if is_said { format!("       {code}") } else { format!("       {code}: {reason}") });
         }

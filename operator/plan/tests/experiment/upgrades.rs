@@ -13,9 +13,9 @@ pub fn run(world: &mut World, fields: &str) -> Run {
 #[track_caller]
 pub fn ends(run: &Run, phase: Phase, reason: &Reason, part: &str) {
     let verdict = &run.verdict;
-    let says = |(code, text): (&Reason, &String)| code == reason && text.contains(part);
+    let says = |(code, text): (&Reason, &str)| code == reason && text.contains(part);
     assert!(
-        verdict.phase == phase && verdict.reason_codes.iter().zip(&verdict.reasons).any(says),
+        verdict.phase == phase && verdict.reason_codes().iter().zip(verdict.reasons()).any(says),
         "{verdict:#?}"
     );
 }

@@ -35,7 +35,7 @@ fn one_node_with_another_state_fails_at_once_with_names_and_height() {
     assert_eq!(outcomes(&run), [Outcome::NotJudged, Outcome::Failed], "{:#?}", run.verdict);
     let said = "after height 13 the state of validator-0 is r13, and that of validator-2 is x13";
     assert_eq!(run.verdict.expectations[1].detail, said);
-    assert_eq!(run.verdict.reasons, [format!("different states: {said}")]);
+    assert_eq!(run.verdict.reasons(), [format!("different states: {said}")]);
     assert!(run.state.timeline().iter().any(|event| event.kind == TimelineKind::Fork));
     // Block 13 is the third block of the run, and each takes half a second.
     assert!(run.ended_at < 3_000, "{}", run.ended_at);
@@ -71,7 +71,7 @@ fn a_fork_is_reported_before_its_different_states() {
     let run = run(&mut world);
     assert_eq!(run.verdict.phase, Phase::Failed);
     assert_eq!(outcomes(&run), [Outcome::Failed, Outcome::Failed], "{:#?}", run.verdict);
-    assert!(run.verdict.reasons[0].starts_with("fork: at height 15"), "{:#?}", run.verdict);
+    assert!(run.verdict.reasons()[0].starts_with("fork: at height 15"), "{:#?}", run.verdict);
 }
 
 #[test]

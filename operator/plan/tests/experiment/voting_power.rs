@@ -42,8 +42,12 @@ fn another_or_an_unknown_power_invalidates_only_what_depends_on_a_quorum() {
         answers.into_iter().zip(["power 0 ", "power 71 ", "no such field", "has not reported"])
     {
         let both = verdict(World::default(), BOTH, answer);
-        assert_eq!((both.phase, both.reason_codes), (Phase::Invalid, vec![Reason::QuorumUnknown]), "{said}");
-        assert!(both.reasons[0].contains(said), "{:?}", both.reasons);
+        assert_eq!(
+            (both.phase, both.reason_codes()),
+            (Phase::Invalid, vec![Reason::QuorumUnknown]),
+            "{said}"
+        );
+        assert!(both.reasons()[0].contains(said), "{:?}", both.reasons());
         assert_eq!(both.expectations[1].outcome, Outcome::Passed);
         assert_eq!(verdict(World::default(), "{agreement: {}}", answer).phase, Phase::Passed, "{said}");
     }
@@ -56,7 +60,7 @@ fn another_power_excuses_a_miss_but_no_fork() {
     assert_eq!(verdict(lost(), BOTH, |_, seen| seen.power = Ok(71)).phase, Phase::Invalid);
     let forked =
         verdict(World { forks_at: Some(22), ..World::default() }, BOTH, |_, seen| seen.power = Ok(71));
-    assert_eq!((forked.phase, forked.reason_codes), (Phase::Failed, vec![Reason::Fork]));
+    assert_eq!((forked.phase, forked.reason_codes()), (Phase::Failed, vec![Reason::Fork]));
 }
 
 #[test]

@@ -1,23 +1,41 @@
 //! Finds the reasons for which the new runs fail and the old ones never did. This module does no I/O.
 
 use netsplit_explore::{Failure, Symptom, Trial, may_be_one_crash};
-use netsplit_plan::experiment::{Reason, Verdict};
+use netsplit_plan::experiment::{ExitMoment, Reason, Verdict};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-/// The phrase with which a verdict says that a node crashed while it was being stopped.
-const IN_SHUTDOWN: &str = "in its shutdown";
+/// What two failures have in common if they are the same.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Sign {
+    symptom: Symptom,
+    /// A known crash during a shutdown must not hide one with the same exit status during the run.
+    is_in_shutdown: bool,
+}
+
+impl Sign {
+    fn of(failure: Failure) -> Self {
+        let is_in_shutdown = failure.facts.exit.is_some_and(|exit| exit.moment == ExitMoment::InShutdown);
+        Self { symptom: failure.symptom, is_in_shutdown }
+    }
+
+    fn title(&self) -> String {
+        let Symptom { reason, what } = &self.symptom;
+        let moment = if self.is_in_shutdown { ", in its shutdown" } else { "" };
+        if what.is_empty() { reason.to_string() } else { format!("{reason} ({what}{moment})") }
+    }
+}
 
 /// The ways in which the runs of one experiment failed. Two failures are the same under the rule that
 /// `explore` uses: they have the same reason code, and either the same expectation or the same exit status
 /// and crash message.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
-    /// The distinct symptoms of the failures.
-    symptoms: Vec<Symptom>,
-    /// The symptoms whose report shows only the first of possibly several problems.
-    partial: Vec<Symptom>,
-    /// The texts of the expectations of the runs that failed.
+    /// The distinct signs of the failures.
+    signs: Vec<Sign>,
+    /// The signs whose report shows only the first of possibly several problems.
+    partial: Vec<Sign>,
+    /// The expectations of the runs that failed, as a symptom names them.
     expectations: Vec<String>,
 }
 
@@ -35,7 +53,8 @@ impl Failures {
     /// Adds a run that failed. `outcome` is its JSON, which any release may have written.
     pub fn add(&mut self, outcome: &Value) {
         let Ok(verdict) = Verdict::deserialize(&outcome["verdict"]) else {
-            self.insert(Symptom { reason: Reason::Unspecified, what: String::new() });
+            let symptom = Symptom { reason: Reason::Unspecified, what: String::new() };
+            self.insert(Sign { symptom, is_in_shutdown: false });
             return;
         };
         let logs = outcome["logs"].as_array().into_iter().flatten();
@@ -45,44 +64,46 @@ impl Failures {
         let lines_of = |node: &str| logs.iter().find(|(name, _)| *name == node).map(|(_, lines)| &lines[..]);
         if let Trial::Failed(failures) = Trial::of(&verdict).with_crash_messages_of_any_build(lines_of) {
             for failure in failures {
-                if may_hide_others(&failure) && !self.partial.contains(&failure.symptom) {
-                    self.partial.push(failure.symptom.clone());
+                let is_partial = may_hide_others(&failure);
+                let sign = Sign::of(failure);
+                if is_partial && !self.partial.contains(&sign) {
+                    self.partial.push(sign.clone());
                 }
-                self.insert(symptom_of(failure));
+                self.insert(sign);
             }
         }
-        self.expectations.extend(verdict.expectations.into_iter().map(|result| result.text));
+        self.expectations.extend(verdict.expectations.iter().map(Symptom::name_of));
     }
 
-    fn insert(&mut self, symptom: Symptom) {
-        if !self.symptoms.contains(&symptom) {
-            self.symptoms.push(symptom);
+    fn insert(&mut self, sign: Sign) {
+        if !self.signs.contains(&sign) {
+            self.signs.push(sign);
         }
     }
 
     /// Returns the failures in `self` that `old` does not have.
     pub fn unmatched_in(&self, old: &Self) -> Unmatched {
         let mut unmatched = Unmatched::default();
-        let is_known = |symptom: &Symptom| old.symptoms.contains(symptom) && !self.partial.contains(symptom);
-        for symptom in self.symptoms.iter().filter(|symptom| !is_known(symptom)) {
-            let Symptom { reason, what } = symptom;
-            let title = if what.is_empty() { reason.to_string() } else { format!("{reason} ({what})") };
-            if old.symptoms.contains(symptom) || old.may_have(symptom) {
-                unmatched.uncertain.push(title);
+        let is_known = |sign: &Sign| old.signs.contains(sign) && !self.partial.contains(sign);
+        for sign in self.signs.iter().filter(|sign| !is_known(sign)) {
+            if old.signs.contains(sign) || old.may_have(sign) {
+                unmatched.uncertain.push(sign.title());
             } else {
-                unmatched.new.push(title);
+                unmatched.new.push(sign.title());
             }
         }
         unmatched
     }
 
     /// Returns whether one of these failures may be the given one, although it is described differently.
-    fn may_have(&self, other: &Symptom) -> bool {
-        let is_changed_expectation = other.reason != Reason::NodeExited
-            && !self.expectations.iter().any(|text| text.starts_with(&other.what));
-        self.symptoms.iter().any(|own| {
-            [&own.reason, &other.reason].contains(&&Reason::Unspecified)
-                || (own.reason == other.reason && (is_changed_expectation || may_be_one(own, other)))
+    fn may_have(&self, other: &Sign) -> bool {
+        let Symptom { reason, what } = &other.symptom;
+        let is_changed_expectation =
+            *reason != Reason::NodeExited && !what.is_empty() && !self.expectations.contains(what);
+        self.signs.iter().any(|Sign { symptom: own, is_in_shutdown }| {
+            let may_be_one = *is_in_shutdown == other.is_in_shutdown && may_be_one_crash(&own.what, what);
+            [&own.reason, reason].contains(&&Reason::Unspecified)
+                || (own.reason == *reason && (is_changed_expectation || may_be_one))
         })
     }
 }
@@ -92,31 +113,12 @@ impl Failures {
 fn may_hide_others(failure: &Failure) -> bool {
     match failure.symptom.reason {
         Reason::LineLogged => true,
-        // A series may be too high in one version and too low in the other.
-        Reason::MetricOutOfBounds if failure.symptom.what.contains(" and at most ") => true,
-        // The detail begins with the series and all its labels, and the expectation quotes the selector.
-        Reason::MetricOutOfBounds => failure
-            .detail
-            .split_once(" was ")
-            .is_none_or(|(series, _)| !failure.symptom.what.contains(&format!("`{series}`"))),
+        // The series of a range may be too high in one version and too low in the other.
+        Reason::MetricOutOfBounds => {
+            failure.expected.is_range
+                || failure.facts.series.is_none()
+                || failure.facts.series != failure.expected.selector
+        }
         _ => false,
     }
-}
-
-fn may_be_one(one: &Symptom, other: &Symptom) -> bool {
-    let [one, other] = [one, other].map(|symptom| {
-        let in_shutdown = symptom.what.strip_suffix(IN_SHUTDOWN).map(|rest| rest.trim_end_matches(", "));
-        (in_shutdown.is_some(), in_shutdown.unwrap_or(&symptom.what))
-    });
-    one.0 == other.0 && may_be_one_crash(one.1, other.1)
-}
-
-/// Returns the symptom of a failure. A crash during shutdown is marked as such, so that a known one cannot
-/// hide a crash with the same exit status during the run.
-fn symptom_of(failure: Failure) -> Symptom {
-    let Failure { mut symptom, detail, .. } = failure;
-    if symptom.reason == Reason::NodeExited && detail.contains(IN_SHUTDOWN) {
-        symptom.what = format!("{}, {IN_SHUTDOWN}", symptom.what);
-    }
-    symptom
 }

@@ -15,17 +15,17 @@ const AFTER: usize = 6;
 const SHORT_LEVELS: [&str; 6] = ["[ERR]", "[CRT]", " ERR ", "CRIT ", " E | ", " C | "];
 /// Errors that are at most this many lines apart belong together.
 const BURST_GAP: usize = 20;
-/// A shorter line may be part of a failure's text by chance.
+/// A shorter line may be part of the quoted one by chance.
 const SHORTEST_QUOTE: usize = 12;
 
 /// Returns numbered lines from three places: the likeliest sign of the failure, the node's last exit, and the
-/// end of the log. `detail` describes the failure, and may quote a line.
-pub(crate) fn excerpt(log: &str, detail: &str, exit: Option<&ProcessExit>) -> Vec<String> {
+/// end of the log. `quoted` is the line that the failure quotes, and may be empty.
+pub(crate) fn excerpt(log: &str, quoted: &str, exit: Option<&ProcessExit>) -> Vec<String> {
     let (numbers, lines): (Vec<usize>, Vec<String>) =
         (1..).zip(log.lines().map(plain)).filter(|(_, line)| !line.trim().is_empty()).unzip();
     let last = |fits: &dyn Fn(&str) -> bool| lines.iter().rposition(|line| fits(split_tag(line).1.trim()));
     let sign = last(&|line| PANIC_STARTS.iter().any(|start| line.contains(start)))
-        .or_else(|| last(&|line| line.len() >= SHORTEST_QUOTE && detail.contains(line)))
+        .or_else(|| last(&|line| line.len() >= SHORTEST_QUOTE && quoted.contains(line)))
         .or_else(|| first_of_last_errors(&lines));
     let exit = exit.and_then(|exit| exit.lines.last()).and_then(|recorded| {
         let recorded = plain(recorded);
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn an_excerpt_has_the_panic_the_last_exit_and_the_end() {
         let mut lines: Vec<String> = (1..=900).map(|n| format!("ERROR no block {n}.")).collect();
-        let quoted = excerpt(&lines.join("\n"), "a logged: ERROR no block 70.", None);
+        let quoted = excerpt(&lines.join("\n"), "ERROR no block 70.", None);
         assert_eq!(quoted[1 + BEFORE], "70: ERROR no block 70.");
 
         lines[499] = "\u{1b}[31mpanic: no store".to_owned();

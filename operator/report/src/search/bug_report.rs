@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use netsplit_engine::{outcome::RunOutcome, software::Ran};
 use netsplit_explore::{Failure, Finding, Stage};
 use netsplit_host::shell::quoted;
-use netsplit_plan::experiment::{ExitCause, Reason};
+use netsplit_plan::experiment::{ExitCause, Facts, Reason};
 use netsplit_spec::format_duration;
 use serde::Deserialize;
 
@@ -98,7 +98,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
         "## What was done".to_owned(),
         steps::render(&finding.case.experiment, &finding.failure, &outcome),
         "## Logs".to_owned(),
-        log_excerpts(&finding.failure.detail, &outcome, dir),
+        log_excerpts(&finding.failure.facts, &outcome, dir),
         format!(
             "All nodes' logs are in [{REPORT}/{0}]({REPORT}/{0}), and the timeline is in [{REPORT}/{HTML}]({REPORT}/{HTML}).",
             logs::FOLDER
@@ -150,11 +150,11 @@ fn title_and_expectation(failure: &Failure) -> (&'static str, String) {
         Reason::NotRecovered => {
             let title =
                 if failure.is_slow_recovery { "A node recovers slowly" } else { "A node does not recover" };
-            let limit = what.trim_start_matches("recover ");
+            let limit = failure.expected.limit().map(format_duration).unwrap_or_default();
             return (
                 title,
                 format!(
-                    "After a fault, every node has a new final block {limit}, and keeps following the chain"
+                    "After a fault, every node has a new final block within {limit}, and keeps following the chain"
                 ),
             );
         }
@@ -182,9 +182,8 @@ fn frequency(finding: &Finding) -> String {
 }
 
 /// Quotes the logs of the nodes that the failure names, or else of those that a fault has hit.
-fn log_excerpts(detail: &str, outcome: &RunOutcome, dir: &Path) -> String {
-    let words: Vec<&str> = detail.split(|one: char| !one.is_alphanumeric() && one != '-').collect();
-    let is_named = |node: &str| words.contains(&node);
+fn log_excerpts(facts: &Facts, outcome: &RunOutcome, dir: &Path) -> String {
+    let is_named = |node: &String| facts.nodes.contains(node);
     let is_hit = |node: &String| outcome.faults.iter().any(|fault| fault.nodes.contains(node));
     let mut nodes: Vec<&String> = outcome.logs.iter().map(|log| &log.node).collect();
     if nodes.iter().any(|node| is_named(node)) {
@@ -200,7 +199,13 @@ fn log_excerpts(detail: &str, outcome: &RunOutcome, dir: &Path) -> String {
         let exits = outcome.exits.iter().filter(|event| event.node == *node).map(|event| &event.exit);
         // The node's other processes are shut down after the one that has crashed.
         let exit = exits.max_by_key(|exit| exit.crashed || exit.cause == ExitCause::ByItself);
-        match logs::excerpt(&String::from_utf8_lossy(&log), detail, exit).as_slice() {
+        match logs::excerpt(
+            &String::from_utf8_lossy(&log),
+            facts.message.as_deref().unwrap_or_default(),
+            exit,
+        )
+        .as_slice()
+        {
             [] => format!("{name} logged nothing."),
             lines => format!("{name}, with line numbers:\n\n{}", fenced("text", lines)),
         }

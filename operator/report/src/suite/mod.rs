@@ -158,7 +158,12 @@ impl Suite {
         let names = junit::Names { suite: &name, class: &name, folder: report.as_deref() };
         self.entries[turn.member].runs[turn.repeat] = Run {
             measured: Measured::of(ending, &json),
-            reason: outcome.verdict.reasons.first().filter(|_| ending != Ending::Passed).cloned(),
+            reason: outcome
+                .verdict
+                .problems
+                .first()
+                .filter(|_| ending != Ending::Passed)
+                .map(|problem| problem.text.clone()),
             lasted_ms: Some(outcome.verdict.lasted_ms),
             junit: junit::run_suite(outcome, about, &names),
             report,

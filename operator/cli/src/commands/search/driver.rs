@@ -268,8 +268,8 @@ fn renamed(testnet: Testnet, suffix: &str) -> Testnet {
 
 /// Describes the exits that fail no run, but that the node's developers may not expect.
 fn allowed_exits(outcome: &RunOutcome) -> BTreeSet<String> {
-    let reasons = outcome.verdict.reason_codes.iter().zip(&outcome.verdict.reasons);
-    let excused = reasons.filter(|(code, _)| **code == Reason::ExitExcused).map(|(_, text)| text.clone());
+    let problems = outcome.verdict.problems.iter();
+    let excused = problems.filter(|one| one.reason == Reason::ExitExcused).map(|one| one.text.clone());
     let forced = outcome.forced_kills().map(|event| {
         format!("{}/{} did not exit within the grace period, and got SIGKILL", event.node, event.exit.process)
     });

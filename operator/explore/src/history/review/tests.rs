@@ -1,4 +1,4 @@
-use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, Recovery, Verdict};
+use netsplit_plan::experiment::{ExpectationResult, Outcome, Phase, Problem, Recovery, Verdict};
 
 use super::*;
 use crate::{
@@ -44,24 +44,21 @@ impl Seen<'_> {
             Outcome::Failed => (Phase::Failed, Some(Reason::NotRecovered)),
             _ => (Phase::Invalid, Some(Reason::NodeNotWatched)),
         };
+        let measured_ms = Some(self.first_block_ms);
         let shorter = ExpectationResult {
-            text: SHORTER.to_owned(),
-            outcome: self.outcome,
             reason: reason.clone(),
-            detail: String::new(),
-            measured_ms: Some(self.first_block_ms),
+            measured_ms,
+            ..crate::testing::result(SHORTER, self.outcome)
         };
         let longer = ExpectationResult {
-            text: SHORTER.replace("20s", "1m"),
-            outcome: Outcome::Passed,
-            ..shorter.clone()
+            measured_ms,
+            ..crate::testing::result(&SHORTER.replace("20s", "1m"), Outcome::Passed)
         };
-        let reasons = reason.iter().map(|_| SHORTER.to_owned()).collect();
+        let problem = |reason| Problem { expectation: Some(1), ..Problem::new(reason, SHORTER) };
         Verdict {
             phase,
             expectations: vec![longer, shorter],
-            reasons,
-            reason_codes: Vec::from_iter(reason),
+            problems: Vec::from_iter(reason.map(problem)),
             lasted_ms: 0,
         }
     }

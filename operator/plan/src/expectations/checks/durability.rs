@@ -36,14 +36,12 @@ impl Durability {
                 "the chain of {} {what} {count} of {reported}; the first, {id}, {promise}",
                 name(chain)
             );
-            Some(Finding::Broken(Problem::new(reason, text)))
+            Some(Finding::Broken(Problem::new(reason, text).on_nodes([name(chain)])))
         };
         let unread = |chain: &ChainRead| {
             let Found::Unread(why) = &chain.found else { return None };
-            Some(Finding::invalid(
-                Reason::BlocksNotRead,
-                format!("the blocks of {} could not be read: {why}", name(chain)),
-            ))
+            let text = format!("the blocks of {} could not be read: {why}", name(chain));
+            Some(Finding::Lacks(Problem::new(Reason::BlocksNotRead, text).on_nodes([name(chain)])))
         };
         let whole = recount.chains.iter().filter(|chain| chain.found == Found::EachOnce).count();
         let found = recount.chains.iter().find_map(broken).or_else(|| recount.chains.iter().find_map(unread));

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
 use crate::experiment::{
-    Checked, LogLine, LogRead, Reason,
+    Checked, LogLine, LogRead, Problem, Reason,
     limits::{LOG_CAUSE_MS, LOG_END_MS},
     log::{listed, seconds},
     record::Record,
@@ -105,7 +105,9 @@ impl Log {
                 "another upgrade ended {} before it had logged such a line",
                 record.nodes.name(*node)
             );
-            return Some(Finding::invalid(Reason::NodeHeldAgain, text));
+            return Some(Finding::Lacks(
+                Problem::new(Reason::NodeHeldAgain, text).on_nodes([record.nodes.name(*node)]),
+            ));
         }
         let mut missed = Vec::new();
         let mut missing = None;
@@ -120,8 +122,11 @@ impl Log {
                 _ if record.now_ms <= due_ms + LOG_END_MS => return None,
                 _ => "its end could not be read",
             };
-            missing
-                .get_or_insert_with(|| format!("lines of {} may be lost: {why}", record.nodes.name(*node)));
+            let name = record.nodes.name(*node);
+            missing.get_or_insert_with(|| {
+                Problem::new(Reason::LogNotWhole, format!("lines of {name} may be lost: {why}"))
+                    .on_nodes([name])
+            });
         }
         if step.is_resumed {
             return Some(Finding::invalid(
@@ -131,10 +136,11 @@ impl Log {
         }
         Some(match (self.origin_ms(record), missing) {
             (Some(origin_ms), _) if !missed.is_empty() => {
-                let detail = format!("{} logged no such line in time", listed(missed.into_iter()));
-                Finding::missed(Reason::LineNotLogged, detail, Span::new(origin_ms, due_ms))
+                let detail = format!("{} logged no such line in time", listed(missed.iter().cloned()));
+                let problem = Problem::new(Reason::LineNotLogged, detail).on_nodes(missed);
+                Finding::Missed { problem, window: Span::new(origin_ms, due_ms) }
             }
-            (_, Some(missing)) => Finding::invalid(Reason::LogNotWhole, missing),
+            (_, Some(missing)) => Finding::Lacks(missing),
             (_, None) => Finding::Met {
                 detail: format!("no such line on {}", counted(missed.len(), "node")),
                 measured_ms: None,
@@ -147,7 +153,10 @@ fn see_forbidden(record: &Record<'_>, reads: &[&LogRead]) -> Option<Finding> {
     let lines = reads.iter().filter_map(|read| Some((read.node, read.first.as_ref()?)));
     let (node, line) = lines.min_by_key(|(_, line)| line.at_ms)?;
     let window = Span::new(line.at_ms.saturating_sub(LOG_CAUSE_MS), line.at_ms);
-    Some(Finding::missed(Reason::LineLogged, logged(record, node, line), window))
+    let mut problem =
+        Problem::new(Reason::LineLogged, logged(record, node, line)).on_nodes([record.nodes.name(node)]);
+    problem.facts.message = Some(line.text.clone());
+    Some(Finding::Missed { problem, window })
 }
 
 fn logged(record: &Record<'_>, node: NodeIndex, line: &LogLine) -> String {

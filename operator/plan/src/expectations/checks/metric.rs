@@ -59,9 +59,11 @@ impl Sampled {
         let last_ms = self.good_ms.max(self.suspended_ms).max(self.excused_ms);
         let unsampled_ms = to_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
         (unsampled_ms > UNSAMPLED_MS).then(|| {
-            let text =
-                format!("{} was not sampled for {}", record.nodes.name(self.node), seconds(unsampled_ms));
-            self.trouble.clone().unwrap_or(Problem::new(Reason::NodeNotWatched, text))
+            let name = record.nodes.name(self.node);
+            let text = format!("{name} was not sampled for {}", seconds(unsampled_ms));
+            self.trouble
+                .clone()
+                .unwrap_or_else(|| Problem::new(Reason::NodeNotWatched, text).on_nodes([name]))
         })
     }
 }
@@ -136,17 +138,20 @@ impl Metric {
             }
             // The value of a counter may stem from any time in the run.
             let detail = format!("{series} was {value} on {name} at {at}");
-            return Some(Finding::missed(Reason::MetricOutOfBounds, detail, record.so_far()));
+            let mut problem = Problem::new(Reason::MetricOutOfBounds, detail).on_nodes([name]);
+            problem.facts.series = Some(series.clone());
+            return Some(Finding::Missed { problem, window: record.so_far() });
         }
         for value in values.iter().filter(|one| one.value.is_finite()).map(|one| one.value) {
             self.lowest = Some(Bound(self.lowest.map_or(value, |lowest| lowest.0.min(value))));
             self.highest = Some(Bound(self.highest.map_or(value, |highest| highest.0.max(value))));
         }
-        let missing = |text| Some(Problem::new(Reason::SeriesMissing, text));
+        let missing = |text| Some(Problem::new(Reason::SeriesMissing, text).on_nodes([name]));
         sampled.trouble = match (&sample.values, values.iter().find(|one| one.value.is_nan())) {
-            (Err(why), _) => {
-                Some(Problem::new(Reason::NodeNotWatched, format!("{name} gave no metrics: {why}")))
-            }
+            (Err(why), _) => Some(
+                Problem::new(Reason::NodeNotWatched, format!("{name} gave no metrics: {why}"))
+                    .on_nodes([name]),
+            ),
             (Ok(_), Some(one)) => missing(format!("{} was not a number on {name} at {at}", one.series)),
             (Ok(_), None) if values.is_empty() => missing(format!("{name} had no such series at {at}")),
             (Ok(_), None) => None,

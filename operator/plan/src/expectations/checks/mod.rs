@@ -73,10 +73,6 @@ enum Finding {
 }
 
 impl Finding {
-    fn missed(reason: Reason, detail: String, window: Span) -> Self {
-        Self::Missed { problem: Problem::new(reason, detail), window }
-    }
-
     fn invalid(reason: Reason, detail: impl Into<String>) -> Self {
         Self::Lacks(Problem::new(reason, detail))
     }
@@ -276,8 +272,7 @@ impl Check {
                 Ruling::passed_with(record, &self.needs(), detail, measured_ms)
             }
             Finding::Missed { problem, window } if problem.reason.is_user_criterion() => {
-                Ruling::failed_unless(record.interference(window), problem.reason, problem.text)
-                    .missed_at(window.to_ms)
+                Ruling::failed_unless(record.interference(window), problem).missed_at(window.to_ms)
             }
             Finding::Missed { problem, window } => {
                 let delay = Delay::new(record, window, record.now_ms.saturating_sub(window.to_ms));
@@ -287,9 +282,9 @@ impl Check {
                     Kind::Query(query) => query.hindrance(),
                     _ => None,
                 };
-                Ruling::late(record, Delay { hindrance, ..delay }, problem.reason, problem.text)
+                Ruling::late(record, Delay { hindrance, ..delay }, problem)
             }
-            Finding::Broken(problem) => Ruling::failed(problem.reason, problem.text),
+            Finding::Broken(problem) => Ruling::failed(problem),
             Finding::Lacks(problem) => Ruling::invalid_because(problem),
         })
     }

@@ -4,7 +4,7 @@ use netsplit_spec::{NodeIndex, checks::ValidQuery, format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
-use crate::experiment::{Answer, Checked, Reason, Round, log::listed, record::Record, span::Span};
+use crate::experiment::{Answer, Checked, Problem, Reason, Round, log::listed, record::Record, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Query {
@@ -68,19 +68,18 @@ impl Query {
     fn of_round(&self, record: &Record<'_>, round: &Round, window: Span) -> Finding {
         let names = self.of.iter().map(|node| record.nodes.name(*node));
         let answers: Vec<(&str, &Answer)> = names.zip(&round.answers).collect();
-        if let Some(miss) = if self.is_compared { difference(&answers) } else { falsehood(&answers) } {
-            let reason = if self.is_compared { Reason::AnswersDiffer } else { Reason::QueryFalse };
-            return Finding::missed(reason, miss, window);
+        if let Some(problem) = if self.is_compared { difference(&answers) } else { falsehood(&answers) } {
+            return Finding::Missed { problem, window };
         }
+        let lacks = |reason, name: &str, text: &str| {
+            Some(Finding::Lacks(Problem::new(reason, text).on_nodes([name])))
+        };
         let missing = |(name, answer): &(&str, &Answer)| match answer {
-            Answer::Unanswered(why) => Some(Finding::invalid(Reason::NodeNotWatched, why.as_str())),
-            Answer::Empty(why) | Answer::Unusable(why) => {
-                Some(Finding::invalid(Reason::AnswerUnusable, why.as_str()))
+            Answer::Unanswered(why) => lacks(Reason::NodeNotWatched, name, why),
+            Answer::Empty(why) | Answer::Unusable(why) => lacks(Reason::AnswerUnusable, name, why),
+            Answer::Value { shown, .. } if !self.is_compared => {
+                lacks(Reason::AnswerUnusable, name, &format!("it gives {shown} on {name}, not true or false"))
             }
-            Answer::Value { shown, .. } if !self.is_compared => Some(Finding::invalid(
-                Reason::AnswerUnusable,
-                format!("it gives {shown} on {name}, not true or false"),
-            )),
             Answer::Value { .. } | Answer::Truth(_) => None,
         };
         match (answers.iter().find_map(missing), answers.first().and_then(|(_, answer)| shown(answer))) {
@@ -102,18 +101,20 @@ fn shown(answer: &Answer) -> Option<String> {
     }
 }
 
-fn falsehood(answers: &[(&str, &Answer)]) -> Option<String> {
+fn falsehood(answers: &[(&str, &Answer)]) -> Option<Problem> {
     let wrong = answers.iter().filter(|(_, answer)| **answer == Answer::Truth(false));
-    let wrong = listed(wrong.map(|(name, _)| (*name).to_owned()));
-    (!wrong.is_empty()).then(|| format!("false on {wrong}"))
+    let wrong: Vec<String> = wrong.map(|(name, _)| (*name).to_owned()).collect();
+    let text = format!("false on {}", listed(wrong.iter().cloned()));
+    (!wrong.is_empty()).then(|| Problem::new(Reason::QueryFalse, text).on_nodes(wrong))
 }
 
-fn difference(answers: &[(&str, &Answer)]) -> Option<String> {
+fn difference(answers: &[(&str, &Answer)]) -> Option<Problem> {
     let mut values =
         answers.iter().filter(|(_, answer)| matches!(answer, Answer::Truth(_) | Answer::Value { .. }));
     let (first, one) = values.next()?;
     let empty = || answers.iter().find(|(_, answer)| matches!(answer, Answer::Empty(_)));
     let (second, other) = values.find(|(_, other)| other != one).or_else(empty)?;
     let other = shown(other).unwrap_or_else(|| "an empty value".to_owned());
-    Some(format!("{first} gives {}, and {second} gives {other}", shown(one)?))
+    let text = format!("{first} gives {}, and {second} gives {other}", shown(one)?);
+    Some(Problem::new(Reason::AnswersDiffer, text).on_nodes([first, second]))
 }

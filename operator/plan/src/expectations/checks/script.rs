@@ -4,7 +4,7 @@ use netsplit_spec::checks::ValidScript;
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step};
-use crate::experiment::{Checked, CpuWait, Reason, ScriptEnd, log::seconds, span::Span};
+use crate::experiment::{Checked, CpuWait, Problem, Reason, ScriptEnd, log::seconds, span::Span};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Script {
@@ -72,24 +72,28 @@ impl Script {
         self.overrun = self.overrun.filter(|_| end.is_none());
         if was_overdue && matches!(end, None | Some(ScriptEnd::Exited { code: 0, .. })) {
             let what = format!("it had not exited after {}", seconds(self.within_ms));
-            return Some(Finding::missed(Reason::ScriptTimedOut, what, window));
+            return Some(Finding::Missed { problem: Problem::new(Reason::ScriptTimedOut, what), window });
         }
         let with = |what: String, last_line: &str| {
             if last_line.is_empty() { what } else { format!("{what}: {last_line}") }
+        };
+        let missed = |reason, what, last_line: &str| {
+            let mut problem =
+                Problem::new(reason, with(what, last_line)).on_nodes(step.record.nodes.named_in(last_line));
+            problem.facts.message = Some(last_line.to_owned()).filter(|line| !line.is_empty());
+            Finding::Missed { problem, window }
         };
         Some(match end? {
             ScriptEnd::Exited { code: 0, last_line } => Finding::Met {
                 detail: with("it exited with code 0".to_owned(), last_line),
                 measured_ms: None,
             },
-            ScriptEnd::Exited { code, last_line } => Finding::missed(
-                Reason::ScriptFailed,
-                with(format!("it exited with code {code}"), last_line),
-                window,
-            ),
+            ScriptEnd::Exited { code, last_line } => {
+                missed(Reason::ScriptFailed, format!("it exited with code {code}"), last_line)
+            }
             ScriptEnd::Late { last_line } => {
                 let what = format!("it had not exited after {}, and was killed", seconds(self.within_ms));
-                Finding::missed(Reason::ScriptTimedOut, with(what, last_line), window)
+                missed(Reason::ScriptTimedOut, what, last_line)
             }
             ScriptEnd::NotRun(why) => Finding::invalid(Reason::ScriptNotRun, why.as_str()),
         })

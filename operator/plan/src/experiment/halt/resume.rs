@@ -66,7 +66,8 @@ impl Halt {
                  process that halted: check the pattern, and which version has executed block {height}"
             ),
         };
-        Some(Problem::new(Reason::FaultNotProven, format!("the halt of `{id}` is not proven, because {why}")))
+        let text = format!("the halt of `{id}` is not proven, because {why}");
+        Some(Problem::new(Reason::FaultNotProven, text).of_fault(id).on_nodes([name]))
     }
 }
 

@@ -13,8 +13,6 @@ const MAX_LOSSES: usize = 3;
 const MAX_FILES: usize = 5;
 /// A fault that was shorter than planned by more than this was ended by the end of the run.
 const TOLERANCE_MS: u64 = 250;
-/// In the text of an action, these words begin the part that undoes the fault.
-const UNDO: &str = ", then ";
 
 /// One fault as it was applied.
 struct Step {
@@ -33,7 +31,8 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
     let step = |applied: &FaultOutcome| {
         let at_ms = applied.applied_at_ms?;
         let fault = written(experiment, applied);
-        let mut action = fault.map_or_else(|| applied.description.clone(), |fault| action(fault, applied));
+        let (action, mut undo) =
+            fault.map_or_else(|| (applied.description.clone(), None), |fault| action(fault, applied));
         let mut lasted_ms = applied.healed_at_ms.map(|end_ms| end_ms.saturating_sub(at_ms));
         // An upgrade is never undone, and takes as long as its nodes need.
         if let Some(fault) = fault.filter(|fault| !matches!(fault.kind, FaultKind::Upgrade { .. })) {
@@ -42,9 +41,13 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
                 |ms: u64| failed_ms.is_some_and(|failed| (at_ms..at_ms + ms).contains(&failed));
             if lasted_ms.is_none_or(|ms| is_cut_short(ms) || spans_failure(ms)) {
                 lasted_ms = None;
-                action.truncate(action.find(UNDO).unwrap_or(action.len()));
+                undo = None;
             }
         }
+        let action = match undo {
+            Some(undo) => format!("{action}, then {undo}"),
+            None => action,
+        };
         let earlier = outcome.faults.iter().filter(|other| other.applied_at_ms.is_some_and(|ms| ms < at_ms));
         let pause_ms = earlier.map(|other| at_ms.checked_sub(other.healed_at_ms?)).min().flatten();
         let name = applied.name().to_owned();
@@ -97,7 +100,7 @@ fn failed_at_ms(failure: &Failure, outcome: &RunOutcome) -> Option<u64> {
             outcome.timeline.iter().rfind(|event| event.kind == TimelineKind::Fork).map(|event| event.at_ms)
         }
         Reason::NodeExited => {
-            let node = failure.detail.split(' ').next()?;
+            let node = failure.facts.exited_node()?;
             // An earlier exit may have been allowed, for example on a full disk.
             let mut exits = outcome.exits.iter().filter(|event| event.node == node);
             let last = exits.rfind(|event| event.exit.crashed || event.exit.cause == ExitCause::ByItself)?;
@@ -141,8 +144,10 @@ fn item(steps: &[Step], started_ms: u64) -> Option<String> {
     })
 }
 
-fn action(Fault { kind, kill_after, .. }: &Fault, applied: &FaultOutcome) -> String {
-    const RESTART: &str = "then restarted with the same data";
+/// Returns what a fault does, and how it is undone if that is not obvious.
+fn action(Fault { kind, kill_after, .. }: &Fault, applied: &FaultOutcome) -> (String, Option<&'static str>) {
+    const RESTART: Option<&str> = Some("restarted with the same data");
+    const RESTART_EXITED: Option<&str> = Some("restarted any node that had exited");
     let nodes = applied.nodes.join(", ");
     let links = &applied.description;
     let target = match kind {
@@ -156,42 +161,44 @@ fn action(Fault { kind, kill_after, .. }: &Fault, applied: &FaultOutcome) -> Str
     };
     match kind {
         FaultKind::Partition { .. } | FaultKind::Cut { .. } => {
-            format!("silently dropped all packets between these peers: {links}")
+            (format!("silently dropped all packets between these peers: {links}"), None)
         }
-        FaultKind::Link { .. } => format!("degraded the network between these peers: {links}"),
+        FaultKind::Link { .. } => (format!("degraded the network between these peers: {links}"), None),
         FaultKind::Kill { .. } | FaultKind::KillOne { .. } => {
-            format!("killed {target} with SIGKILL, {RESTART}")
+            (format!("killed {target} with SIGKILL"), RESTART)
         }
         FaultKind::Pause { .. } | FaultKind::PauseOne { .. } => {
-            format!("froze {target} with SIGSTOP, then sent SIGCONT")
+            (format!("froze {target} with SIGSTOP"), Some("sent SIGCONT"))
         }
         FaultKind::Restart { .. } | FaultKind::RestartOne { .. } | FaultKind::Leave { .. } => {
             let kill = kill_after
                 .map(|delay| format!(" (and SIGKILL if still running {} later)", format_duration(delay)));
-            format!("shut down {target} with SIGTERM{}, {RESTART}", kill.unwrap_or_default())
+            (format!("shut down {target} with SIGTERM{}", kill.unwrap_or_default()), RESTART)
         }
-        FaultKind::Join { .. } => format!("stopped {target}, then restarted without any data"),
-        FaultKind::Upgrade { .. } => {
-            format!("shut down {target} with SIGTERM, {RESTART} and the other version above")
-        }
-        FaultKind::PowerOff { torn, .. } => format!(
-            "simulated a power loss on {target}: sent SIGKILL, undid {} file changes that were not synced, then restarted",
-            if *torn { "a random part of the" } else { "the" }
+        FaultKind::Join { .. } => (format!("stopped {target}"), Some("restarted without any data")),
+        FaultKind::Upgrade { .. } => (
+            format!("shut down {target} with SIGTERM"),
+            Some("restarted with the same data and the other version above"),
+        ),
+        FaultKind::PowerOff { torn, .. } => (
+            format!(
+                "simulated a power loss on {target}: sent SIGKILL, undid {} file changes that were not synced",
+                if *torn { "a random part of the" } else { "the" }
+            ),
+            Some("restarted"),
         ),
         FaultKind::Clock { offset, .. } => {
-            format!("shifted the wall clock of {target} by {offset}, then set it right")
+            (format!("shifted the wall clock of {target} by {offset}"), Some("set it right"))
         }
         FaultKind::SlowDisk { delay, .. } => {
-            format!("delayed each disk sync of {target} by {}", format_duration(*delay))
+            (format!("delayed each disk sync of {target} by {}", format_duration(*delay)), None)
         }
         FaultKind::FullDisk { .. } => {
-            format!("made the disk of {target} appear full (ENOSPC), then restarted any node that had exited")
+            (format!("made the disk of {target} appear full (ENOSPC)"), RESTART_EXITED)
         }
         FaultKind::FailingDisk { errors, .. } => {
             let calls = if *errors == DiskErrors::All { "writes and syncs" } else { errors.as_str() };
-            format!(
-                "made the disk {calls} of {target} fail with EIO, then restarted any node that had exited"
-            )
+            (format!("made the disk {calls} of {target} fail with EIO"), RESTART_EXITED)
         }
     }
 }
