@@ -109,6 +109,7 @@ fn without_outcome(object: &Experiment, status: &ExperimentStatus) -> Result<Run
         "expectations": status.expectations,
         "reasons": status.reasons,
         "reasonCodes": status.reason.as_slice(),
+        "problems": status.problems,
         "lastedMs": finished_ms.saturating_sub(started_ms),
     });
     let verdict: Verdict =

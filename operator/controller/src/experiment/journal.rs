@@ -6,16 +6,14 @@ use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use kube::{Api, core::Status};
 use netsplit_engine::{Session, faults::Fault};
-use netsplit_plan::experiment::{ExpectationResult, Observed, Phase, State};
-use netsplit_spec::crd::{
-    ExpectationStatus, Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict,
-};
+use netsplit_plan::experiment::{Observed, Phase, State};
+use netsplit_spec::crd::{Experiment, ExperimentStatus, FaultStatus, set_condition, set_progress_of_verdict};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{drive::End, over::write_unless_over, witness::Witness};
+use super::{drive::End, over::write_unless_over, verdict_status, witness::Witness};
 use crate::{
     context::{Written, condition},
     slim::shorten,
@@ -148,6 +146,7 @@ impl Journal {
         status.reason = verdict.problems.first().map(|problem| problem.reason.to_string());
         status.reasons = verdict.problems.iter().map(|problem| problem.text.clone()).collect();
         status.reasons.iter_mut().for_each(|reason| shorten(reason, SIZE_LIMITS.1));
+        status.problems = verdict_status::problems(verdict);
         let mut reasons = match status.reasons.as_slice() {
             [] if is_passed => "every expectation was met, every fault was proven".to_owned(),
             reasons => reasons.join("\n"),
@@ -156,7 +155,7 @@ impl Journal {
         status.phase = Some(verdict.phase.as_str().to_owned());
         status.started_at.get_or_insert_with(time::now);
         status.finished_at = Some(time::now());
-        status.expectations = verdict.expectations.iter().map(expectation).collect();
+        status.expectations = verdict.expectations.iter().map(verdict_status::expectation).collect();
         status.faults = self.faults();
         status.fault_summary = summary(&status.faults);
         status.summary.clone_from(&end.summary);
@@ -219,6 +218,7 @@ impl netsplit_engine::experiment::Journal for Writer {
         status.observed_generation = journal.generation;
         status.reason = None;
         status.reasons.clear();
+        status.problems.clear();
         status.started_at.get_or_insert_with(|| time::of_unix_ms(state.started_ms()));
         status.faults = journal.faults();
         status.fault_summary = summary(&status.faults);
@@ -274,16 +274,6 @@ pub enum WriteError {
     TooLarge,
     #[error("{0}")]
     Failed(String),
-}
-
-fn expectation(result: &ExpectationResult) -> ExpectationStatus {
-    ExpectationStatus {
-        text: result.text.clone(),
-        outcome: format!("{:?}", result.outcome),
-        reason: result.reason.as_ref().map(ToString::to_string),
-        detail: result.detail.clone(),
-        measured_ms: result.measured_ms.and_then(|ms| i64::try_from(ms).ok()),
-    }
 }
 
 fn fault_status(fault: &Fault) -> FaultStatus {

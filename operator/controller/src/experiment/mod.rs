@@ -11,6 +11,7 @@ mod expiry;
 mod journal;
 mod over;
 mod validate;
+mod verdict_status;
 mod witness;
 
 use std::{sync::Arc, time::Duration};

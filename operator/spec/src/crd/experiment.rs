@@ -65,6 +65,9 @@ pub struct ExperimentStatus {
     /// The reasons why the run is waiting or did not pass, one sentence each.
     #[serde(default)]
     pub reasons: Vec<String>,
+    /// The code and the details of each of the first 32 entries of `reasons`, once the run has a verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<ProblemStatus>,
     /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
@@ -116,6 +119,73 @@ pub struct ExpectationStatus {
     /// The measured time that `within` limits, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_ms: Option<i64>,
+    /// The expectation's key in the spec, such as `recover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The expectation's `within`, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_ms: Option<i64>,
+    /// The id of the fault from which the limit counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    #[serde(flatten)]
+    pub facts: FactsStatus,
+}
+
+/// The code and the details of one reason.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProblemStatus {
+    /// The reason code.
+    pub reason: String,
+    /// The index of the expectation whose result this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expectation: Option<i64>,
+    /// The node's exit, if that is the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit: Option<ExitStatus>,
+    #[serde(flatten)]
+    pub facts: FactsStatus,
+}
+
+// A doc comment here would become the description of the types that this one is flattened into.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FactsStatus {
+    /// The name of the fault that this is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<String>,
+    /// The number of that fault's repeat or turn, starting at 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turn: Option<i64>,
+    /// The nodes that this is about, up to 32.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
+    /// The process that this is about: `node`, a sidecar, or a child of one of these.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub process: Option<String>,
+    /// Whether running nodes did not answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
+    /// Whether nodes stopped after they had followed the chain.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standstill: bool,
+}
+
+/// How and when a process has exited.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ExitStatus {
+    /// The exit status as text.
+    pub status: String,
+    /// The exit code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub code: Option<i32>,
+    /// The signal that killed the process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signal: Option<i32>,
+    /// The moment: duringRun, inShutdown or afterPowerLoss.
+    pub moment: String,
 }
 
 /// The observed state of a fault.

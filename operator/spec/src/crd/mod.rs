@@ -18,7 +18,10 @@ mod testnet;
 mod testnet_status;
 
 pub use chain::{Chain, ChainSpec, ChainStatus};
-pub use experiment::{ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus, FaultStatus};
+pub use experiment::{
+    ExitStatus, ExpectationStatus, Experiment, ExperimentSpec, ExperimentStatus, FactsStatus, FaultStatus,
+    ProblemStatus,
+};
 pub use json_schema::json_schema;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube_core::CustomResourceExt as _;
