@@ -210,6 +210,29 @@ pub struct PeerState {
     pub last_error: String,
 }
 
+/// The error with which a node has answered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ErrorAnswer {
+    /// The request, if the name of the call does not identify it.
+    pub request: Option<String>,
+    pub answer: String,
+}
+
+impl From<String> for ErrorAnswer {
+    fn from(answer: String) -> Self {
+        Self { request: None, answer }
+    }
+}
+
+impl fmt::Display for ErrorAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.request {
+            Some(request) => write!(f, "`{request}` was answered with {}", self.answer),
+            None => f.write_str(&self.answer),
+        }
+    }
+}
+
 /// Why a call to a node failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -224,7 +247,7 @@ pub enum ClientError {
     },
     /// The node answered with an error.
     #[error("node `{node}` refused {call}: {message}")]
-    Refused { node: String, call: &'static str, message: String },
+    Refused { node: String, call: &'static str, message: ErrorAnswer },
     /// The requested blocks are no longer kept.
     #[error("node `{node}` no longer stores block {height}: {message}")]
     Pruned { node: String, height: u64, message: String },

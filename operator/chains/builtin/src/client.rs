@@ -107,7 +107,7 @@ pub(super) fn failed(node: &str, call: &'static str, status: Status) -> ClientEr
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown => {
             ClientError::unreachable(node, call, reason(&status))
         }
-        _ => ClientError::Refused { node: node.to_owned(), call, message: reason(&status) },
+        _ => ClientError::Refused { node: node.to_owned(), call, message: reason(&status).into() },
     }
 }
 

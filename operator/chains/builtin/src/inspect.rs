@@ -107,7 +107,11 @@ impl Rpc for Nodes {
 
     async fn call(&self, node: usize, method: &str, params: &Value) -> Result<Value, ClientError> {
         let node = &self.0[node];
-        let refused = |message| ClientError::Refused { node: node.name.clone(), call: CALL, message };
+        let refused = |message: String| ClientError::Refused {
+            node: node.name.clone(),
+            call: CALL,
+            message: message.into(),
+        };
         let Call { method, request } = Call::of(method, params).map_err(refused)?;
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let path = path.parse().map_err(|error| refused(format!("{path} is not a valid path: {error}")))?;

@@ -148,7 +148,7 @@ impl SenderLane {
                     match &ended {
                         Ok(()) => blamed_in_a_row = 0,
                         Err(ClientError::Refused { node, message, .. })
-                            if RefusalKind::of_message(message).is_caused_by_load() =>
+                            if RefusalKind::of_message(&message.answer).is_caused_by_load() =>
                         {
                             blamed_in_a_row += 1;
                             tracker.count(|counters| counters.count_blamed_in_a_row(node, blamed_in_a_row));
@@ -174,7 +174,7 @@ pub(super) fn give_up(counters: &mut Counters, error: &ClientError, waited: Dura
     }
     match error {
         ClientError::Refused { node, message, .. } => {
-            let kind = RefusalKind::of_message(message);
+            let kind = RefusalKind::of_message(&message.answer);
             counters.reject(node, kind, &text);
             counters.failed_calls += u64::from(kind.is_caused_by_load());
         }
@@ -227,7 +227,7 @@ mod tests {
                 Self::HasNoFunds => Err(ClientError::Refused {
                     node: "n-0".to_owned(),
                     call: "send",
-                    message: "insufficient funds".to_owned(),
+                    message: "insufficient funds".to_owned().into(),
                 }),
             }
         }
@@ -295,7 +295,10 @@ mod tests {
         let refused = |request: &str, answer: &str| ClientError::Refused {
             node: "n-0".to_owned(),
             call: "send",
-            message: format!("`{request}` was answered with the error {answer}"),
+            message: crate::ErrorAnswer {
+                request: Some(request.to_owned()),
+                answer: format!("the error {answer}"),
+            },
         };
         let mut counters = Counters::new();
         for error in [

@@ -263,7 +263,8 @@ impl Sequencer {
         let called_at = Instant::now();
         let admission = match self.note_reach(self.node.submit(transfer).await) {
             Err(ClientError::Refused { message, .. }) => {
-                let refusal = Refusal { kind: RefusalKind::of_message(&message), message };
+                let refusal =
+                    Refusal { kind: RefusalKind::of_message(&message.answer), message: message.to_string() };
                 Admission::Refused { refusal, expected: None }
             }
             // Such a node says only that the sequence is taken.

@@ -85,9 +85,7 @@ pub enum RefusalKind {
 
 impl RefusalKind {
     /// Classifies a refusal of which only the node's message is known.
-    pub(super) fn of_message(message: &str) -> Self {
-        // The message may begin with the request, whose fields must not be mistaken for the reason.
-        let answer = message.rsplit_once(" was answered with ").map_or(message, |(_, answer)| answer);
+    pub(super) fn of_message(answer: &str) -> Self {
         let answer = answer.to_lowercase().replace(['-', '_'], " ");
         let has_any = |phrases: &[&str]| phrases.iter().any(|phrase| answer.contains(phrase));
         if has_any(&NO_ROOM) {

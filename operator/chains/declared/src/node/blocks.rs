@@ -171,10 +171,10 @@ impl Node {
         let newest = self.heights().await.ok().filter(|heights| heights.last_final > 1)?.last_final;
         self.block(newest, BARE).await.ok()?;
         let error = self.block(1, BARE).await.err()?;
-        let (ClientError::Refused { call, message: cause, .. }
-        | ClientError::Unusable { call, what: cause, .. }) = error
-        else {
-            return None;
+        let (call, cause) = match error {
+            ClientError::Refused { call, message, .. } => (call, message.to_string()),
+            ClientError::Unusable { call, what, .. } => (call, what),
+            _ => return None,
         };
         let what = format!(
             "{NO_FIRST_BLOCK}, although it has later ones. netsplit reads a chain from height 1: let the genesis \

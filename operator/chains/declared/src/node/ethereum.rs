@@ -57,7 +57,7 @@ pub(super) async fn submit(
             Err(node.inconsistent(wallet.broadcast.field, what.to_owned()))
         }
         Err(ClientError::Refused { message, .. }) => {
-            let refusal = Refusal { kind: refusal_kind(&message), message };
+            let refusal = Refusal { kind: refusal_kind(&message.answer), message: message.answer };
             Ok(Admission::Refused { refusal, expected: None })
         }
         Err(error) => Err(error),

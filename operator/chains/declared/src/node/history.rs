@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_node_that_does_not_answer_has_not_pruned() {
         let refused =
-            ClientError::Refused { node: "a".to_owned(), call: "block.state", message: String::new() };
+            ClientError::Refused { node: "a".to_owned(), call: "block.state", message: String::new().into() };
         assert!(matches!(unless_pruned::<()>(Err(refused)), Ok(None)));
         assert!(unless_pruned::<()>(Err(ClientError::unreachable("a", "block.state", "timeout"))).is_err());
     }

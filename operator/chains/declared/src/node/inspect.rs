@@ -94,13 +94,18 @@ impl Inspector for Nodes {
         const CALL: &str = "its metrics";
         let node = &self.0[node];
         let call = Call { port: port.map(str::to_owned), request: Request::Metric { name: String::new() } };
-        let refused = |message| ClientError::Refused { node: node.name().to_owned(), call: CALL, message };
+        let refused = |message: String| ClientError::Refused {
+            node: node.name().to_owned(),
+            call: CALL,
+            message: message.into(),
+        };
         match timeout(READ_LIMIT, node.send_request(&call)).await {
             Ok(Ok(answer)) if answer.status.is_success() => {
                 Ok(String::from_utf8_lossy(&answer.body).into_owned())
             }
             Ok(Ok(answer)) => Err(refused(format!("status {}", answer.status))),
-            Ok(Err(Failure::Refused(why) | Failure::Unusable(why))) => Err(refused(why)),
+            Ok(Err(Failure::Refused(why))) => Err(refused(why.to_string())),
+            Ok(Err(Failure::Unusable(why))) => Err(refused(why)),
             Ok(Err(Failure::Unreachable(cause))) => Err(ClientError::unreachable(node.name(), CALL, cause)),
             Err(elapsed) => Err(ClientError::unreachable(node.name(), CALL, elapsed)),
         }

@@ -29,7 +29,7 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use minijinja::Value;
-use netsplit_chain_api::{ClientError, Complaint, Id, Network, Sender};
+use netsplit_chain_api::{ClientError, Complaint, ErrorAnswer, Id, Network, Sender};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
@@ -112,7 +112,7 @@ impl Evaluated {
 enum Failure {
     Unreachable(http::Cause),
     /// The node answered with an error.
-    Refused(String),
+    Refused(ErrorAnswer),
     /// The expression cannot use the answers.
     Unusable(String),
 }
@@ -300,13 +300,10 @@ impl Node {
 }
 
 /// Describes the field `error` of an answer, unless it is missing or empty.
-fn refusal_in(call: &Call, body: &[u8]) -> Option<String> {
+fn refusal_in(call: &Call, body: &[u8]) -> Option<ErrorAnswer> {
     let error = crate::language::json::parse(body).ok()?.get_attr("error").ok().filter(Value::is_true)?;
-    Some(format!(
-        "`{}` was answered with the error {}",
-        shorten(&call.to_string()),
-        shorten(&error.to_string())
-    ))
+    let answer = format!("the error {}", shorten(&error.to_string()));
+    Some(ErrorAnswer { request: Some(shorten(&call.to_string())), answer })
 }
 
 fn is_json(body: &[u8]) -> bool {
@@ -318,7 +315,7 @@ fn is_json(body: &[u8]) -> bool {
 fn interpret(call: &Call, Answer { status, body }: &Answer) -> Result<Value, Failure> {
     let text = || String::from_utf8_lossy(body);
     let refused = |why: &str| {
-        Failure::Refused(format!("`{}` was answered with {}", shorten(&call.to_string()), shorten(why)))
+        Failure::Refused(ErrorAnswer { request: Some(shorten(&call.to_string())), answer: shorten(why) })
     };
     let request = &call.request;
     let json = crate::language::json::parse(body).ok();
@@ -418,7 +415,10 @@ mod tests {
     fn only_an_error_that_is_not_empty_is_a_refusal() {
         let call = Call { port: None, request: Request::Get { path: "/send".to_owned() } };
         let of = |body: &str| refusal_in(&call, body.as_bytes());
-        assert_eq!(of(r#"{"error": "full"}"#).unwrap(), "`GET /send` was answered with the error full");
+        assert_eq!(
+            of(r#"{"error": "full"}"#).unwrap().to_string(),
+            "`GET /send` was answered with the error full"
+        );
         for body in [r#"{"error": null}"#, r#"{"error": ""}"#, r#"{"error": 0}"#, "{}", "error"] {
             assert_eq!(of(body), None, "{body}");
         }

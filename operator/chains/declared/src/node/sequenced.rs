@@ -77,8 +77,7 @@ pub(super) async fn broadcast<T>(
         Ok((answer, _)) => Ok(answer),
         // Leave out the request, whose transaction would make each error look like a new kind.
         Err(ClientError::Refused { node, call, message }) => {
-            let answer = message.split_once(" was answered with ").map_or(&*message, |(_, answer)| answer);
-            Err(ClientError::Refused { node, call, message: answer.to_owned() })
+            Err(ClientError::Refused { node, call, message: message.answer.into() })
         }
         Err(error) => Err(error),
     }

@@ -290,7 +290,7 @@ impl Sender for Client {
             Some(message) => Err(ClientError::Refused {
                 node: self.name.clone(),
                 call: "send",
-                message: message.to_owned(),
+                message: message.to_owned().into(),
             }),
         }
     }

@@ -165,7 +165,11 @@ impl SequencedNode for Fake {
         }
         if state.cache.contains(&transfer.id) {
             let message = "tx already exists in cache".to_owned();
-            return Err(ClientError::Refused { node: "n-0".to_owned(), call: "a call", message });
+            return Err(ClientError::Refused {
+                node: "n-0".to_owned(),
+                call: "a call",
+                message: message.into(),
+            });
         }
         let expected = state.pending_sequence(account);
         if u64::from(sequence) != expected {

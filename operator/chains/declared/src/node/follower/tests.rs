@@ -56,7 +56,11 @@ impl Rpc for SlowNode {
         }
         if method == "state" && age_ms < height * BLOCK_MS + self.execution_ms {
             let message = "no results for this height yet".to_owned();
-            return Err(ClientError::Refused { node: "n-0".to_owned(), call: "state", message });
+            return Err(ClientError::Refused {
+                node: "n-0".to_owned(),
+                call: "state",
+                message: message.into(),
+            });
         }
         Ok(json!(format!("{method}-{height}")))
     }
