@@ -220,6 +220,7 @@ impl Trial {
                     | Reason::ListenerLost
                     | Reason::NodeDisturbed
                     | Reason::NodeNotWatched
+                    | Reason::NodeAnsweredLate
                     | Reason::ObserverBehind
                     | Reason::LogNotWhole
                     | Reason::StatesNotCompared
@@ -260,6 +261,7 @@ impl Trial {
                     | Reason::NodeNotReady
                     | Reason::NoProgressInBaseline
                     | Reason::NodeNotWatched
+                    | Reason::NodeAnsweredLate
                     | Reason::BlocksNotRead
                     | Reason::BlocksNotCompared
                     | Reason::StatesNotCompared

@@ -80,10 +80,10 @@ enum Doubt {
 }
 
 impl Doubtful {
-    fn problem(self, record: &Record<'_>) -> Problem {
+    fn problem(self, record: &Record<'_>, healed_ms: u64) -> Problem {
         let doubt = "it may be from before the heal, and the nodes agreed on no higher one in time";
         match self.why {
-            Doubt::ReadLate(at_ms) => record.read_late(at_ms, doubt),
+            Doubt::ReadLate(at_ms) => record.read_late(Span::new(healed_ms, at_ms), doubt),
             Doubt::Untimed(node) => record.untimed(node),
             Doubt::Suspended(node) => record.unseen_before_suspension(node, self.top, doubt),
             Doubt::Polled => {
@@ -251,7 +251,7 @@ impl Converge {
             |(node, _): &(NodeIndex, u64)| (self.in_doubt.contains(node), self.took_ms.contains_key(node));
         if let Some((node, used_ms)) = late.min_by_key(least_excused) {
             if let Some(block) = self.doubtful.filter(|_| self.in_doubt.contains(&node)) {
-                return Some(Ruling::invalid_because(block.problem(record)));
+                return Some(Ruling::invalid_because(block.problem(record, healed_ms)));
             }
             let limit = self.pauses.window(node, healed_ms, self.within_ms);
             if !self.took_ms.contains_key(&node) && record.awaits_polls(limit.to_ms) {
@@ -273,7 +273,7 @@ impl Converge {
         let all_free = Span::new(self.pauses.last_end_ms().unwrap_or(0).max(healed_ms), record.now_ms);
         if all_free.lasts_ms() > self.within_ms {
             if let Some(block) = self.doubtful.filter(|_| self.is_in_doubt) {
-                return Some(Ruling::invalid_because(block.problem(record)));
+                return Some(Ruling::invalid_because(block.problem(record, healed_ms)));
             }
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));

@@ -60,15 +60,20 @@ impl Delay {
         if let Some(interference) = record.interference(self.window) {
             return Some(interference);
         }
-        self.overload(record).or_else(|| self.slow_polls())
+        self.overload(record).or_else(|| self.slow_polls(record))
     }
 
-    fn slow_polls(&self) -> Option<Problem> {
+    fn slow_polls(&self, record: &Record<'_>) -> Option<Problem> {
         (self.by_ms < self.poll_lag_ms).then(|| {
             let lag = seconds(self.poll_lag_ms);
-            let text =
-                format!("host overloaded, or a node slow to answer: its blocks were read up to {lag} late");
-            Problem::new(Reason::HostOverloaded, text)
+            let unread = Span::new(
+                self.window.to_ms.saturating_sub(self.poll_lag_ms),
+                self.until_ms.max(self.window.to_ms),
+            );
+            record.answered_late(
+                unread,
+                format!("a node slow to answer: its blocks were read up to {lag} late"),
+            )
         })
     }
 

@@ -92,7 +92,8 @@ impl Progress {
         let lagged = || {
             let Pause { most, lag_ms, .. } = self.lagged.or(self.may_exceed(open).then_some(open))?;
             let doubt = format!("the pause after it may have lasted {}", seconds(most.lasts_ms() + lag_ms));
-            Some(Ruling::invalid_because(record.read_late(most.from_ms, &doubt)))
+            let unread = Span::new(most.from_ms.saturating_sub(lag_ms), most.from_ms);
+            Some(Ruling::invalid_because(record.read_late(unread, &doubt)))
         };
         self.worst_miss(record, Some(open)).or_else(lagged).or_else(|| {
             let pause_ms = self.longest.0.max(open.most.lasts_ms());

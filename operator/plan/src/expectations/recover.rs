@@ -201,7 +201,7 @@ impl Recover {
             let doubt = format!("it may be from before the heal, and {name} had no higher one in time");
             let problem = match block.suspended_node {
                 Some(node) => record.unseen_before_suspension(node, block.height, &doubt),
-                None => record.read_late(block.at_ms, &doubt),
+                None => record.read_late(Span::new(healed_ms.min(block.at_ms), block.at_ms), &doubt),
             };
             let problem = problem.on_nodes([name]);
             return is_over.then(|| Ruling::invalid_because(problem).missed_at(one.window.to_ms));

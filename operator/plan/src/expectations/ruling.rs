@@ -76,8 +76,10 @@ impl Ruling {
     pub fn late(record: &Record<'_>, delay: Delay, miss: Problem) -> Self {
         let excuse = delay.excuse(record);
         let ruling = Self::failed_unless(excuse.clone(), miss.clone()).missed_at(delay.window.to_ms);
-        let overload =
-            excuse.filter(|excuse| excuse.reason == Reason::HostOverloaded && !delay.awaited.is_empty());
+        // These excuses explain only a limited delay, so a miss that goes on may outgrow them.
+        let is_limited =
+            |excuse: &Problem| matches!(excuse.reason, Reason::HostOverloaded | Reason::NodeAnsweredLate);
+        let overload = excuse.filter(|excuse| is_limited(excuse) && !delay.awaited.is_empty());
         let limit_from_ms = Some(delay.window.from_ms);
         Self { limit_from_ms, open: overload.map(|overload| OpenMiss { delay, miss, overload }), ..ruling }
     }

@@ -447,7 +447,7 @@ impl Stall {
         }
         if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {
             return Some(Ruling::invalid_because(
-                record.read_late(block.at_ms, "it may be from before the heal"),
+                record.read_late(Span::new(heal_ms, block.at_ms), "it may be from before the heal"),
             ));
         }
         let silent = seconds(silent_ms);

@@ -82,6 +82,7 @@ pub enum Reason {
     NodeHeldAgain,
     OtherFault,
     NodeNotWatched,
+    NodeAnsweredLate,
     ObserverBehind,
     RunNotWatched,
     AnswerUnusable,

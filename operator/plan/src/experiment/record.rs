@@ -12,7 +12,10 @@ use super::{
     final_audit::FinalAudit,
     gaps::Gaps,
     laggards::Laggards,
-    limits::{AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS, UNWATCHED_MS},
+    limits::{
+        AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, LAGGED_READ_MS, SILENT_PAUSES, STEP_GAP_MS,
+        UNWATCHED_MS,
+    },
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
@@ -255,15 +258,25 @@ impl Record<'_> {
         Problem::new(Reason::NodeNotWatched, text).on_nodes([name])
     }
 
-    /// Returns the problem for a result that depends on the time of a block which may have been read late.
-    /// `doubt` says what may be true instead.
-    pub fn read_late(&self, at_ms: u64, doubt: &str) -> Problem {
-        let at = seconds(at_ms.saturating_sub(self.started_ms));
+    /// Returns the problem for a result that depends on the time of a block which may have been read late. The
+    /// block was read at the end of `unread`. `doubt` says what may be true instead.
+    pub fn read_late(&self, unread: Span, doubt: &str) -> Problem {
+        let at = seconds(unread.to_ms.saturating_sub(self.started_ms));
         let text = format!(
-            "host overloaded, or a node slow to answer or suspended by a fault: the block at {at} may have \
-             been read late, so {doubt}"
+            "a node slow to answer or suspended by a fault: the block at {at} may have been read late, so {doubt}"
         );
-        Problem::new(Reason::HostOverloaded, text)
+        self.answered_late(unread, text)
+    }
+
+    /// Returns the problem for blocks that were read late in this time. The host is blamed only if it was
+    /// overloaded then.
+    pub fn answered_late(&self, unread: Span, text: String) -> Problem {
+        // The step that measures a lag may come shortly before or after the read that the lag has delayed.
+        let around = Span::new(unread.from_ms.saturating_sub(LAGGED_READ_MS), unread.to_ms + LAGGED_READ_MS);
+        match self.pressure.overload_in(around) {
+            Some(_) => Problem::new(Reason::HostOverloaded, format!("host overloaded, or {text}")),
+            None => Problem::new(Reason::NodeAnsweredLate, text),
+        }
     }
 
     /// Returns the problem for a result that depends on blocks which a node may have made before a fault

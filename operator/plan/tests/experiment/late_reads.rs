@@ -44,6 +44,10 @@ fn overloaded() -> (Phase, Vec<Reason>) {
     (Phase::Invalid, vec![Reason::HostOverloaded])
 }
 
+fn answered_late() -> (Phase, Vec<Reason>) {
+    (Phase::Invalid, vec![Reason::NodeAnsweredLate])
+}
+
 fn not_watched() -> (Phase, Vec<Reason>) {
     (Phase::Invalid, vec![Reason::NodeNotWatched])
 }
@@ -131,8 +135,19 @@ fn a_block_that_a_slow_poll_shows_after_the_heal_may_be_from_before_it() {
         let world = World { recovers_after: Some(after_ms), ..untimed() };
         verdict(polled(poll_lag_ms, world), SPLIT, "stall: {within: 5s}")
     };
-    assert_eq!([(60, 200), (900, 200)].map(stall), [PASSED, overloaded()]);
-    assert_eq!([(900, 2_000), (3_000, 2_000)].map(stall), [PASSED, overloaded()]);
+    assert_eq!([(60, 200), (900, 200)].map(stall), [PASSED, answered_late()]);
+    assert_eq!([(900, 2_000), (3_000, 2_000)].map(stall), [PASSED, answered_late()]);
+}
+
+#[test]
+fn a_slow_poll_is_blamed_on_the_host_only_if_that_was_overloaded_at_the_time() {
+    let stall = |lag_at_ms| verdict(polled(900, lagging(lag_at_ms, untimed())), SPLIT, "stall: {within: 5s}");
+    assert_eq!([15_000, 20_400].map(stall), [answered_late(), overloaded()]);
+    let recover = |lag_at_ms| {
+        let world = lagging(lag_at_ms, World { recovers_after: Some(6_200), ..untimed() });
+        verdict(polled(2_500, world), SPLIT, "recover: {within: 5s}")
+    };
+    assert_eq!([15_000, 25_500].map(recover), [answered_late(), overloaded()]);
 }
 
 #[test]
@@ -148,7 +163,7 @@ fn a_pause_counts_as_lag_only_for_a_node_that_was_slow_before() {
         };
         verdict(World { edit: Box::new(edit), ..untimed() }, pause, "stall: {within: 5s}")
     };
-    assert_eq!([60, 900].map(stall), [PASSED, overloaded()]);
+    assert_eq!([60, 900].map(stall), [PASSED, answered_late()]);
 }
 
 #[test]
@@ -284,7 +299,7 @@ fn a_block_that_may_be_replayed_does_not_split_a_pause_that_exceeds_the_limit() 
         let world = World { dead: Box::new(move |now| (20_600..dead_until_ms).contains(&now)), ..untimed() };
         verdict(closing_api(5_000, polled(60, world)), KILL, "progress: {within: 18s}")
     };
-    assert_eq!([21_500, 24_500].map(progress), [PASSED, overloaded()]);
+    assert_eq!([21_500, 24_500].map(progress), [PASSED, answered_late()]);
 }
 
 #[test]
