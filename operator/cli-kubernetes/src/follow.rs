@@ -3,12 +3,25 @@
 use anyhow::{Context as _, Result};
 use netsplit_engine::outcome::{FaultOutcome, Recovery, RunOutcome};
 use netsplit_host::Usage;
-use netsplit_plan::experiment::{State, TimelineEvent, Verdict};
+use netsplit_plan::experiment::{TimelineEvent, Verdict};
 use netsplit_proto::control::ExperimentEvent;
 use netsplit_spec::crd::{Experiment, ExperimentStatus};
 use netsplit_supervisor::progress::to_event;
+use serde::Deserialize;
 
 use super::state::of_rfc3339;
+
+/// The keys that a run's state has in every version of the operator.
+#[derive(Deserialize)]
+struct State {
+    started_ms: u64,
+    timeline: Timeline,
+}
+
+#[derive(Deserialize)]
+struct Timeline {
+    events: Vec<TimelineEvent>,
+}
 
 /// A reader of an Experiment's successive states, which returns each event only once.
 #[derive(Debug, Default)]
@@ -48,13 +61,11 @@ impl Follower {
         reasons.iter().map(note).collect()
     }
 
-    /// Returns the new events of a run in progress. A state from another version of netsplit may be
-    /// unreadable, in which case the events are reported only when the run ends.
+    /// Returns the new events of a run in progress. If its state is unreadable, they are reported when the run ends.
     fn go_on(&mut self, status: &ExperimentStatus) -> Result<Vec<ExperimentEvent>> {
         let state = status.state.as_deref().and_then(|state| serde_json::from_str::<State>(state).ok());
-        let Some(state) = state else { return Ok(Vec::new()) };
-        let since = state.started_ms();
-        let timeline = state.timeline().iter();
+        let Some(State { started_ms: since, timeline }) = state else { return Ok(Vec::new()) };
+        let timeline = timeline.events.iter();
         let timeline: Vec<_> = timeline
             .map(|event| TimelineEvent { at_ms: event.at_ms.saturating_sub(since), ..event.clone() })
             .collect();

@@ -17,7 +17,6 @@ use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Branches, NodeObserved, Observed, Problem, Reason,
     evidence::Need,
-    is_default,
     log::{listed, seconds},
     nodes::Fresh,
     record::Record,
@@ -31,32 +30,21 @@ pub(super) struct Converge {
     /// The height of the highest block from before the heal.
     target: u64,
     seen: Branches,
-    #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
     /// The nodes that have converged, in time or not, and how long each took.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     took_ms: BTreeMap<NodeIndex, u64>,
     /// A node whose blocks a new operator was still reading, and the last step at which that prevented
     /// judging.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     unread: Option<(NodeIndex, u64)>,
     /// The highest block that may be from before the heal, but has not raised the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     doubtful: Option<Doubtful>,
     /// The nodes that have agreed on a new block, but on none that is certain to be from after the heal.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     in_doubt: BTreeSet<NodeIndex>,
     /// Whether all honest nodes have agreed at one moment, but only on a block that may be from before the
     /// heal.
-    #[serde(default, skip_serializing_if = "is_default")]
     is_in_doubt: bool,
     /// The nodes that have answered a poll that was sent after the heal.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     polled: BTreeSet<NodeIndex>,
-    /// The time until which other faults suspended any node. Earlier releases stored this instead of
-    /// `pauses`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    excused_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,7 +61,6 @@ enum Doubt {
     /// This node reported the block late.
     Untimed(NodeIndex),
     /// This node may have made the block before a fault suspended it.
-    #[serde(rename = "Held")]
     Suspended(NodeIndex),
     /// The block is not final, and the first poll after the heal has shown it.
     Polled,
@@ -112,7 +99,6 @@ impl Converge {
             in_doubt: BTreeSet::new(),
             is_in_doubt: false,
             polled: BTreeSet::new(),
-            excused_ms: None,
         }
     }
 
@@ -136,12 +122,9 @@ impl Converge {
             self.see_first_polls(record, observed, healed_ms);
         }
         self.is_in_doubt |= (self.target + 1..=self.certain_target()).contains(&self.seen.agreed);
-        let stored_pause = self.excused_ms.take().map(|to_ms| Span::new(healed_ms, to_ms));
         let is_blocked = record.blocked_nodes(self.fault);
-        for (node, _) in record.honest() {
-            for pause in stored_pause.into_iter().chain(is_blocked[node].then(|| record.step())) {
-                self.pauses.add(node, pause);
-            }
+        for (node, _) in record.honest().filter(|(node, _)| is_blocked[*node]) {
+            self.pauses.add(node, record.step());
         }
         let free = self.free_nodes(record, healed_ms);
         let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));

@@ -10,7 +10,6 @@ use crate::experiment::{Downloaded, Problem, Reason, Speeds, evidence::Need, rec
 pub(super) struct Download {
     wanted: netsplit_spec::Download,
     seen: Option<Downloaded>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     overrun: Option<Overrun>,
 }
 

@@ -20,7 +20,6 @@ pub(super) struct EarlierTurns {
     /// The limit, if it counts from the heal. The limit of `stall` always expires during the fault.
     after_heal_ms: Option<u64>,
     /// The faults of all turns, whether or not they are decided.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub faults: BTreeSet<usize>,
     undecided: Vec<Turn>,
     /// The number of turns that have met the expectation.
@@ -37,7 +36,6 @@ struct Turn {
     /// The index of the turn's fault.
     fault: usize,
     /// The next turn, if it `awaits` this one. Otherwise the next turn follows in the list of faults.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     awaited_by: Option<usize>,
     judge: Judge,
 }

@@ -12,7 +12,6 @@ pub(super) struct Forks {
     /// The counts of the whole run.
     seen: Option<Branches>,
     /// The counts of earlier operators. Each operator starts with an empty tree of blocks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     earlier: Option<Branches>,
 }
 

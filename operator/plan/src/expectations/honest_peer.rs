@@ -9,7 +9,6 @@ use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
     Observed, Problem, Reason,
     evidence::Need,
-    is_default,
     limits::{GAP_MS, STEP_GAP_MS, UNWATCHED_MS},
     log::seconds,
     nodes::NodeState,
@@ -23,20 +22,16 @@ pub(super) struct HonestPeer {
     /// Each node, and the time since which it has not been seen with an honest peer.
     nodes: Vec<(NodeIndex, Option<u64>)>,
     /// The periods since that time in which a fault suspended the node.
-    #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
     /// The periods since that time in which the node was not observed. They prevent a pass, but prove no
     /// miss.
-    #[serde(default, skip_serializing_if = "is_default")]
     unseen: Pauses,
     /// The longest time that a node has had no honest peer, or `None` until the nodes are watched.
     longest_ms: Option<u64>,
     /// For each node, how late netsplit may have noticed the loss of its last peer, because netsplit was
     /// delayed.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     lags_ms: BTreeMap<NodeIndex, u64>,
     /// The longest time without an honest peer, if the lag from `lags_ms` is added to each such time.
-    #[serde(default, skip_serializing_if = "is_default")]
     longest_with_lag_ms: u64,
 }
 

@@ -44,22 +44,17 @@ use crate::experiment::{
     span::Pause,
 };
 
-/// The state of one expectation in a run. It is part of the run's stored state, so another release may have
-/// written it, or may read it.
+/// The state of one expectation in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Judge {
     text: String,
-    #[serde(flatten)]
     expected: Expected,
     rule: Rule,
     pub result: Option<ExpectationResult>,
     /// The time of the miss, if the result is not Passed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     missed_at_ms: Option<u64>,
-    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     earlier: EarlierTurns,
     /// The watch that runs from a miss that an overload explains until the result is decided.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     watch: Option<Watch>,
 }
 

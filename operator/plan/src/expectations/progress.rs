@@ -22,13 +22,11 @@ const MAX_MISSES: usize = 32;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Progress {
     pub within_ms: u64,
-    /// The length of the longest pause that has ended, and the time at which it ended.
-    longest: (u64, u64),
+    /// The length of the longest pause that has ended.
+    longest_ms: u64,
     /// The pauses above the limit, the longest first.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     misses: Vec<Pause>,
     /// The first pause that is within the limit only if the block before it was read in time.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     lagged: Option<Pause>,
 }
 
@@ -38,14 +36,12 @@ pub(super) fn text(within: Duration) -> String {
 
 impl Progress {
     pub fn new(within: Duration) -> Self {
-        Self { within_ms: within.as_millis() as u64, longest: (0, 0), misses: Vec::new(), lagged: None }
+        Self { within_ms: within.as_millis() as u64, longest_ms: 0, misses: Vec::new(), lagged: None }
     }
 
     pub fn advanced(&mut self, pause: Pause) {
         let most_ms = pause.most.lasts_ms();
-        if most_ms > self.longest.0 {
-            self.longest = (most_ms, pause.most.to_ms);
-        }
+        self.longest_ms = self.longest_ms.max(most_ms);
         if most_ms > self.within_ms {
             self.misses.push(pause);
             self.misses.sort_by_key(|miss| Reverse(miss.least_ms));
@@ -96,7 +92,7 @@ impl Progress {
             Some(Ruling::invalid_because(record.read_late(unread, &doubt)))
         };
         self.worst_miss(record, Some(open)).or_else(lagged).or_else(|| {
-            let pause_ms = self.longest.0.max(open.most.lasts_ms());
+            let pause_ms = self.longest_ms.max(open.most.lasts_ms());
             let detail = format!("the longest pause was {}", seconds(pause_ms));
             Some(Ruling::passed_with(record, &[Need::Streams], detail, Some(pause_ms)))
         })
@@ -112,13 +108,7 @@ impl Progress {
     /// Returns the ruling for the worst pause above the limit. That is the longest one without an excuse, or
     /// else the longest one that may lose its excuse, or else the longest of all.
     fn worst_miss(&self, record: &Record<'_>, open: Option<Pause>) -> Option<Ruling> {
-        let (longest_ms, ended_ms) = self.longest;
         let mut misses = self.misses.clone();
-        if misses.is_empty() {
-            // A state from an earlier release has only the longest pause.
-            let most = Span::new(ended_ms - longest_ms, ended_ms);
-            misses.push(Pause { most, least_ms: longest_ms, lag_ms: 0 });
-        }
         misses.extend(open);
         misses.retain(|pause| pause.most.lasts_ms() > self.within_ms);
         misses.sort_by_key(|miss| Reverse(miss.least_ms));

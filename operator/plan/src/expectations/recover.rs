@@ -15,7 +15,6 @@ use super::{
 use crate::experiment::{
     Problem, Reason,
     evidence::Need,
-    is_default,
     limits::{FINAL_AUDIT_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     nodes::Fresh,
@@ -33,23 +32,14 @@ pub(super) struct Recover {
     target: Option<u64>,
     /// For each node, when it first finalized a block above the target.
     back_ms: Vec<Option<u64>>,
-    #[serde(default, skip_serializing_if = "is_default")]
     pauses: Pauses,
-    /// The time until which other faults suspended each node. Earlier releases stored this instead of
-    /// `pauses`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    released_ms: BTreeMap<NodeIndex, u64>,
     /// The height of each block of `back_ms`: a late report may still raise the target above it.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     back_heights: BTreeMap<NodeIndex, u64>,
     /// The node of a block that has raised the target, though it may be from after the heal.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     untimed: Option<NodeIndex>,
     /// The highest block that seems to be from after the heal only because it may have been read late.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     lagged: Option<LaggedBlock>,
     /// When each node first finalized a block above `lagged`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     past_lagged_ms: BTreeMap<NodeIndex, u64>,
 }
 
@@ -82,7 +72,6 @@ impl Recover {
             target: None,
             back_ms: vec![None; nodes],
             pauses: Pauses::default(),
-            released_ms: BTreeMap::new(),
             back_heights: BTreeMap::new(),
             untimed: None,
             lagged: None,
@@ -116,9 +105,6 @@ impl Recover {
         }
         self.see_blocks(fresh, heal_ms);
         self.see_lagged(fresh, heal_ms);
-        for (node, released_ms) in std::mem::take(&mut self.released_ms) {
-            self.pauses.add(node, Span::new(heal_ms, released_ms));
-        }
         let is_blocked = record.blocked_nodes(self.fault);
         for (node, _) in record.honest() {
             let is_in_doubt = self.lagged.is_some() && !self.past_lagged_ms.contains_key(&node);

@@ -32,7 +32,6 @@ pub(super) struct Stall {
     offence: Option<Offence>,
     /// The time of the last block before the stall.
     last_ms: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     seen: Option<Seen>,
 }
 
@@ -46,26 +45,19 @@ struct Seen {
     /// time.
     untimed: Option<(u64, usize)>,
     /// The highest block that seems to be from after the heal only because it may have been read late.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     lagged: Option<LaggedBlock>,
     /// How long after the limit other faults have let an honest node make progress, as of `checked_ms`.
-    #[serde(default)]
     free_ms: u64,
-    #[serde(default)]
     checked_ms: u64,
     /// An honest node that is running but does not answer. Once that has lasted for [`MUTE_MS`], this entry
     /// stays.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     mute: Option<Mute>,
     /// The nodes that ran unread after the limit. A node is removed once it has been read again for a while.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     unread: BTreeMap<usize, Unread>,
     /// The highest block that was final on some node by the limit, or by the fault's proof if that came
     /// later.
-    #[serde(default)]
     proven_height: u64,
     /// How long the chain had been without a block and without a fault when this one began.
-    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     silent_before_ms: u64,
 }
 
@@ -80,7 +72,6 @@ struct Unread {
     until_ms: u64,
     /// Whether another fault has suspended the node since. If not, its next answer shows its blocks with
     /// their lag.
-    #[serde(rename = "was_held")]
     was_suspended: bool,
 }
 
@@ -196,25 +187,12 @@ impl Seen {
     }
 }
 
-/// A block after the limit. It is stored as a list of its fields, because earlier releases read that format.
+/// A block after the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "(usize, u64, u64)", into = "(usize, u64, u64)")]
 struct Offence {
     node: usize,
     height: u64,
     at_ms: u64,
-}
-
-impl From<(usize, u64, u64)> for Offence {
-    fn from((node, height, at_ms): (usize, u64, u64)) -> Self {
-        Self { node, height, at_ms }
-    }
-}
-
-impl From<Offence> for (usize, u64, u64) {
-    fn from(Offence { node, height, at_ms }: Offence) -> Self {
-        (node, height, at_ms)
-    }
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {

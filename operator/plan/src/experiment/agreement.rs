@@ -4,8 +4,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use super::is_default;
-
 /// The number of heights that are kept below the slowest node, in order to notice a node that reports a
 /// second block for a recent height.
 const TAIL: u64 = 64;
@@ -22,7 +20,6 @@ type Reports = BTreeMap<u64, (String, usize)>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Agreement {
-    #[serde(rename = "told")]
     first: Reports,
     /// The reports that `first` has no room for, by page number. On a fast chain, a node needs them after only
     /// seconds of downtime. The pages are shared because each step copies the state. They are not stored, so
@@ -42,14 +39,11 @@ pub(crate) struct Agreement {
 pub(crate) struct Conflict {
     pub height: u64,
     pub nodes: (usize, usize),
-    #[serde(rename = "told")]
     pub reports: (String, String),
     /// Any further nodes whose report differs from that of the first node.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dissenters: Vec<usize>,
     /// Whether the second node's report directly followed its report of the previous height, which had
     /// matched.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub is_next: bool,
 }
 

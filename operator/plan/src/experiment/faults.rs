@@ -18,23 +18,18 @@ use crate::faults::{Effect, Kind, PlannedFault, SuspensionFault, Words};
 #[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
 pub struct FaultState {
     pub plan: PlannedFault,
-    #[serde(rename = "asked_at_ms")]
     pub(crate) requested_at_ms: Option<u64>,
     /// When its last rule was in place, once observed.
     pub applied_at_ms: Option<u64>,
     proven_at_ms: Option<u64>,
     /// The last step before its heal at which it was proven.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) confirmed_at_ms: Option<u64>,
     /// How long the run has waited for the fault to be applied, proven, healed or seen to be over. Time
     /// without an observation does not count, because another operator may have taken over the run.
-    #[serde(default)]
     waited_ms: u64,
     /// Whether the fault has failed to do what was configured.
-    #[serde(default)]
     violated: bool,
     /// When its heal began.
-    #[serde(rename = "heal_asked_at_ms")]
     pub heal_requested_at_ms: Option<u64>,
     /// When its rules were removed, once observed.
     pub healed_at_ms: Option<u64>,
@@ -44,27 +39,19 @@ pub struct FaultState {
     /// Whether the next step must repeat the action, because the caller has restarted.
     again: bool,
     /// The fault's nodes on which it has had no effect so far.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unaffected: Vec<NodeIndex>,
     /// For an upgrade, the nodes whose new process has neither answered nor exited so far.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unanswered: Vec<NodeIndex>,
     /// Whether the fault shapes links, and other faults have cut all of these links so far.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) is_covered: bool,
     /// How much longer than usual its nodes may take to exit, because of sidecars and `gracePeriod`.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     extra_shutdown_ms: u64,
     /// How much longer a clock may take to prove, because a node with a slow disk reports its time late.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     extra_disk_ms: u64,
     /// Whether the fault is a healed upgrade that waits for [its proof](FaultObserved::is_proof_pending).
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub(crate) awaits_proof: bool,
     /// The halt that an upgrade waits for.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) halt: Option<Halt>,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub(super) returned: Returned,
 }
 

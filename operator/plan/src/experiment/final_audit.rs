@@ -22,14 +22,12 @@ pub(crate) struct FinalAudit {
     pub needed_height: u64,
     /// The time until which blocks from before the last heal that are not final may still appear. They are
     /// polled, not streamed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     mined_until_ms: Option<u64>,
     /// When `settle` was over, and every expectation with a limit of its own was decided.
     pub began_ms: Option<u64>,
     /// The highest final height at `began_ms`.
     pub final_height: u64,
     /// Whether the nodes need a block above `final_height`, because the chain had gone silent after it recovered.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub needs_new_block: bool,
     /// How long the run has waited since `began_ms`, excluding any time without an operator.
     waited_ms: u64,
@@ -37,13 +35,10 @@ pub(crate) struct FinalAudit {
     /// audit.
     audited: Vec<Option<u64>>,
     /// The first final block that has one id, but whose other fields have changed or differ between nodes.
-    #[serde(rename = "rewritten", default, skip_serializing_if = "Option::is_none")]
     pub mismatch: Option<Problem>,
     /// A remark on the results that the newest audit could not read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread_results: Option<String>,
     /// Why the results in the newest audit do not allow the run to pass.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Problem>,
 }
 

@@ -37,7 +37,6 @@ pub(super) struct Halt {
     /// The highest final height of the old version.
     shown_height: u64,
     /// The highest final height of any node while the old version was followed.
-    #[serde(default)]
     chain_height: u64,
     /// Whether the node was below `height` after the baseline. If not, the run has come too late.
     was_below: bool,
@@ -50,7 +49,6 @@ pub(super) struct Halt {
     /// When the latest matching line was read.
     line_at_ms: Option<u64>,
     /// The processes that have logged the line.
-    #[serde(default)]
     logged_by: BTreeSet<String>,
     /// The lines up to this time were not about this halt, because the node went on afterwards.
     early_until_ms: Option<u64>,
@@ -64,7 +62,6 @@ pub(super) struct Halt {
     /// The node's first exit near the halt.
     exit: Option<Exit>,
     /// This is set if the halt has a `resumeLog`.
-    #[serde(default)]
     resume: Option<Resume>,
 }
 

@@ -32,7 +32,6 @@ struct Laggard {
     still_ms: u64,
     /// A node that was allowed to exit, and was down during that time. It may have been this node's only
     /// peer, or the only node with the newest blocks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     down_node: Option<NodeIndex>,
 }
 

@@ -19,21 +19,14 @@ pub(crate) struct LoadSeen {
     /// Whether the load has ended, or another load has replaced it.
     is_broken: bool,
     /// Whether blocks were lost, so that the counts include transfers that are not final any more.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub has_lost_blocks: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     stragglers: Option<Stragglers>,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     unsent: Unsent,
     /// The latencies between `first` and `last` that are longer than the time since `first`. Those transfers
     /// were sent before, and are left out.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     earlier: LatencyHistogram,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     send_errors: SendErrorsSeen,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     lost: Lost,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     made_blocks: Option<MadeBlocks>,
 }
 
@@ -76,24 +69,17 @@ struct Stragglers {
     /// The minimum age that a straggler can have.
     age_ms: u64,
     /// [`LoadObserved::unread_ms`] at the last step.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     unread_ms: u64,
     /// The last time at which a straggler became final.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     finalized_at_ms: Option<u64>,
     /// The number of further stragglers whose call is still open, and the number whose call has failed.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     open_calls: u64,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     failed_calls: u64,
     /// The latencies that became known only with a late answer, so they do not show whether their transfer is
     /// a straggler.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     undated: LatencyHistogram,
     /// [`LoadObserved::slow_failures`] and [`LoadObserved::final_before_answer`] at the last step.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     seen_failures: LatencyHistogram,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     seen_answers: LatencyHistogram,
 }
 

@@ -34,19 +34,14 @@ pub(super) struct LostBlocks {
     excused: Vec<String>,
     excused_at_ms: Option<u64>,
     /// The highest block that each node has lost.
-    #[serde(default)]
     peaks: BTreeMap<NodeIndex, u64>,
     /// The height of each node at its latest graceful shutdown.
-    #[serde(default)]
     shut_down_at: BTreeMap<NodeIndex, u64>,
     /// The same for a shutdown that is still in progress, and that `killAfter` may yet turn into a crash.
-    #[serde(default)]
     shutting_down_at: BTreeMap<NodeIndex, u64>,
     /// The first loss that was deeper than `maxLostBlocks`.
-    #[serde(default)]
     pub failure: Option<Problem>,
     /// The first loss that neither fails the run nor is excused.
-    #[serde(default)]
     pub doubt: Option<Problem>,
 }
 

@@ -141,6 +141,7 @@ use voting_power::VotingPowers;
 /// The state of a run. It is opaque to the caller, which persists it with serde and passes it back.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct State {
+    format: Format,
     phase: Phase,
     started_ms: u64,
     last_step_ms: u64,
@@ -148,84 +149,62 @@ pub struct State {
     /// moves forward if the baseline has to wait for progress.
     zero_ms: Option<u64>,
     /// The time since which Pending has been waiting only for blocks from before the run.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     reading_since_ms: Option<u64>,
     /// Each node's height when the baseline began.
     baseline_heights: Vec<u64>,
     baseline_ms: u64,
     settle_ms: u64,
     block_time_ms: u64,
-    #[serde(default, skip_serializing_if = "is_default")]
     pace: Pace,
-    #[serde(default, skip_serializing_if = "is_default")]
     pace_meter: PaceMeter,
-    #[serde(default, skip_serializing_if = "is_default")]
     recoveries: Recoveries,
     nodes: Nodes,
     faults: Vec<FaultState>,
     expect: Vec<Judge>,
     agreement: Agreement,
     /// The comparison of the nodes' states, if the experiment expects `validity`.
-    #[serde(default)]
     validity: Option<Validity>,
     pressure: Pressure,
     /// How long some link has differed from the testnet's `links`.
-    #[serde(default)]
     links_off_ms: u64,
-    #[serde(default, skip_serializing_if = "is_default")]
     late_links: LateLinks,
     /// Errors of the link emulation from before this run; `None` until the first observation of them.
-    #[serde(default)]
     earlier_emulation_faults: Option<Vec<String>>,
     /// Whether the timeline has reported that finality stopped, and not yet that it resumed.
     silent: bool,
     /// Notes that the first step adds to the timeline.
-    #[serde(default)]
     notes: Vec<String>,
-    #[serde(default)]
     load: LoadSeen,
-    #[serde(default, skip_serializing_if = "is_default")]
     acceptance: Acceptance,
-    #[serde(default)]
     abort: Option<Abort>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     validators: Vec<String>,
-    #[serde(default, skip_serializing_if = "is_default")]
     allow_exits: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
     finality: Finality,
-    #[serde(default, skip_serializing_if = "is_default")]
     gaps: Gaps,
-    #[serde(default, skip_serializing_if = "is_default")]
     others: Others,
     /// Whether another process has taken over the run since the last step.
-    #[serde(default, skip_serializing_if = "is_default")]
     is_resumed: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
     closing: FinalAudit,
-    #[serde(default, skip_serializing_if = "is_default")]
     laggards: Laggards,
-    #[serde(default, skip_serializing_if = "is_default")]
     relapses: Relapses,
-    #[serde(default, skip_serializing_if = "is_default")]
     falls: HeightRegressions,
-    #[serde(default, skip_serializing_if = "is_default")]
     lost_blocks: LostBlocks,
-    #[serde(default, skip_serializing_if = "is_default")]
     misbehaviour: Misbehaviour,
-    #[serde(default, skip_serializing_if = "is_default")]
     powers: VotingPowers,
-    #[serde(default, skip_serializing_if = "is_default")]
     listeners: Listeners,
-    #[serde(default, skip_serializing_if = "is_default")]
     power_losses: PowerLosses,
     ending: Option<Ending>,
     verdict: Option<Verdict>,
     timeline: Timeline,
 }
 
-/// Returns whether `value` is the default. Fields with their default value are not stored, so that a state
-/// from an earlier release is written back unchanged.
+/// The version of a stored state. Rename it when a field changes. A state of another version cannot be read, and its
+/// run ends as Invalid. The command line reads `started_ms` and `timeline` of any version, so keep those.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Format {
+    V2,
+}
+
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
@@ -261,6 +240,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let planned: Vec<PlannedFault> = experiment.faults.iter().map(PlannedFault::of).collect();
     let extra_shutdown_ms = experiment.extra_shutdown_time.as_millis() as u64;
     State {
+        format: Format::V2,
         phase: Phase::Pending,
         started_ms: now_ms,
         last_step_ms: now_ms,

@@ -25,27 +25,20 @@ use super::validity::Validity;
 pub(crate) struct Nodes {
     pub list: Vec<NodeState>,
     /// See [`netsplit_spec::ValidExperiment::chains`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chains: Vec<String>,
     /// The highest final height on any node.
     pub height: u64,
     /// The time at which a node first had that height.
     pub advanced_at_ms: Option<u64>,
     /// The exits up to this time are shown, but do not count.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub exits_forgotten_at_ms: u64,
     /// The earliest possible value of `advanced_at_ms`, if the time of the highest block is not known.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advanced_earliest_ms: Option<u64>,
     /// How late the highest block may have been read.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub advanced_lag_ms: u64,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub exits: ExitLog,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub read_lags: ReadLags,
     /// Whether blocks are found by polls, which may show them long after they have become final.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub are_polled: bool,
 }
 
@@ -57,73 +50,51 @@ pub(crate) struct NodeState {
     pub following: bool,
     /// Whether it made blocks faster than its stream delivered them, the last time that it was not
     /// `following`. Once that time is over, this is true only if it explains most of it.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub outran_stream: bool,
     /// When it first outran its stream since `unwatched_since_ms`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     outruns_since_ms: Option<u64>,
     pub restarts: Option<u32>,
     /// Its restart count when a fault last kept it down. This is reset once it runs and that fault is over.
-    #[serde(rename = "restarts_when_held", default, skip_serializing_if = "Option::is_none")]
     restarts_when_kept_down: Option<u32>,
     /// The restart count of the process that has run with a failing disk, until that fault is over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts_with_failing_disk: Option<u32>,
     /// Whether that process is known to have exited.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     has_exited_with_failing_disk: bool,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub excused_exits: ExcusedExits,
     /// Whether a fault has killed the node, and it has not been seen running without a fault since.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_still_killed: bool,
     /// Whether the node has been seen running. From then on, its absence counts as an exit.
     was_up: bool,
     /// When its last exit was observed.
     pub exited_at_ms: Option<u64>,
     /// When it was last seen down or restarted, or a fault kept it down.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interrupted_at_ms: Option<u64>,
     /// The time since which it has been down in such a way that only a user would start it again.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stays_down_since_ms: Option<u64>,
     /// The highest height that it has reported.
     pub height: u64,
     /// The node has reported every height from this one up to `height`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     since_height: Option<u64>,
     pub last_final_at_ms: Option<u64>,
     /// How often a Byzantine node has attacked. Nothing else is believed or expected of such a node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attack_acts: Option<u64>,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub is_light: bool,
     /// The node's voting power, on a chain whose validators are elected.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub power: u64,
     /// What has ended its process, or is about to. This is reset once a new process runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     ended: Option<Ended>,
     /// The node's first exit without a fault during the run, if the backend has confirmed one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<Exit>,
     /// The id of the newest exit of one of its processes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     last_exit_id: Option<u64>,
     /// Whether the backend has not known the node's exits at any time since the run began.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     awaits_earlier_exits: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     restarts_by_hand: Option<u32>,
     /// The time since which the node has been running without its blocks being observed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     unwatched_since_ms: Option<u64>,
     /// A report that arrives by the end of this span may be of a block from as early as the span's start.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Span>,
-    #[serde(flatten)]
     pub polls: Polls,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub unseen: Unseen,
 }
 

@@ -1,4 +1,7 @@
 //! What the state machine observes at each step.
+//!
+//! Recorded runs contain these types. A field that is added later has its default value there, so that value must
+//! mean that nothing was observed.
 
 mod load;
 
@@ -9,169 +12,130 @@ use serde::{Deserialize, Serialize};
 pub use self::load::{Accepted, CommittedAt, LoadObserved, SendErrors};
 use super::exit_status::ExitStatus;
 use super::exits::ExitObserved;
-use super::is_default;
 use super::reason::Problem;
 
 /// Everything observed since the last step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Observed {
     /// The nodes of the testnet, in any order. A node that is left out counts as not running.
     pub nodes: Vec<NodeObserved>,
     /// The requested faults. Each one is listed from its `ApplyFault` until the end of the run.
     pub faults: Vec<FaultObserved>,
     /// The manual faults and the faults of other runs, including those that were healed recently.
-    #[serde(default)]
     pub other_faults: Vec<OtherFault>,
     /// One sentence for each heal since the last step after which the Chain's `connect` is repeated.
-    #[serde(default)]
     pub reconnections: Vec<String>,
     /// New sentences for the timeline, which do not affect the verdict.
-    #[serde(default)]
     pub notes: Vec<String>,
     /// A sentence that describes a link which has no fault, but differs from the testnet's `links`.
-    #[serde(default)]
     pub link_problem: Option<String>,
     /// The cause of the lateness, if all such links have the right settings and are only slightly late.
-    #[serde(default)]
     pub link_lateness: Option<Lateness>,
     /// Every error of the link emulation so far, one sentence each; `None` before the first measurement.
-    #[serde(default)]
     pub emulation_faults: Option<Vec<String>>,
     /// The counts of the testnet's own load since it started, if there is such a load.
-    #[serde(default)]
     pub load: Option<LoadObserved>,
     /// The count of final transfers at each of the latest blocks that the load has read, in ascending order.
     /// The run's state keeps a copy of `load`, but not of this list.
-    #[serde(default)]
     pub committed_by_height: Vec<CommittedAt>,
     /// The accepted transactions. This is set whenever the testnet's own load runs, even if no expectation
     /// needs `load`.
-    #[serde(default)]
     pub accepted: Option<Accepted>,
-    #[serde(default)]
     pub guesses: Guesses,
-    #[serde(default)]
     pub branches: Branches,
-    #[serde(default)]
     pub downloaded: Option<Downloaded>,
     /// The names of the current validators. The list is empty if they are not known.
-    #[serde(default)]
     pub validators: Vec<String>,
     /// Each node's latest answer, by the node's index. The list is empty unless the Chain has `votingPower`.
-    #[serde(default)]
     pub voting_powers: Vec<Option<super::PowerObserved>>,
     /// The evidence in the final blocks, if the Chain has `block.misbehaviour`.
-    #[serde(default)]
     pub misbehaviour: Option<super::MisbehaviourObserved>,
     /// The answers of an audit that has ended since the last step. The caller must repeat the audit for as
     /// long as [`State::wants_audit`](super::State::wants_audit) is true.
-    #[serde(default)]
     pub audit: Option<Vec<Audited>>,
     /// The updates of each check that the caller is working on, keyed by the check's index among the
     /// expectations.
-    #[serde(default)]
     pub checks: BTreeMap<usize, Vec<super::Checked>>,
     /// The logs in which each fault waits for a line, keyed by the fault's index.
-    #[serde(default)]
     pub trigger_logs: BTreeMap<usize, Vec<super::LogRead>>,
     /// The log that is searched for each fault's `halt.resumeLog`, keyed by the fault's index.
-    #[serde(default)]
     pub resume_logs: BTreeMap<usize, super::LogRead>,
     /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.
-    #[serde(default)]
     pub is_preparing: bool,
     /// Whether the Chain of every node has `losesRecentBlocks`.
-    #[serde(default)]
     pub loses_recent_blocks: bool,
-    #[serde(default)]
     pub listeners: super::ListenersObserved,
     pub host: HostPressure,
     /// Why the run must end: a user interrupted it, or the testnet is gone.
     pub abort: Option<String>,
     /// A problem, such as a full disk, after which nothing that the chain does counts any more.
-    #[serde(default)]
     pub spoiled: Option<Problem>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::struct_excessive_bools, reason = "each is an answer by itself")]
+#[serde(default)]
 pub struct NodeObserved {
     pub name: String,
     /// Whether its process is running, according to the backend.
     pub up: bool,
     /// Its block at a height that is to be compared, even if that was before the run. During the baseline,
     /// this is the highest height that all nodes have reached, and only the states are compared.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub common_block: Option<FinalBlock>,
     /// How often the backend or a user has restarted it.
     pub restarts: u32,
     /// How its process has exited, if the backend knows that it has.
-    #[serde(default)]
     pub ending: Option<ExitStatus>,
     /// How it crashed when a fault of this run asked it to shut down. This follows from
     /// the node's own status, so it is known even without `exits`, as in a pod of an earlier release.
-    #[serde(default)]
     pub crash_in_shutdown: Option<ExitStatus>,
     /// The latest exits of its processes, oldest first. They are reported again at each step, and may be from
     /// before the run.
-    #[serde(default)]
     pub exits: Vec<ExitObserved>,
     /// Whether the backend does not know the node's `exits` yet.
-    #[serde(default)]
     pub are_exits_unknown: bool,
     /// Whether the backend keeps the node down for a fault. That may be a manual fault, or a fault of another
     /// experiment.
-    #[serde(rename = "is_held_down", default)]
+    #[serde(rename = "is_held_down")]
     pub is_kept_down: bool,
     /// Whether the node has exited, and only a user would start it again.
-    #[serde(default)]
     pub stays_down: bool,
     /// How often a user has asked for its restart.
-    #[serde(default)]
     pub restarts_by_hand: u32,
     /// Whether its block stream is connected. If so, the absence of new blocks means that it has finalized
     /// none.
     pub following: bool,
     /// Whether `following` is false only because the node makes blocks faster than its stream delivers them.
-    #[serde(default)]
     pub outruns_stream: bool,
     /// The head that a polled node has reported at `answered_at_ms`, if its final blocks are not all read yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread_head: Option<u64>,
     /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
-    #[serde(default)]
     pub is_mute: bool,
     /// When the last status request that it has answered was sent.
     pub answered_at_ms: Option<u64>,
     /// The CPU wait that was measured since the last step. It is needed only while
     /// [`State::is_watching`](super::State::is_watching) is true.
-    #[serde(default)]
     pub cpu_wait: CpuWait,
     /// The highest final height that the node has ever reported.
     pub final_height: u64,
     /// A time such that every block that was final by then has been reported. It is set only if the node's
     /// blocks are found by polling, and is 0 while a known block has not been read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_until_ms: Option<u64>,
     /// The distance between its head and its final height, according to its last status.
-    #[serde(default)]
     pub unfinal_blocks: u64,
     /// The blocks that became final since the last step, in ascending order. A block may be reported again.
     pub new_blocks: Vec<FinalBlock>,
     /// The node's best branch above its final block. Only `converge` needs it.
-    #[serde(default)]
     pub branch: Vec<BranchBlock>,
     /// The time at which the request for `branch` was sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub branch_asked_at_ms: Option<u64>,
     /// The number of final blocks since the last step that could not be reported here, because a bounded
     /// buffer overflowed.
     pub lost_blocks: u64,
     /// The `maxLostBlocks` of its Chain.
-    #[serde(default)]
     pub loss_bound: Option<u32>,
     /// The latest occasion on which the node reported a final height below a block from its open stream.
-    #[serde(default)]
     pub fall: Option<Fall>,
     /// The number of connected neighbours.
     pub peers: u32,
@@ -181,7 +145,6 @@ pub struct NodeObserved {
     pub joined_height: u64,
     pub conduct: ConductObserved,
     /// The node's voting power, if it is among [`Observed::validators`].
-    #[serde(default)]
     pub power: u64,
 }
 
@@ -241,6 +204,7 @@ pub enum ConductObserved {
 /// A summary of the best branches of the honest nodes that answer. On a chain with validators, each branch
 /// ends at its node's final block.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Branches {
     /// The height of the highest block on any node.
     pub top: u64,
@@ -254,7 +218,6 @@ pub struct Branches {
     pub deepest: u64,
     /// The number of blocks that were already final when they were first seen. Any competing blocks at their
     /// heights are not counted.
-    #[serde(default)]
     pub unseen: u64,
 }
 
@@ -294,6 +257,7 @@ pub struct Guesses {
 
 /// A node's answer to an audit, which asks the node directly and does not rely on its block stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Audited {
     pub name: String,
     pub final_height: u64,
@@ -302,16 +266,12 @@ pub struct Audited {
     /// The id of a different block that the streams have shown at that height, during or before the run.
     pub streamed_id: Option<String>,
     /// The lowest of the node's older final blocks that has changed.
-    #[serde(default)]
     pub replaced: Option<Replaced>,
     /// The results of the node's newest final blocks that have transactions.
-    #[serde(default)]
     pub results: Vec<super::BlockResults>,
     /// The number of blocks whose results the node has not shown.
-    #[serde(default)]
     pub unread_results: usize,
     /// The latest error of such a block for which the node gave an unusable answer, and not a refusal.
-    #[serde(default)]
     pub unusable_results: Option<String>,
 }
 
@@ -337,6 +297,7 @@ pub enum BlockField {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct FinalBlock {
     pub height: u64,
     /// The chain's own text for the block's id.
@@ -345,16 +306,12 @@ pub struct FinalBlock {
     pub at_ms: u64,
     /// Whether `at_ms` is the time at which the report arrived. That may be much too late if the stream was
     /// interrupted.
-    #[serde(default)]
     pub is_timed_on_arrival: bool,
     /// Whether the node reports no times, so that `at_ms` is at best when a poll showed the block.
-    #[serde(default)]
     pub is_polled: bool,
     /// How long the block may already have been final when a poll showed it.
-    #[serde(default)]
     pub poll_lag_ms: u64,
     /// The chain's own text for the state after the block, if this node reports the one that it computed.
-    #[serde(default)]
     pub state_root: Option<String>,
     /// The id that the node had reported at this height, if its stream has gone back to continue here.
     pub replaces: Option<String>,
@@ -371,6 +328,7 @@ impl Observed {
 /// The observed state of a fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a separate observation")]
+#[serde(default)]
 pub struct FaultObserved {
     pub id: String,
     /// When its last rule was in place, or when the last node that it shuts down was down.
@@ -378,7 +336,6 @@ pub struct FaultObserved {
     /// Whether drop counters, silence and control probes show that the fault does what is configured.
     pub proven: bool,
     /// A sentence that says why the fault is not applied, or which evidence is missing while it is not proven.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<String>,
     /// One sentence for each time that the fault did not work while it was in force, for example because a
     /// probe crossed a cut link or a rule vanished.
@@ -389,14 +346,11 @@ pub struct FaultObserved {
     pub confirmed_open: bool,
     /// Whether the proof may still come. An upgrade may be waiting for the versions that its nodes report,
     /// and an active clock or disk fault for a suspended node, or for a call that the fault affects.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub is_proof_pending: bool,
     /// Whether the backend is known not to hold the fault. Without a heal, this applies to a fault that it
     /// has refused, and to an upgrade whose nodes were released but do not run.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub is_withdrawn: bool,
     /// What a failing disk has done to each node, by name. Any other node of the fault may still exit.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub fates: BTreeMap<String, super::Fate>,
 }
 

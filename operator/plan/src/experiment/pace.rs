@@ -23,7 +23,6 @@ pub(crate) struct Pace {
     /// The latest pauses during which no fault was in force, oldest first.
     pauses_ms: Vec<u64>,
     /// Each entry of `pauses_ms`, divided by the number of blocks in the step before it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     intervals_ms: Vec<u64>,
     /// The number of blocks in the first step.
     first_blocks: u64,

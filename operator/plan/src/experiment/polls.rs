@@ -6,7 +6,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    is_default,
     limits::{LAG_MS, REPORT_GRACE_MS},
     nodes::Suspension,
     observed::{FinalBlock, NodeObserved},
@@ -17,20 +16,15 @@ use super::{
 pub(crate) struct Polls {
     /// When a fault last suspended the node. The node finalized nothing then, so that time does not count as
     /// lag.
-    #[serde(rename = "held_at_ms", default, skip_serializing_if = "is_default")]
     suspended_at_ms: u64,
     /// Whether the polls had a lag when that suspension began.
-    #[serde(rename = "was_slow_before_hold", default, skip_serializing_if = "is_default")]
     was_slow_before_suspension: bool,
     /// The latest [`NodeObserved::read_until_ms`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_until_ms: Option<u64>,
     /// The longest [`BlockLag::poll_ms`] among the node's latest blocks.
-    #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_ms")]
     pub lag_ms: u64,
     /// The time from which a shorter lag may replace `lag_ms`. The delay is needed because a ruling may wait
     /// for the node's next status.
-    #[serde(default, skip_serializing_if = "is_default", rename = "poll_lag_until_ms")]
     lag_until_ms: u64,
 }
 

@@ -20,7 +20,6 @@ struct Busy {
     from_ms: u64,
     to_ms: u64,
     /// The idle time within the period. Short breaks do not end a period.
-    #[serde(default)]
     idle_ms: u64,
     kind: Kind,
     text: String,

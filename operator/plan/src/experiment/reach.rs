@@ -35,8 +35,6 @@ fn progressing_side(sides: &[Vec<NodeIndex>], nodes: &[NodeState], finality: &Fi
     let goes_on = |side: &&Vec<NodeIndex>| match finality.quorum {
         Some(quorum) => votes(side) >= quorum,
         None if all_power > 0 => 3 * power(side) > 2 * all_power,
-        // A state from an earlier release does not list the nodes that make blocks.
-        None if finality.makers.is_empty() => true,
         None => votes(side) > 0 && sides.iter().all(|other| other == *side || votes(other) < votes(side)),
     };
     sides.iter().filter(goes_on).flatten().copied().collect()
@@ -155,11 +153,5 @@ mod tests {
         assert_eq!(progressing(light, Some(3), &cut(&[0, 1], &[2, 3])), [0; 0]);
         assert_eq!(progressing(light, Some(3), &cut(&[0], &[1, 2, 3])), [1, 2, 3, 4]);
         assert_eq!(progressing(light, Some(3), &cut(&[1, 2, 3], &[0, 4])), [1, 2, 3]);
-    }
-
-    #[test]
-    fn without_makers_as_in_a_state_of_an_earlier_release_all_that_run_go_on() {
-        let nodes = vec![NodeState::default(); 2];
-        assert_eq!(can_progress(&nodes, &Finality::default(), &[&kill(&[0])]), [false, true]);
     }
 }

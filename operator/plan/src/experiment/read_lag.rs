@@ -76,7 +76,6 @@ pub(crate) struct LaggedBlock {
     pub height: u64,
     pub at_ms: u64,
     /// See [`Fresh::suspended_node`].
-    #[serde(rename = "held", default, skip_serializing_if = "Option::is_none")]
     pub suspended_node: Option<usize>,
 }
 

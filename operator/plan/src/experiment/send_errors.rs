@@ -22,24 +22,18 @@ pub(super) struct SendErrorsSeen {
     pub explained_refusals: u64,
     /// The time until which the load has to be measured, because a node has just started again or has not
     /// accepted transfers after its fault.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     measure_until_ms: u64,
     /// The last step at which a fault affected each node, or at which the node had not answered since that
     /// fault.
     affected_at_ms: BTreeMap<NodeIndex, u64>,
     /// The step at which each node was first seen with a new block after its last fault.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     first_block_at_ms: BTreeMap<NodeIndex, u64>,
     /// The nodes that have not answered since a fault, each with the last step of that fault.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     silent_since_ms: BTreeMap<NodeIndex, u64>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     after_faults: BTreeMap<NodeIndex, RefusalsAfterFault>,
     /// Each node's part of `unexplained.blamed_on_load`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     blamed_on_load: BTreeMap<NodeIndex, u64>,
     /// The lowest number of such refusals at any honest node, since the load began.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     fewest_blamed_on_load: u64,
 }
 
@@ -48,7 +42,6 @@ pub(super) struct SendErrorsSeen {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct RefusalsAfterFault {
     count: u64,
-    #[serde(default, skip_serializing_if = "super::is_default")]
     blamed_on_load: u64,
     last_at_ms: u64,
 }

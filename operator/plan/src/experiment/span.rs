@@ -17,7 +17,6 @@ pub(crate) struct Pause {
     pub least_ms: u64,
     /// How much earlier than `most` the pause may have begun, because the block before it may have been read
     /// late.
-    #[serde(default, skip_serializing_if = "super::is_default")]
     pub lag_ms: u64,
 }
 

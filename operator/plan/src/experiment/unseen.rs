@@ -8,7 +8,7 @@ use netsplit_spec::MAIN_PROCESS;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    State, is_default,
+    State,
     nodes::{NodeState, Suspension},
     observed::{NodeObserved, Observed},
     span::Span,
@@ -33,19 +33,14 @@ pub(crate) struct Unseen {
     idle: Span,
     /// Whether the `idle` period has ended.
     is_running: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
     outage: Outage,
     /// The time at which the node's current shutdown began.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     shutdown_since_ms: Option<u64>,
     /// Whether the node's own process has exited while a fault suspends one of its sidecars.
-    #[serde(default, skip_serializing_if = "is_default")]
     has_exited: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replay: Option<Replay>,
     /// The last time at which the node was idle, and its peers had shown more blocks than it can have had. It has
     /// hidden no block from before that time.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub overtaken_at_ms: u64,
 }
 
@@ -88,10 +83,8 @@ pub(crate) struct Replay {
     highest_final: u64,
     /// The last step of finality that may be replayed is the first one above this height.
     last_step_above: u64,
-    #[serde(default, skip_serializing_if = "is_default")]
     stage: Stage,
     /// Whether netsplit had never caught up with the node or with a witness, so that nothing limits these blocks.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub is_unbounded: bool,
 }
 

@@ -12,7 +12,6 @@ use super::reason::{Problem, Reason};
 pub(crate) struct Validity {
     roots: Agreement,
     /// The number of blocks whose node did not report the state after them.
-    #[serde(rename = "untold")]
     unreported: u64,
 }
 

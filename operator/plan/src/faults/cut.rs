@@ -13,8 +13,11 @@ use super::{Kind, Words, joined};
 /// With this representation, cutting 100 nodes in half takes two sets with 50 nodes at each end, instead of
 /// 5,000 pairs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(bound = "N: crate::spans::Index")]
 pub struct LinkSet<N = NodeIndex> {
+    #[serde(with = "crate::spans")]
     pub from: Vec<N>,
+    #[serde(with = "crate::spans")]
     pub to: Vec<N>,
 }
 
@@ -58,6 +61,7 @@ impl<N: Clone + Ord> LinkSet<N> {
 
 /// A fault that drops every packet on these links. Cuts compose by union, so their order never matters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(bound = "N: crate::spans::Index")]
 pub struct CutFault<N = NodeIndex> {
     pub link_sets: Vec<LinkSet<N>>,
 }

@@ -11,6 +11,7 @@ use crate::experiment::limits::MEASURE_LINK_MS;
 
 /// A fault that gives these links the settings in `links`. Any other settings stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(bound = "N: crate::spans::Index")]
 pub struct LinkFault<N = NodeIndex> {
     pub link_sets: Vec<LinkSet<N>>,
     pub links: Links,

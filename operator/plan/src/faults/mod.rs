@@ -9,7 +9,6 @@ mod cut;
 mod disk;
 mod link;
 mod process;
-mod stored;
 
 use std::fmt::{self, Display};
 
@@ -26,7 +25,7 @@ pub use self::{
 
 /// The effect of a fault. `N` identifies a node, by its index in a plan and by its name in a running testnet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", bound = "N: crate::spans::Index")]
 pub enum Effect<N = NodeIndex> {
     Cut(CutFault<N>),
     Link(LinkFault<N>),
@@ -287,7 +286,6 @@ impl<N: Display> Display for Effect<N> {
 
 /// A fault of an experiment, on the run's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "stored::StoredFault", into = "stored::StoredFault")]
 pub struct PlannedFault {
     pub id: String,
     /// The fault's start. If the fault has a `trigger`, this is an estimate until the fault begins.

@@ -469,8 +469,6 @@ fn pauses() {
     );
     runs.add_away("and with one", &long, w(), 7_000..10_000);
     runs.add_away("a change of operator takes a second", &long, dead(6_100..9_000), 7_000..7_900);
-    let earlier = World { not_stored: Some("misses"), ..dead(6_100..9_000) };
-    runs.add_away("an earlier release has seen the pause", &long, earlier, 12_000..12_100);
     let slow = ValidExperiment { block_time: Duration::from_secs(2), ..long.clone() };
     runs.add("slow blocks, and none from 1 s to 14 s", &slow, dead(1_100..14_000));
     runs.add("and none at all", &slow, dead(0..FOR_GOOD));

@@ -85,8 +85,6 @@ pub struct World {
     /// Whether to check at every step that the state survives being persisted. Otherwise, this is checked
     /// only where the caller dies.
     pub thorough: bool,
-    /// A field of the state that the caller does not store, as if the caller were an earlier release.
-    pub not_stored: Option<&'static str>,
 
     pub now: Now,
     /// The time, name and links of each requested fault.
@@ -186,7 +184,6 @@ impl Default for World {
             reports_earlier_fault: false,
             edit: Box::new(|_, _| ()),
             thorough: true,
-            not_stored: None,
             now: Now {
                 faults: Vec::new(),
                 height: 10,
@@ -281,10 +278,7 @@ impl World {
                 let text = serde_json::to_string(&state).expect("a state can be written");
                 let read: State = serde_json::from_str(&text).expect("a state can be read");
                 assert_eq!(read, state, "the state survives being persisted");
-                state = self.not_stored.map_or(read, |field| {
-                    serde_json::from_str(&text.replace(&format!("\"{field}\":"), "\"unknown\":"))
-                        .expect("a state can be read without that field")
-                });
+                state = read;
             }
             if phases.last() != Some(&state.phase()) {
                 phases.push(state.phase());

@@ -30,10 +30,8 @@ struct Sampled {
     /// When the node's last good sample was requested.
     good_ms: Option<u64>,
     /// The last step at which a fault suspended the node.
-    #[serde(rename = "held_ms")]
     suspended_ms: Option<u64>,
     /// The time of the node's last sample that was out of bounds, but excused by a fault.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     excused_ms: Option<u64>,
     /// The reason why the node has given no good sample since `good_ms`.
     trouble: Option<Problem>,

@@ -30,7 +30,6 @@ pub(crate) struct Check {
     /// Whether an earlier caller has observed a part of the run.
     is_resumed: bool,
     /// Whether, after its time limit, the check was met or could not be observed any more.
-    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     is_delay_over: bool,
 }
 

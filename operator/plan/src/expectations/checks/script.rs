@@ -11,14 +11,11 @@ pub(super) struct Script {
     /// The start time on the run's clock. With `after_previous_ms`, it is set when the previous script has
     /// succeeded.
     pub at_ms: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub height: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_previous_ms: Option<u64>,
     within_ms: u64,
     /// How long the script has waited for a processor since its deadline. This is set only while the script
     /// keeps running after that deadline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     overrun: Option<CpuWait>,
 }
 

@@ -26,13 +26,10 @@ pub(crate) struct Exit {
     pub at_ms: u64,
     pub how: ExitStatus,
     /// Whether the process exited before it was seen running.
-    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     pub is_at_start: bool,
     /// Whether the node crashed during a shutdown that a fault had requested.
-    #[serde(default, skip_serializing_if = "crate::experiment::is_default")]
     pub is_in_shutdown: bool,
     /// The process that has caused it, if the backend has recorded that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<ProcessExit>,
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::experiment::{is_default, latency_histogram::LatencyHistogram};
+use crate::experiment::latency_histogram::LatencyHistogram;
 
 /// The number of a load's transfers that were final up to and including the block at this height.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,72 +15,61 @@ pub struct CommittedAt {
 
 /// How many transactions of a load the nodes have accepted since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Accepted {
     pub count: u64,
     /// Whether any of them has succeeded in its block.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub has_success: bool,
     /// How many have failed in their blocks since the last success.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub failed_in_a_row: u64,
     pub most_frequent_error: Option<String>,
 }
 
 /// Counts of a load since its start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct LoadObserved {
     /// The number of finalized transfers.
     pub committed: u64,
     /// The number of transfers that failed in their blocks.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
     /// The times from submission to finality.
     pub latencies: LatencyHistogram,
     /// The number of transfers that were due at the load's rate.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub offered: u64,
     /// The number of due transfers that were never sent although the chain might have accepted them, because
     /// their node did not answer or the sender was too slow.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub not_sent: u64,
     /// The number of due transfers that were never sent because too many earlier ones were not final.
-    #[serde(rename = "held_back", default, skip_serializing_if = "is_default")]
+    #[serde(rename = "held_back")]
     pub throttled: u64,
     /// The ages of the transfers that were sent and are not final.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub waiting: LatencyHistogram,
     /// The ages of the unanswered calls that ask a node to make a transfer. The transfer of such a call may
     /// already be final.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub open_calls: LatencyHistogram,
     /// How long a final block has been known without its transactions being read. It may contain transfers
     /// that seem to be waiting.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub unread_ms: u64,
     /// The durations of the calls to make a transfer that failed, except those that failed at once.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub slow_failures: LatencyHistogram,
     /// The part of `latencies` for transfers that were final before their call was answered. These latencies
     /// became known only with the answer.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub final_before_answer: LatencyHistogram,
     /// The transfers that became due while their node was hanging, by how long it had been hanging. They were
     /// sent late or never.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub due_in_hangs: LatencyHistogram,
     /// The transfers that a node accepted and the chain then lost, by their age when the load gave up on
     /// them.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub lost: LatencyHistogram,
     /// The transfers that were not accepted, keyed by the name of the node.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub send_errors: BTreeMap<String, SendErrors>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub most_frequent_error: Option<String>,
 }
 
 /// The transfers that one node did not accept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct SendErrors {
     /// The number of refusals, excluding those that the load itself caused, such as duplicates.
     pub refused: u64,
@@ -88,9 +77,7 @@ pub struct SendErrors {
     /// expression `send`.
     pub unusable: u64,
     /// The number of refusals whose error says that the load caused them.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub blamed_on_load: u64,
     /// The largest number of such refusals between which the node accepted no transfer.
-    #[serde(default, skip_serializing_if = "is_default")]
     pub blamed_in_a_row: u64,
 }
