@@ -6,8 +6,7 @@ use netsplit_backend::{Evidence, NodeStatus};
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, limits::GAP_MS,
-    recording::Aim,
+    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, recording::Aim,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -161,33 +160,16 @@ impl Collector for UnusableAnswers {
         if snapshot.valid.expect.is_empty() || observed.spoiled.is_some() {
             return;
         }
-        let counts = |view: &&NodeView| {
-            view.unusable.as_ref().is_some_and(|complaint| {
-                !was_suspended(snapshot.session, &view.name, complaint.at_ms)
-                    && !state.awaits_restart_after_disk_failure(&view.name, complaint.at_ms)
-            })
+        let counts = |(node, view): &(usize, &NodeView)| {
+            view.unusable.as_ref().is_some_and(|complaint| !state.excuses_answer(*node, complaint.at_ms))
         };
-        let views: Vec<NodeView> = snapshot.views.iter().filter(counts).cloned().collect();
+        let views: Vec<NodeView> =
+            snapshot.views.iter().enumerate().filter(counts).map(|(_, view)| view.clone()).collect();
         let mut complaints = snapshot.session.complaints(&views).into_iter();
         let first =
             complaints.find(|complaint| complaint.is_unusable && complaint.at_ms >= state.started_ms());
         observed.spoiled = first.map(|complaint| Problem::new(Reason::AnswerUnusable, complaint.text));
     }
-}
-
-/// Returns whether one of the node's processes was suspended or its disk was failing at `at_ms`, or shortly
-/// before. Such a node may answer without having any data to return. Its blocks are read later.
-fn was_suspended(session: &Session, node: &str, at_ms: u64) -> bool {
-    let suspends = |fault: &Fault| {
-        let partial = fault
-            .effect
-            .process()
-            .filter(|suspension| suspension.process.is_some() || suspension.failure.is_some());
-        partial.is_some_and(|suspension| suspension.nodes.iter().any(|name| name == node))
-            && fault.since_ms <= at_ms
-            && fault.healed_at_ms.is_none_or(|healed_ms| at_ms <= healed_ms + GAP_MS)
-    };
-    session.faults.watch().borrow().iter().any(suspends)
 }
 
 struct OtherFaults;

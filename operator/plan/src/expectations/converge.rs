@@ -16,28 +16,28 @@ use serde::{Deserialize, Serialize};
 use super::{delay::Delay, pauses::Pauses, ruling::Ruling};
 use crate::experiment::{
     Branches, NodeObserved, Observed, Problem, Reason,
+    block_time::{Doubt, Fresh, OldBlocks},
     evidence::Need,
+    history::Condition,
     log::{listed, seconds},
-    nodes::Fresh,
     record::Record,
     span::Span,
 };
 
+const MAY_BE_OLD: &str = "it may be from before the heal, and the nodes agreed on no higher one in time";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Converge {
     within_ms: u64,
-    fault: usize,
-    /// The height of the highest block from before the heal.
-    target: u64,
+    pub fault: usize,
+    /// The blocks from before the heal, whether or not they are final.
+    old: OldBlocks,
     seen: Branches,
-    pauses: Pauses,
     /// The nodes that have converged, in time or not, and how long each took.
     took_ms: BTreeMap<NodeIndex, u64>,
     /// A node whose blocks a new operator was still reading, and the last step at which that prevented
     /// judging.
     unread: Option<(NodeIndex, u64)>,
-    /// The highest block that may be from before the heal, but has not raised the target.
-    doubtful: Option<Doubtful>,
     /// The nodes that have agreed on a new block, but on none that is certain to be from after the heal.
     in_doubt: BTreeSet<NodeIndex>,
     /// Whether all honest nodes have agreed at one moment, but only on a block that may be from before the
@@ -45,40 +45,6 @@ pub(super) struct Converge {
     is_in_doubt: bool,
     /// The nodes that have answered a poll that was sent after the heal.
     polled: BTreeSet<NodeIndex>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Doubtful {
-    /// The height of the head at the time of the block.
-    top: u64,
-    why: Doubt,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Doubt {
-    /// netsplit was delayed before it read the block at this time.
-    ReadLate(u64),
-    /// This node reported the block late.
-    Untimed(NodeIndex),
-    /// This node may have made the block before a fault suspended it.
-    Suspended(NodeIndex),
-    /// The block is not final, and the first poll after the heal has shown it.
-    Polled,
-}
-
-impl Doubtful {
-    fn problem(self, record: &Record<'_>, healed_ms: u64) -> Problem {
-        let doubt = "it may be from before the heal, and the nodes agreed on no higher one in time";
-        match self.why {
-            Doubt::ReadLate(at_ms) => record.read_late(Span::new(healed_ms, at_ms), doubt),
-            Doubt::Untimed(node) => record.untimed(node),
-            Doubt::Suspended(node) => record.unseen_before_suspension(node, self.top, doubt),
-            Doubt::Polled => {
-                let text = format!("the first poll after the heal has shown block {}, so {doubt}", self.top);
-                Problem::new(Reason::NodeNotWatched, text)
-            }
-        }
-    }
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -90,12 +56,10 @@ impl Converge {
         Self {
             within_ms: within.as_millis() as u64,
             fault,
-            target: 0,
+            old: OldBlocks::default(),
             seen: Branches::default(),
-            pauses: Pauses::default(),
             took_ms: BTreeMap::new(),
             unread: None,
-            doubtful: None,
             in_doubt: BTreeSet::new(),
             is_in_doubt: false,
             polled: BTreeSet::new(),
@@ -113,7 +77,7 @@ impl Converge {
             // above it.
             let depth = u64::from(record.finality.depth);
             let implied = if depth > 0 { record.nodes.height + depth } else { 0 };
-            self.target = self.target.max(observed.branches.top).max(implied);
+            self.old.height = self.old.height.max(observed.branches.top).max(implied);
             return;
         };
         self.see_replays(record, healed_ms);
@@ -121,22 +85,18 @@ impl Converge {
         if record.finality.depth == 0 {
             self.see_first_polls(record, observed, healed_ms);
         }
-        self.is_in_doubt |= (self.target + 1..=self.certain_target()).contains(&self.seen.agreed);
-        let is_blocked = record.blocked_nodes(self.fault);
-        for (node, _) in record.honest().filter(|(node, _)| is_blocked[*node]) {
-            self.pauses.add(node, record.step());
-        }
+        self.is_in_doubt |= (self.old.height + 1..=self.old.highest()).contains(&self.seen.agreed);
         let free = self.free_nodes(record, healed_ms);
         let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
         let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
         for time_ms in times {
             let group = nodes_that_used(&free, time_ms);
             let due = free.iter().filter(|(_, used_ms)| **used_ms == time_ms).map(|(node, _)| *node);
-            if self.do_agree(record, observed, &group, self.certain_target()) {
+            if self.do_agree(record, observed, &group, self.old.highest()) {
                 for node in due {
                     self.took_ms.entry(node).or_insert(time_ms);
                 }
-            } else if time_ms <= self.within_ms && self.do_agree(record, observed, &group, self.target) {
+            } else if time_ms <= self.within_ms && self.do_agree(record, observed, &group, self.old.height) {
                 self.in_doubt.extend(due);
             }
         }
@@ -144,17 +104,16 @@ impl Converge {
 
     /// Handles blocks from before the heal that are reported in the step that sees the heal, or later.
     fn see_late_reports(&mut self, record: &Record<'_>, fresh: &[Fresh], healed_ms: u64) {
-        for block in fresh.iter().filter(|block| block.earliest_ms < healed_ms + block.longest_lag_ms()) {
+        for block in fresh {
             let top = block.height + u64::from(record.finality.depth);
             // The times of nodes that have converged already cannot be measured again.
-            if block.at_ms < healed_ms && self.took_ms.is_empty() {
-                self.target = self.target.max(top);
-            } else if block.earliest_ms < healed_ms {
-                self.doubt(top, Doubt::Untimed(block.node));
-            } else if let Some(node) = block.suspended_node(healed_ms) {
-                self.doubt(top, Doubt::Suspended(node));
-            } else {
-                self.doubt(top, Doubt::ReadLate(block.at_ms));
+            if self.took_ms.is_empty() {
+                self.old.see(top, block.time, healed_ms);
+            } else if let Some(why) = block.time.may_be_before(healed_ms) {
+                self.old.doubt(
+                    top,
+                    if block.time.latest_ms() < healed_ms { Doubt::Unwatched(block.node) } else { why },
+                );
             }
         }
     }
@@ -164,7 +123,7 @@ impl Converge {
     fn see_replays(&mut self, record: &Record<'_>, healed_ms: u64) {
         for (index, node) in record.honest().filter(|(index, node)| node.up && !record.is_suspended(*index)) {
             if let Some(replay) = node.unseen.replay.filter(|replay| replay.since_ms < healed_ms) {
-                self.doubt(replay.head, Doubt::Suspended(index));
+                self.old.doubt(replay.head, Doubt::Suspended(index));
             }
         }
     }
@@ -177,34 +136,29 @@ impl Converge {
                 && let Some(asked_at_ms) = seen.branch_asked_at_ms
                 && !self.polled.contains(&index)
             {
-                self.doubt(seen.branch.iter().map(|block| block.height).max().unwrap_or(0), Doubt::Polled);
+                self.old
+                    .doubt(seen.branch.iter().map(|block| block.height).max().unwrap_or(0), Doubt::FirstPoll);
                 self.polled.extend((asked_at_ms >= healed_ms).then_some(index));
             }
         }
     }
 
     pub fn forget_above(&mut self, top: u64) {
-        self.target = self.target.min(top);
-        self.doubtful = self.doubtful.filter(|block| block.top <= top);
+        self.old.forget_above(top);
     }
 
-    fn doubt(&mut self, top: u64, why: Doubt) {
-        if top > self.certain_target() {
-            self.doubtful = Some(Doubtful { top, why });
-        }
-    }
-
-    /// Returns the height above which a block is certain to be from after the heal.
-    fn certain_target(&self) -> u64 {
-        self.target.max(self.doubtful.map_or(0, |block| block.top))
+    fn pauses(&self, record: &Record<'_>, node: NodeIndex) -> Pauses {
+        Pauses::of(record, node, Condition::BlockedWithout(self.fault))
     }
 
     /// Returns the honest nodes whose limit is running now, and how much of it each has used.
     fn free_nodes(&self, record: &Record<'_>, healed_ms: u64) -> BTreeMap<NodeIndex, u64> {
-        let is_blocked = record.blocked_nodes(self.fault);
         let since_heal = Span::new(healed_ms, record.now_ms);
-        let free = record.honest().map(|(node, _)| node).filter(|node| !is_blocked[*node]);
-        free.map(|node| (node, self.pauses.counted_ms(node, since_heal))).collect()
+        let free = record
+            .honest()
+            .map(|(node, _)| node)
+            .filter(|node| !record.history.is(*node, Condition::BlockedWithout(self.fault)));
+        free.map(|node| (node, self.pauses(record, node).counted_ms(since_heal))).collect()
     }
 
     /// Returns whether the nodes of `group` have a block above `target` in common.
@@ -233,15 +187,16 @@ impl Converge {
         let least_excused =
             |(node, _): &(NodeIndex, u64)| (self.in_doubt.contains(node), self.took_ms.contains_key(node));
         if let Some((node, used_ms)) = late.min_by_key(least_excused) {
-            if let Some(block) = self.doubtful.filter(|_| self.in_doubt.contains(&node)) {
-                return Some(Ruling::invalid_because(block.problem(record, healed_ms)));
+            if let Some(block) = self.old.doubtful().filter(|_| self.in_doubt.contains(&node)) {
+                return Some(Ruling::invalid_because(block.problem(record, MAY_BE_OLD)));
             }
-            let limit = self.pauses.window(node, healed_ms, self.within_ms);
+            let limit = self.pauses(record, node).window(healed_ms, self.within_ms);
             if !self.took_ms.contains_key(&node) && record.awaits_polls(limit.to_ms) {
                 return None;
             }
             let window = Span::new(limit.from_ms, record.now_ms);
-            let after = format!("{} after {}", seconds(used_ms), self.pauses.origin(node, since_heal));
+            let after =
+                format!("{} after {}", seconds(used_ms), self.pauses(record, node).origin(since_heal));
             // Nodes that are still suspended count too. Otherwise this miss would hide that they never
             // converge.
             let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
@@ -253,31 +208,33 @@ impl Converge {
         }
         // Nodes that converged at different times may still be on different branches.
         let all: Vec<NodeIndex> = free.into_keys().collect();
-        let all_free = Span::new(self.pauses.last_end_ms().unwrap_or(0).max(healed_ms), record.now_ms);
+        let pause_ends = all.iter().filter_map(|node| self.pauses(record, *node).end_of_last_longer_than(0));
+        let all_free = Span::new(pause_ends.fold(healed_ms, u64::max), record.now_ms);
         if all_free.lasts_ms() > self.within_ms {
-            if let Some(block) = self.doubtful.filter(|_| self.is_in_doubt) {
-                return Some(Ruling::invalid_because(block.problem(record, healed_ms)));
+            if let Some(block) = self.old.doubtful().filter(|_| self.is_in_doubt) {
+                return Some(Ruling::invalid_because(block.problem(record, MAY_BE_OLD)));
             }
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
-            let delay = self.delay(record, all_free, all_free.lasts_ms(), self.seen.agreed <= self.target);
+            let delay =
+                self.delay(record, all_free, all_free.lasts_ms(), self.seen.agreed <= self.old.height);
             return Some(self.missed(record, &all, delay, &after));
         }
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
         let is_met =
-            self.seen.agreed > self.certain_target() && record.honest().all(|(_, node)| node.is_watched());
+            self.seen.agreed > self.old.highest() && record.honest().all(|(_, node)| node.is_watched());
         let (slowest, took_ms) =
             self.took_ms.iter().max_by_key(|(_, took_ms)| **took_ms).filter(|_| is_met)?;
         if all.len() < 2 {
             let detail = "the testnet has one honest node, which can only agree with itself: add another";
             return Some(Ruling::invalid(Reason::BlocksNotCompared, detail));
         }
-        let converged_ms = self.pauses.window(*slowest, healed_ms, *took_ms).to_ms;
-        let origin = self.pauses.origin(*slowest, Span::new(healed_ms, converged_ms));
+        let converged_ms = self.pauses(record, *slowest).window(healed_ms, *took_ms).to_ms;
+        let origin = self.pauses(record, *slowest).origin(Span::new(healed_ms, converged_ms));
         let detail = self.agreement(&format!("{} after {origin}", seconds(*took_ms)));
-        let limit = Span::new(healed_ms, healed_ms + self.within_ms);
+        let windows = all.iter().map(|node| self.pauses(record, *node).window(healed_ms, self.within_ms));
         let passed = Ruling::passed(evidence, detail, Some(*took_ms));
-        Some(self.pauses.unless_all_suspended(record, limit, "converge", passed))
+        Some(passed.unless_all_paused(windows, healed_ms + self.within_ms, "converge"))
     }
 
     fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {
@@ -305,13 +262,13 @@ impl Converge {
                 return Ruling::invalid_because(record.not_watched(&[node], delay.window));
             }
             Some(node) => (format!("{} does not run", node.name), vec![&node.name]),
-            None if self.seen.agreed > self.target => (self.agreement(after), Vec::new()),
+            None if self.seen.agreed > self.old.height => (self.agreement(after), Vec::new()),
             None if group.len() < record.honest().count() => {
                 let names = listed(nodes().map(|node| node.name.clone()));
-                let text = format!("{names} had no block above {} in common {after}", self.target);
+                let text = format!("{names} had no block above {} in common {after}", self.old.height);
                 (text, nodes().map(|node| &node.name).collect())
             }
-            None => (format!("{}, and on none above {}", self.agreement(after), self.target), Vec::new()),
+            None => (format!("{}, and on none above {}", self.agreement(after), self.old.height), Vec::new()),
         };
         Ruling::late(record, delay, Problem::new(Reason::NotConverged, detail).on_nodes(named))
     }

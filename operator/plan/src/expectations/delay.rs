@@ -70,10 +70,7 @@ impl Delay {
                 self.window.to_ms.saturating_sub(self.poll_lag_ms),
                 self.until_ms.max(self.window.to_ms),
             );
-            record.answered_late(
-                unread,
-                format!("a node slow to answer: its blocks were read up to {lag} late"),
-            )
+            record.answered_late(unread, &format!("its blocks were read up to {lag} late"))
         })
     }
 

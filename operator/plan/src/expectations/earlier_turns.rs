@@ -65,8 +65,7 @@ impl Judge {
             && !is_covered(fault)
         {
             if trigger.awaits().is_some() {
-                let judge =
-                    Self::new(0, &ValidExpectation::Recover { within, fault }, ids, experiment.nodes.len());
+                let judge = Self::new(0, &ValidExpectation::Recover { within, fault }, ids);
                 self.earlier.after_heal_ms = Some(within.as_millis() as u64);
                 self.earlier.faults.insert(fault);
                 self.earlier.undecided.retain(|turn| turn.fault != fault);
@@ -96,7 +95,7 @@ impl Judge {
 
 impl EarlierTurns {
     /// Returns the turns that come before the fault which the expectation `last` is about.
-    pub fn before(last: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
+    pub fn before(last: &ValidExpectation, fault_ids: &[String]) -> Self {
         use ValidExpectation::{Converge, Recover, Stall};
         let (Stall { within, fault: last_fault }
         | Recover { within, fault: last_fault }
@@ -115,7 +114,7 @@ impl EarlierTurns {
                 Recover { .. } => Recover { within, fault },
                 _ => Converge { within, fault },
             };
-            Turn { fault, awaited_by: None, judge: Judge::new(0, &expectation, fault_ids, nodes) }
+            Turn { fault, awaited_by: None, judge: Judge::new(0, &expectation, fault_ids) }
         };
         Self {
             after_heal_ms: (!matches!(last, Stall { .. })).then_some(within.as_millis() as u64),
@@ -128,6 +127,10 @@ impl EarlierTurns {
     /// Returns the judges of the turns that still need observations.
     pub fn judges(&mut self) -> impl Iterator<Item = &mut Judge> {
         self.undecided.iter_mut().map(|turn| &mut turn.judge).filter(|judge| judge.result.is_none())
+    }
+
+    pub fn undecided_faults(&self) -> impl Iterator<Item = usize> {
+        self.undecided.iter().map(|turn| turn.fault)
     }
 
     pub fn are_watching(&self) -> bool {

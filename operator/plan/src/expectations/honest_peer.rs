@@ -1,6 +1,6 @@
 //! `honestPeer`: no node is without an honest outbound peer for longer than `within`.
 
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, time::Duration};
 
 use netsplit_spec::{NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,7 @@ use super::{delay::Delay, pauses::Pauses, ruling::Ruling, watch::Watch};
 use crate::experiment::{
     Observed, Problem, Reason,
     evidence::Need,
+    history::Condition,
     limits::{GAP_MS, STEP_GAP_MS, UNWATCHED_MS},
     log::seconds,
     nodes::NodeState,
@@ -19,20 +20,29 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct HonestPeer {
     within_ms: u64,
-    /// Each node, and the time since which it has not been seen with an honest peer.
-    nodes: Vec<(NodeIndex, Option<u64>)>,
-    /// The periods since that time in which a fault suspended the node.
-    pauses: Pauses,
-    /// The periods since that time in which the node was not observed. They prevent a pass, but prove no
-    /// miss.
-    unseen: Pauses,
+    nodes: Vec<Peerless>,
     /// The longest time that a node has had no honest peer, or `None` until the nodes are watched.
     longest_ms: Option<u64>,
-    /// For each node, how late netsplit may have noticed the loss of its last peer, because netsplit was
-    /// delayed.
-    lags_ms: BTreeMap<NodeIndex, u64>,
-    /// The longest time without an honest peer, if the lag from `lags_ms` is added to each such time.
+    /// The same, if each node's `lag_ms` is added to its time.
     longest_with_lag_ms: u64,
+}
+
+/// The time in which one node has not been seen with an honest peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Peerless {
+    node: NodeIndex,
+    since_ms: Option<u64>,
+    /// The periods in which the node was not observed. They prevent a pass, but prove no miss.
+    unseen: Pauses,
+    /// How late netsplit may have noticed the loss of the last peer, because netsplit was delayed.
+    lag_ms: u64,
+}
+
+impl Peerless {
+    /// Returns how much of the time from `from_ms` until now counts, which is all but the node's suspensions.
+    fn counted_ms(&self, record: &Record<'_>, from_ms: u64) -> u64 {
+        Pauses::of(record, self.node, Condition::Suspended).counted_ms(Span::new(from_ms, record.now_ms))
+    }
 }
 
 pub(super) fn text(within: Duration) -> String {
@@ -47,11 +57,8 @@ impl HonestPeer {
     pub fn new(of: &[NodeIndex], within: Duration) -> Self {
         Self {
             within_ms: within.as_millis() as u64,
-            nodes: of.iter().map(|node| (*node, None)).collect(),
-            pauses: Pauses::default(),
-            unseen: Pauses::default(),
+            nodes: of.iter().map(|node| Peerless { node: *node, ..Peerless::default() }).collect(),
             longest_ms: None,
-            lags_ms: BTreeMap::new(),
             longest_with_lag_ms: 0,
         }
     }
@@ -59,42 +66,32 @@ impl HonestPeer {
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed) {
         let Record { now_ms, nodes, .. } = *record;
         let was_away =
-            record.gaps.of_run(Span::new(now_ms, now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
-        for (node, since_ms) in &mut self.nodes {
+            record.gaps.of_run(Span::at(now_ms)).is_some() || record.step().lasts_ms() > STEP_GAP_MS;
+        for one in &mut self.nodes {
+            let node = one.node;
             // Peers are sampled, so the node may have had none for the whole time in which netsplit was
             // absent or delayed.
-            if was_away && !record.is_suspended(*node) {
-                let from_ms = *since_ms.get_or_insert(record.last_step_ms);
-                let peerless_ms = self.pauses.counted_ms(*node, Span::new(from_ms, now_ms));
-                self.longest_ms = self.longest_ms.max(Some(peerless_ms));
-                self.unseen.add(*node, record.step());
+            if was_away && !record.is_suspended(node) {
+                let from_ms = *one.since_ms.get_or_insert(record.last_step_ms);
+                self.longest_ms = self.longest_ms.max(Some(one.counted_ms(record, from_ms)));
+                one.unseen.add(record.step());
             }
-            let has_one = observed
-                .nodes
-                .iter()
-                .any(|seen| seen.name == nodes.name(*node) && seen.following && seen.has_honest_peer);
-            if has_one {
-                *since_ms = None;
-                self.pauses.forget(*node);
-                self.unseen.forget(*node);
-                self.lags_ms.remove(node);
-            } else if !record.is_suspended(*node) {
-                let lag_ms = nodes.read_lags.longest_ms();
-                if since_ms.is_none() && lag_ms > 0 {
-                    self.lags_ms.insert(*node, lag_ms);
+            if observed
+                .node(node, nodes.name(node))
+                .is_some_and(|seen| seen.following && seen.has_honest_peer)
+            {
+                *one = Peerless { node, ..Peerless::default() };
+            } else if !record.is_suspended(node) {
+                if one.since_ms.is_none() {
+                    (one.since_ms, one.lag_ms) = (Some(now_ms), nodes.read_lags.longest_ms());
                 }
-                since_ms.get_or_insert(now_ms);
-                if is_disconnected(&nodes.list[*node]) {
-                    self.unseen.add(*node, record.step());
+                if is_disconnected(&nodes.list[node]) {
+                    one.unseen.add(record.step());
                 }
-            } else if since_ms.is_some() {
-                self.pauses.add(*node, record.step());
             }
-            let peerless_ms = self.pauses.counted_ms(*node, Span::new(since_ms.unwrap_or(now_ms), now_ms));
+            let peerless_ms = one.counted_ms(record, one.since_ms.unwrap_or(now_ms));
             self.longest_ms = self.longest_ms.max(Some(peerless_ms));
-            if let Some(lag_ms) = self.lags_ms.get(node) {
-                self.longest_with_lag_ms = self.longest_with_lag_ms.max(peerless_ms + lag_ms);
-            }
+            self.longest_with_lag_ms = self.longest_with_lag_ms.max(peerless_ms + one.lag_ms);
         }
     }
 
@@ -109,20 +106,14 @@ impl HonestPeer {
         record.at_end.then(|| watch.map_or_else(|| self.without_miss(record, longest_ms), Watch::excused))
     }
 
-    /// Returns the nodes that are not seen with an honest peer now, each with the period that this has
-    /// lasted.
-    fn without_peer(&self, now_ms: u64) -> impl Iterator<Item = (NodeIndex, Span)> {
-        self.nodes.iter().filter_map(move |&(node, since_ms)| Some((node, Span::new(since_ms?, now_ms))))
-    }
-
     /// Returns the miss, if any, of the node that was observed without a peer for the longest time.
     fn missed(&self, record: &Record<'_>) -> Option<Ruling> {
-        let observed = self.without_peer(record.now_ms).map(|(node, span)| {
+        let observed = self.nodes.iter().filter_map(|one| {
             // A peer may have come and gone in a long gap.
-            let gap_end_ms = self.unseen.end_of_last_longer_than(node, GAP_MS).unwrap_or(0);
-            let window = Span::new(span.from_ms.max(gap_end_ms), span.to_ms);
-            let unseen_ms = window.lasts_ms() - self.unseen.counted_ms(node, window);
-            (node, window, self.pauses.counted_ms(node, window).saturating_sub(unseen_ms))
+            let gap_end_ms = one.unseen.end_of_last_longer_than(GAP_MS).unwrap_or(0);
+            let window = Span::new(one.since_ms?.max(gap_end_ms), record.now_ms);
+            let unseen_ms = window.lasts_ms() - one.unseen.counted_ms(window);
+            Some((one.node, window, one.counted_ms(record, window.from_ms).saturating_sub(unseen_ms)))
         });
         let (node, window, peerless_ms) = observed.min_by_key(|(.., peerless_ms)| Reverse(*peerless_ms))?;
         let by_ms = peerless_ms.checked_sub(self.within_ms).filter(|by_ms| *by_ms > 0)?;
@@ -136,13 +127,14 @@ impl HonestPeer {
     /// Returns an Invalid ruling if a node's limit has expired and its stream is disconnected, or if netsplit
     /// is still being delayed long after the limit.
     fn not_watched(&self, record: &Record<'_>) -> Option<Ruling> {
-        let (node, window) = self.without_peer(record.now_ms).find(|(node, window)| {
+        self.nodes.iter().find_map(|one| {
+            let (node, window) = (&record.nodes.list[one.node], Span::new(one.since_ms?, record.now_ms));
             let is_given_up = record.step().lasts_ms() > STEP_GAP_MS
                 && window.lasts_ms() > 2 * self.within_ms + UNWATCHED_MS;
-            (is_given_up || is_disconnected(&record.nodes.list[*node]))
-                && self.pauses.counted_ms(*node, *window) > self.within_ms
-        })?;
-        Some(Ruling::invalid_because(record.not_watched(&[&record.nodes.list[node]], window)))
+            ((is_given_up || is_disconnected(node))
+                && one.counted_ms(record, window.from_ms) > self.within_ms)
+                .then(|| Ruling::invalid_because(record.not_watched(&[node], window)))
+        })
     }
 
     /// Returns the ruling for a run in which no miss was proven.
@@ -175,6 +167,6 @@ impl HonestPeer {
     /// Returns whether every node has an honest peer. The run continues until this is true, or until a node's
     /// limit expires.
     pub fn can_end(&self) -> bool {
-        self.longest_ms.is_some() && self.nodes.iter().all(|(_, since_ms)| since_ms.is_none())
+        self.longest_ms.is_some() && self.nodes.iter().all(|one| one.since_ms.is_none())
     }
 }

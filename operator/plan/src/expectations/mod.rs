@@ -37,11 +37,11 @@ use self::{
 use crate::experiment::{
     ExpectationResult, Expected, Observed, Outcome, Problem, Reason, TimelineKind,
     agreement::Conflict,
+    block_time::{BlockTime, Fresh},
     laggards::Stopped,
     log::{Log, seconds},
-    nodes::{Fresh, Nodes},
+    nodes::Nodes,
     record::Record,
-    span::Pause,
 };
 
 /// The state of one expectation in a run.
@@ -79,13 +79,13 @@ enum Rule {
 
 impl Judge {
     /// Creates the judge for the expectation at `index` in the experiment's list.
-    pub fn new(index: usize, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) -> Self {
+    pub fn new(index: usize, expectation: &ValidExpectation, fault_ids: &[String]) -> Self {
         let (text, rule) = match *expectation {
             ValidExpectation::Stall { within, fault } => {
                 (stall::text(within, &fault_ids[fault]), Rule::Stall(Stall::new(within, fault)))
             }
             ValidExpectation::Recover { within, fault } => {
-                (recover::text(within, &fault_ids[fault]), Rule::Recover(Recover::new(within, fault, nodes)))
+                (recover::text(within, &fault_ids[fault]), Rule::Recover(Recover::new(within, fault)))
             }
             ValidExpectation::Progress { within } => {
                 (progress::text(within), Rule::Progress(Progress::new(within)))
@@ -125,8 +125,8 @@ impl Judge {
     }
 
     /// Makes this judge also cover the earlier turns of the fault that the expectation is about.
-    pub fn add_earlier_turns(&mut self, expectation: &ValidExpectation, fault_ids: &[String], nodes: usize) {
-        self.earlier = EarlierTurns::before(expectation, fault_ids, nodes);
+    pub fn add_earlier_turns(&mut self, expectation: &ValidExpectation, fault_ids: &[String]) {
+        self.earlier = EarlierTurns::before(expectation, fault_ids);
     }
 
     /// Returns the result. If none is decided, that is `NotJudged`, or Invalid during a watch.
@@ -195,10 +195,10 @@ impl Judge {
         }
     }
 
-    /// Records that the chain's highest final height has increased after this pause.
-    pub fn advanced(&mut self, pause: Pause) {
+    /// Records that the chain has reached this final height at `time`, and the previous one at `before`.
+    pub fn advanced(&mut self, height: u64, before: BlockTime, time: BlockTime) {
         if let Rule::Progress(progress) = &mut self.rule {
-            progress.advanced(pause);
+            progress.advanced(height, before, time);
         }
     }
 
@@ -308,13 +308,12 @@ impl Judge {
         }
     }
 
-    /// Returns the fault of a `recover` that has passed, or whose new blocks may only have been replays. If the
+    /// Returns the fault of a `recover` that has passed, or whose blocks may have been old. If the
     /// chain then stops for good, it has failed in either case.
     pub fn recovered_fault(&self) -> Option<usize> {
         let Rule::Recover(recover) = &self.rule else { return None };
         let result = self.result.as_ref()?;
-        let is_in_doubt = matches!(result.reason, Some(Reason::NodeNotWatched | Reason::ObserverBehind))
-            && recover.may_have_seen_replay();
+        let is_in_doubt = result.outcome == Outcome::Invalid && recover.has_doubtful_block();
         (result.outcome == Outcome::Passed || is_in_doubt).then_some(recover.fault)
     }
 
@@ -370,6 +369,17 @@ impl Judge {
         {
             result.invalidate(problem);
         }
+    }
+
+    /// Returns the faults for which this expectation still has to be judged.
+    pub fn undecided_faults(&self) -> Vec<usize> {
+        let (Rule::Stall(Stall { fault, .. })
+        | Rule::Recover(Recover { fault, .. })
+        | Rule::Converge(Converge { fault, .. })) = &self.rule
+        else {
+            return Vec::new();
+        };
+        self.earlier.undecided_faults().chain([*fault]).filter(|_| self.result.is_none()).collect()
     }
 
     /// Returns whether this is a safety expectation, whose violation fails the run at once and in every

@@ -12,14 +12,15 @@ use super::{
 use crate::Effect;
 use crate::experiment::{
     Observed, Problem, Reason,
+    block_time::{Doubt, Fresh, OldBlocks},
     evidence::Need,
     faults::FaultState,
+    history::Condition,
     limits::{
         FREE_BLOCKS, IN_FLIGHT_HEIGHTS, MUTE_MS, REPORT_GRACE_MS, STOPPED_BLOCKS, STOPPED_MS, UNWATCHED_MS,
     },
     log::seconds,
-    nodes::{Fresh, NodeState},
-    read_lag::LaggedBlock,
+    nodes::NodeState,
     record::Record,
     span::Span,
 };
@@ -27,7 +28,7 @@ use crate::experiment::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Stall {
     within_ms: u64,
-    fault: usize,
+    pub fault: usize,
     /// The first new block after the limit.
     offence: Option<Offence>,
     /// The time of the last block before the stall.
@@ -37,18 +38,11 @@ pub(super) struct Stall {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Seen {
-    /// The highest block that was final on some node by the limit. A node that fetches it later adds nothing.
-    allowed_height: u64,
+    /// The blocks that were final on some node by the limit. A node that fetches one of them later adds nothing. A
+    /// doubtful block may or may not be from the time of the stall.
+    allowed: OldBlocks,
     /// The highest block after the limit.
     highest: Option<Offence>,
-    /// The height and the node of the highest block that may be from the time of the stall, but has no known
-    /// time.
-    untimed: Option<(u64, usize)>,
-    /// The highest block that seems to be from after the heal only because it may have been read late.
-    lagged: Option<LaggedBlock>,
-    /// How long after the limit other faults have let an honest node make progress, as of `checked_ms`.
-    free_ms: u64,
-    checked_ms: u64,
     /// An honest node that is running but does not answer. Once that has lasted for [`MUTE_MS`], this entry
     /// stays.
     mute: Option<Mute>,
@@ -76,34 +70,10 @@ struct Unread {
 }
 
 impl Seen {
-    /// Returns whether other faults left the chain enough time to make a block. Only then does silence show a
-    /// stall.
-    fn could_go_on(&self, record: &Record<'_>) -> bool {
-        self.free_ms >= FREE_BLOCKS * record.block_time_ms
-    }
-
-    /// Adds up the time in which other faults let a node make progress. `so_far` runs from the limit until
-    /// now, or until the heal. After a change of operator, that period may be seen late.
-    fn see_others(&mut self, record: &Record<'_>, fault: usize, so_far: Span) {
-        let step = Span::new(self.checked_ms.max(so_far.from_ms), so_far.to_ms);
-        if step.lasts_ms() == 0 {
-            return;
-        }
-        let suspended = record.faults[fault].plan.effect.process().map_or(&[][..], |process| &process.nodes);
-        let is_free = |at_ms| {
-            let is_blocked = record.blocked_nodes_at(fault, at_ms);
-            record.honest().any(|(node, _)| !is_blocked[node] && !suspended.contains(&node))
-        };
-        if is_free(step.from_ms) && is_free(step.to_ms) {
-            self.free_ms += step.lasts_ms();
-        }
-        self.checked_ms = step.to_ms;
-    }
-
     /// Returns a cause other than the fault that may explain the silence. Silence proves a stall only on
-    /// nodes that run and report, and only if the fault is its sole cause.
-    fn other_cause(&self, record: &Record<'_>, fault: Span) -> Option<Problem> {
-        if !self.could_go_on(record) {
+    /// nodes that run and report, and only if other faults have left the chain `free_ms` to make a block.
+    fn other_cause(&self, record: &Record<'_>, fault: Span, free_ms: u64) -> Option<Problem> {
+        if free_ms < FREE_BLOCKS * record.block_time_ms {
             let text = "faults suspended every node, or other faults had already left no quorum, so the silence \
                         proves no stall: choose the fault with `after`, or move the faults apart";
             return Some(with_operator_gap(record, fault, Problem::new(Reason::AllNodesHeld, text)));
@@ -152,7 +122,7 @@ impl Seen {
     /// Tracks the nodes that may be finalizing blocks unseen. A node shows such blocks only when it answers
     /// again, and after the heal they look like new ones.
     fn see_hidden(&mut self, record: &Record<'_>, fault: &FaultState) {
-        for (index, node) in record.honest().filter(|(index, _)| !fault.suspends(*index)) {
+        for (index, node) in record.honest().filter(|(index, _)| !own_nodes(fault).contains(index)) {
             if node.runs_unread(record.now_ms) {
                 self.unread.entry(index).or_default().until_ms = record.now_ms;
             }
@@ -199,6 +169,11 @@ pub(super) fn text(within: Duration, fault: &str) -> String {
     format!("stall within {} of `{fault}`", format_duration(within))
 }
 
+/// Returns the nodes that the fault suspends.
+fn own_nodes(fault: &FaultState) -> &[usize] {
+    fault.plan.effect.process().map_or(&[], |process| &process.nodes)
+}
+
 /// Returns the time from the last block, or from the end of the last other fault, until this fault was
 /// requested.
 fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
@@ -209,7 +184,7 @@ fn silent_without_cause_ms(record: &Record<'_>, fault: usize) -> u64 {
     };
     let others = others.filter(|(_, other)| is_over_or_blocks(other));
     let ends = others.filter_map(|(_, other)| Some(other.span(record.now_ms)?.to_ms));
-    let since_ms = ends.chain(record.nodes.advanced_at_ms).fold(record.running_ms, u64::max);
+    let since_ms = ends.chain(record.nodes.advanced_at_ms()).fold(record.running_ms, u64::max);
     record.faults[fault].requested_at_ms.unwrap_or(record.now_ms).saturating_sub(since_ms)
 }
 
@@ -248,7 +223,7 @@ impl Stall {
 
     pub fn forget_above(&mut self, height: u64, record: &Record<'_>) {
         if let Some(seen) = self.seen.as_mut().filter(|_| record.faults[self.fault].is_active()) {
-            seen.allowed_height = seen.allowed_height.min(height);
+            seen.allowed.height = seen.allowed.height.min(height);
             seen.proven_height = seen.proven_height.min(height);
         }
     }
@@ -258,7 +233,7 @@ impl Stall {
         let is_first_step = self.seen.is_none() && self.offence.is_none();
         let seen = self.seen.get_or_insert_default();
         let Some(applied_ms) = fault.applied_at_ms else {
-            seen.allowed_height = record.nodes.height;
+            seen.allowed.height = record.nodes.height;
             seen.silent_before_ms = silent_without_cause_ms(record, self.fault);
             return;
         };
@@ -266,39 +241,41 @@ impl Stall {
         let heal_ms = fault.heals_from_ms().unwrap_or(u64::MAX);
         // A fault that begins with the end of the baseline is in force at the first step that is seen here.
         if is_first_step {
-            let late = fresh.iter().filter(|block| block.at_ms > limit_ms);
-            seen.allowed_height =
+            let late = fresh.iter().filter(|block| block.time.latest_ms() > limit_ms);
+            seen.allowed.height =
                 late.map(|block| block.height.saturating_sub(1)).fold(record.nodes.height, u64::min);
         }
-        for block in fresh.iter().filter(|block| block.at_ms <= limit_ms) {
-            if block.height >= seen.allowed_height && block.at_ms >= applied_ms {
-                self.last_ms = self.last_ms.max(Some(block.at_ms));
+        for block in fresh.iter().filter(|block| block.time.latest_ms() <= limit_ms) {
+            if block.height >= seen.allowed.height && block.time.latest_ms() >= applied_ms {
+                self.last_ms = self.last_ms.max(Some(block.time.latest_ms()));
             }
-            seen.allowed_height = seen.allowed_height.max(block.height);
+            seen.allowed.height = seen.allowed.height.max(block.height);
         }
         let proven_ms = fault.proven_at_ms().map_or(u64::MAX, |proven_ms| proven_ms.max(limit_ms));
-        let before_proof = fresh.iter().filter(|block| block.earliest_ms <= proven_ms);
+        let before_proof = fresh.iter().filter(|block| block.time.read.from_ms <= proven_ms);
         seen.proven_height = before_proof.map(|block| block.height).fold(seen.proven_height, u64::max);
-        let is_new = |offence: &Offence| offence.height > seen.allowed_height;
+        let is_new = |offence: &Offence| offence.height > seen.allowed.height;
         self.offence = self.offence.filter(is_new).or(seen.highest.filter(is_new));
         // Without an operator, the fault stays in force after its time. A block from then casts doubt on the
         // stall.
         let was_unattended =
             |at_ms: &u64| *at_ms > heal_ms && record.gaps.of_run(Span::new(heal_ms, *at_ms)).is_some();
         let end_ms = fault.confirmed_at_ms.filter(was_unattended).unwrap_or(heal_ms);
-        for block in fresh.iter().filter(|block| block.at_ms > limit_ms && block.earliest_ms < end_ms) {
-            let offence = Offence { node: block.node, height: block.height, at_ms: block.at_ms };
-            let lag_ms = block.lag.poll_ms.max(block.replay_lag_ms());
-            let may_be_old = record.nodes.list[block.node].unseen.is_catching_up(block.at_ms);
-            if may_be_old || block.earliest_ms <= limit_ms.saturating_add(lag_ms) || block.at_ms >= heal_ms {
-                seen.untimed = seen.untimed.max(Some((block.height, block.node)));
-            } else if block.height > seen.allowed_height {
+        for &Fresh { node, height, time } in fresh {
+            if time.latest_ms() <= limit_ms || time.read.from_ms >= end_ms {
+                continue;
+            }
+            let offence = Offence { node, height, at_ms: time.latest_ms() };
+            let is_after_heal = offence.at_ms >= heal_ms;
+            let doubt = time.may_be_before(if is_after_heal { heal_ms } else { limit_ms + 1 });
+            let may_be_old = is_after_heal || record.nodes.list[node].unseen.is_catching_up(offence.at_ms);
+            if let Some(why) = doubt.or(may_be_old.then_some(Doubt::Unwatched(node))) {
+                seen.allowed.doubt(height, why);
+            } else if height > seen.allowed.height {
                 self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
         }
-        seen.lagged = LaggedBlock::highest(seen.lagged, fresh, heal_ms, |block| block.lag.read_ms);
-        seen.see_others(record, self.fault, Span::new(limit_ms, record.now_ms.min(heal_ms)));
         if fault.is_active() {
             seen.see_mute(record, observed);
         }
@@ -312,7 +289,7 @@ impl Stall {
     fn kept_finalizing(&self, fault: &FaultState) -> Option<Offence> {
         let seen = self.seen.as_ref()?;
         let from_ms = fault.proven_at_ms()?.max(fault.applied_at_ms?.saturating_add(self.within_ms));
-        let highest_in_flight = seen.proven_height.max(seen.allowed_height) + IN_FLIGHT_HEIGHTS;
+        let highest_in_flight = seen.proven_height.max(seen.allowed.height) + IN_FLIGHT_HEIGHTS;
         seen.highest
             .filter(|highest| highest.height > highest_in_flight && highest.at_ms > from_ms + REPORT_GRACE_MS)
     }
@@ -383,7 +360,11 @@ impl Stall {
         }
         let heal_ms = reported_ms?;
         let seen = self.seen.as_ref()?;
-        if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms)) {
+        let stalled = Span::new(applied_ms + self.within_ms, heal_ms);
+        let others: Vec<usize> =
+            record.honest().map(|(node, _)| node).filter(|node| !own_nodes(fault).contains(node)).collect();
+        let free_ms = record.history.time_without(&others, Condition::BlockedWithout(self.fault), stalled);
+        if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms), free_ms) {
             return Some(Ruling::invalid_because(doubt));
         }
         let had_stopped = seen.silent_before_ms > STOPPED_MS.max(record.silence_ms(STOPPED_BLOCKS));
@@ -406,27 +387,22 @@ impl Stall {
             Ok(evidence) => evidence,
             Err(missing) => return is_given_up.then(|| Ruling::invalid_because(missing)),
         };
-        if let Some((_, node)) = seen.untimed.filter(|(height, _)| *height > seen.allowed_height) {
-            return Some(Ruling::invalid_because(record.untimed(node)));
+        if let Some(block) = seen.allowed.doubtful() {
+            return Some(Ruling::invalid_because(
+                block.problem(record, "it may be from the time of the stall"),
+            ));
         }
         let stopped_ms = self.last_ms.map_or(0, |last| last.saturating_sub(applied_ms));
         let silence = Span::new(self.last_ms.unwrap_or(applied_ms), heal_ms);
         let silent_ms = silence.lasts_ms();
         // If other faults blocked the chain for a part of the time, only the rest shows what this one did.
-        let was_blocked = seen.free_ms < heal_ms.saturating_sub(applied_ms + self.within_ms);
-        if let Some(doubt) =
-            self.too_short(record, silence, if was_blocked { seen.free_ms } else { silent_ms })
-        {
+        let was_blocked = free_ms < stalled.lasts_ms();
+        if let Some(doubt) = self.too_short(record, silence, if was_blocked { free_ms } else { silent_ms }) {
             return Some(Ruling::invalid_because(with_operator_gap(
                 record,
                 Span::new(applied_ms, heal_ms),
                 doubt,
             )));
-        }
-        if let Some(block) = seen.lagged.filter(|block| block.height > seen.allowed_height) {
-            return Some(Ruling::invalid_because(
-                record.read_late(Span::new(heal_ms, block.at_ms), "it may be from before the heal"),
-            ));
         }
         let silent = seconds(silent_ms);
         let detail = if self.last_ms.is_some() {

@@ -99,7 +99,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     let sent_too_few =
         || Ruling::invalid(Reason::LoadNotSent, format!("netsplit could send only {offered:.1}/s; {detail}"));
     let is_advancing =
-        record.nodes.advanced_at_ms >= Some(window.span.to_ms.saturating_sub(record.fresh_ms()));
+        record.nodes.advanced_at_ms() >= Some(window.span.to_ms.saturating_sub(record.fresh_ms()));
     let maybe_committed = window.maybe_committed(record.block_time_ms);
     Some(if rate >= at_least {
         Ruling::passed_with(record, &[Need::Streams], detail, None)
@@ -114,7 +114,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
         );
         Ruling::invalid(Reason::LoadNotSent, why)
     } else {
-        let stands_still = record.nodes.advanced_at_ms < record.final_audit.began_ms;
+        let stands_still = record.nodes.advanced_at_ms() < record.final_audit.began_ms;
         // Lateness explains the miss only once the chain has made up for it. Refused and lost transfers never
         // come.
         let goes_on = stands_still || !keeps_up(window.per_second(window.committed + window.delayed()));

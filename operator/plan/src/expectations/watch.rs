@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
     CpuWait, Observed, Problem,
+    history::Condition,
     limits::{WATCH_LEAST_MS, WATCH_LIMITS, WATCH_MOST_MS},
     log::seconds,
     record::Record,
@@ -91,8 +92,7 @@ impl Watch {
 
     /// Records one step. `step_ms` is the observed time since the last step.
     pub fn see(&mut self, record: &Record<'_>, observed: &Observed, step_ms: u64) {
-        let affected = record.affected();
-        if self.awaited.iter().any(|node| affected[*node]) {
+        if self.awaited.iter().any(|node| record.history.is(*node, Condition::Affected)) {
             // The nodes get the whole time after that fault, to recover from it too.
             self.elapsed_ms = 0;
             self.conditions.clear();

@@ -1,16 +1,15 @@
 //! One step of a run: the order in which its observations are added to the record, and then judged.
 
-use netsplit_spec::{MAIN_PROCESS, NodeFault};
-
 use super::{
     Fate, Observed, Phase, Problem, Reason, State, TimelineKind, Verdict,
+    block_time::Fresh,
     ending::EarlyProblems,
     faults::FaultState,
     finality::highest_head,
-    gaps::Gap,
+    history::Condition,
     limits::{PROOF_MS, STEP_GAP_MS},
     log::{Log, seconds},
-    nodes::{Fresh, NodeState, Suspension, Trackers},
+    nodes::{NodeState, Suspension, Trackers},
     others::Others,
     span::Span,
 };
@@ -32,7 +31,7 @@ impl State {
             let up = self.seen_up(observed, n);
             let is_paused = self.awaits_paused_node(n);
             if is_paused {
-                self.note_returns(n, log.now_ms, observed, &up);
+                self.note_returns(n, observed, &up);
             }
             let watched_ms = if is_paused || self.awaits_its_node(n) { 0 } else { watched_ms };
             let fault = &mut self.faults[n];
@@ -50,8 +49,9 @@ impl State {
         for text in &observed.reconnections {
             log.note(TimelineKind::Reconnect, text);
         }
+        self.note_suspensions(log.now_ms);
         for (node, suspension) in suspensions.iter_mut().enumerate() {
-            suspension.stays_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
+            suspension.stays_ended = self.history.is(node, Condition::Down);
         }
         // A run without expectations, such as a manual fault, continues whatever other links do.
         if !self.has_no_expectations() {
@@ -88,6 +88,7 @@ impl State {
         self.measure_pace(log.now_ms, observed);
         self.note_outage(observed);
         invalid.extend(self.see_halts(log, observed));
+        self.note_obstacles(log.now_ms);
         self.note_election(log, &observed.validators);
         self.see_voting_powers(log, observed);
         if self.phase.is_after_baseline() {
@@ -130,7 +131,7 @@ impl State {
         let trackers = Trackers {
             agreement: &mut self.agreement,
             validity: self.validity.as_mut(),
-            gaps: &mut self.gaps,
+            history: &mut self.history,
         };
         self.nodes.see(log, observed, suspensions, trackers)
     }
@@ -158,10 +159,11 @@ impl State {
     fn see_load(&mut self, now_ms: u64, observed: &Observed) {
         let is_auditing = self.closing.began_ms.is_some();
         if let Some(load) = observed.load.as_ref().filter(|_| !is_auditing) {
-            let affected = self.record(now_ms, false).affected();
+            let affected: Vec<bool> =
+                (0..self.nodes.list.len()).map(|node| self.history.is(node, Condition::Affected)).collect();
             self.load.see_send_errors(now_ms, load, &self.nodes, &affected);
         }
-        let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(now_ms));
+        let silent_ms = now_ms.saturating_sub(self.nodes.advanced_at_ms().unwrap_or(now_ms));
         self.load.see_silence(silent_ms, observed.load.as_ref(), is_auditing);
         self.load.see_heights(self.heights(observed), &observed.committed_by_height, is_auditing);
         self.load.see(now_ms, observed.load.as_ref(), self.closing.began_ms);
@@ -189,7 +191,7 @@ impl State {
         let mut from_ms = self.last_step_ms;
         if std::mem::take(&mut self.is_resumed) {
             let span = Span::new(from_ms, log.now_ms);
-            self.gaps.add(Gap { node: None, span });
+            self.gaps.add(span);
             self.nodes.unwatched_since(from_ms, log.now_ms);
             log.note_at(from_ms, TimelineKind::Note, self.record(log.now_ms, false).not_driven(span).text);
             from_ms = log.now_ms;
@@ -224,27 +226,17 @@ impl State {
     }
 
     fn suspension_of(&self, node: usize, observed: &Observed) -> Suspension {
-        let suspending =
-            || self.faults.iter().filter(|fault| fault.suspends(node)).filter_map(FaultState::process);
-        let is_ended = self.faults.iter().any(|fault| fault.keeps_down(node));
-        // No sidecar makes blocks without the node's own process.
-        let is_whole = suspending()
-            .filter(|fault| fault.failure.is_none())
-            .any(|fault| fault.process.as_ref().is_none_or(|name| name == MAIN_PROCESS));
-        let is_suspended = suspending().next().is_some();
-        let may_end_itself = suspending().any(|fault| {
-            matches!(fault.what, NodeFault::FailingDisk | NodeFault::FullDisk | NodeFault::Join)
-        }) || observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
+        let is = |condition| self.history.is(node, condition);
+        let has_other_fault = observed.other_faults.iter().any(|other| other.healed_at_ms.is_none());
         Suspension {
             failing_disk: self.failing_disk(node, observed),
-            is_signalled: !may_end_itself
-                && self.faults.iter().any(|fault| fault.is_active() && fault.keeps_down(node)),
-            is_suspended,
-            is_ended,
+            is_signalled: is(Condition::Signalled) && !has_other_fault,
+            is_suspended: is(Condition::Suspended),
+            is_ended: is(Condition::Down),
             stays_ended: false,
-            is_frozen: is_whole && !is_ended,
-            is_partial: is_suspended && !is_whole,
-            is_partly_ended: suspending().any(crate::SuspensionFault::ends_one_process),
+            is_frozen: is(Condition::Stopped) && !is(Condition::Down),
+            is_partial: is(Condition::Suspended) && !is(Condition::Stopped),
+            is_partly_ended: is(Condition::PartlyDown),
         }
     }
 

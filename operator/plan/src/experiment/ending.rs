@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::evidence::{Evidence, Need};
 use super::exits::ExitEvent;
+use super::history::Condition;
 use super::limits::{AUDIT_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
 use super::nodes::{Exit, NodeState};
@@ -49,7 +50,7 @@ impl State {
     pub(super) fn exceeded_abort(&self, now_ms: u64) -> Option<Problem> {
         let abort = self.abort.filter(|_| self.phase.is_after_baseline())?;
         let limit_ms = abort.silent?.as_millis() as u64;
-        let last_ms = self.nodes.advanced_at_ms.max(self.zero_ms)?;
+        let last_ms = self.nodes.advanced_at_ms().max(self.zero_ms)?;
         let silent_ms = now_ms.saturating_sub(last_ms);
         (silent_ms > limit_ms.saturating_add(REPORT_GRACE_MS)).then(|| {
             let silent = seconds(silent_ms);
@@ -191,9 +192,8 @@ impl State {
     }
 
     fn had_failing_disk(&self, exit: &ExitEvent) -> bool {
-        let faults = self.faults.iter().filter(|fault| fault.had_effect_at(exit.at_ms));
-        let disks = faults.filter_map(|fault| fault.process().filter(|process| process.failure.is_some()));
-        disks.flat_map(|disk| &disk.nodes).any(|node| self.nodes.name(*node) == exit.node)
+        let node = self.nodes.list.iter().position(|node| node.name == exit.node);
+        node.is_some_and(|node| self.history.was(node, Condition::FailingDisk, Span::at(exit.at_ms)))
     }
 
     fn exit_problem(&self, node: &NodeState, exit: &Exit) -> Problem {

@@ -1,12 +1,12 @@
 //! Decides which exits a full or failing disk excuses, and names them.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use netsplit_spec::{NodeFault, NodeIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{ExitCause, FaultState, Observed, Problem, ProcessExit, Reason, State, nodes::FailingDisk};
-use crate::{SuspensionFault, faults::Effect};
+use crate::SuspensionFault;
 
 /// The maximum number of different exits that are named for one node.
 const MAX_KINDS: usize = 16;
@@ -28,32 +28,14 @@ impl Fate {
     }
 }
 
-/// When a disk fault was over for each node that did not have to wait for the fault's other nodes.
-pub(super) type Returned = BTreeMap<NodeIndex, u64>;
-
-impl FaultState {
-    /// Returns the fault's effect without the nodes that had [returned](Returned) by that time.
-    pub(super) fn effect_at(&self, at_ms: u64) -> Cow<'_, Effect> {
-        let mut effect = Cow::Borrowed(&self.plan.effect);
-        if !self.returned.is_empty()
-            && let Effect::Process(process) = effect.to_mut()
-        {
-            process.nodes.retain(|node| self.returned.get(node).is_none_or(|own_ms| at_ms < *own_ms));
-        }
-        effect
-    }
-}
+/// The nodes for which a disk fault is over, because they did not have to wait for the fault's other nodes.
+pub(super) type Returned = BTreeSet<NodeIndex>;
 
 impl State {
     /// Returns whether the node's disk had failed by this time, and a later fault of the run had yet to restart it.
     /// Such a node may have halted in the middle of a block, so that it reports a height which it cannot show.
-    pub fn awaits_restart_after_disk_failure(&self, name: &str, at_ms: u64) -> bool {
-        let own = || {
-            let hits = |fault: &&FaultState| {
-                fault.plan.effect.kind().nodes().iter().any(|node| self.nodes.name(*node) == name)
-            };
-            self.faults.iter().filter(hits)
-        };
+    pub(super) fn awaits_restart_after_disk_failure(&self, node: NodeIndex, at_ms: u64) -> bool {
+        let own = || self.faults.iter().filter(|fault| fault.plan.effect.kind().nodes().contains(&node));
         let failures = own().filter(|fault| fault.plan.effect.disk_failure().is_some());
         let failed_ms = failures.filter_map(|fault| fault.requested_at_ms).filter(|ms| *ms <= at_ms).max();
         let Some(failed_ms) = failed_ms else { return false };
@@ -74,17 +56,11 @@ impl State {
     }
 
     /// Ends a disk fault for the nodes that run again, so that another node's long pause does not excuse them.
-    pub(super) fn note_returns(
-        &mut self,
-        fault: usize,
-        now_ms: u64,
-        observed: &Observed,
-        up: &[Option<bool>],
-    ) {
+    pub(super) fn note_returns(&mut self, fault: usize, observed: &Observed, up: &[Option<bool>]) {
         let fault = &mut self.faults[fault];
         for (node, up) in up.iter().enumerate() {
             if *up == Some(true) && Fate::of(fault, self.nodes.name(node), observed).is_some() {
-                fault.returned.entry(node).or_insert(now_ms);
+                fault.returned.insert(node);
             }
         }
     }

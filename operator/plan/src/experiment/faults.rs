@@ -1,5 +1,7 @@
 //! The life cycle of a fault, which is requested, applied, proven, healed, and finally seen to be over.
 
+use std::borrow::Cow;
+
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
@@ -139,12 +141,17 @@ impl FaultState {
         self.requested_at_ms.is_some() && self.open_at_ms.is_none()
     }
 
-    /// Returns whether the fault affected the chain at that time. An expected halt counts as a part of its
-    /// upgrade.
-    pub(crate) fn had_effect_at(&self, at_ms: u64) -> bool {
-        let is_halted = self.halt.as_ref().is_some_and(|halt| halt.blocks_node_at(at_ms));
-        (is_halted || self.requested_at_ms.is_some_and(|from_ms| from_ms <= at_ms))
-            && self.open_at_ms.is_none_or(|to_ms| at_ms < to_ms)
+    /// Returns what the fault does to the chain now. An expected halt counts as a part of its upgrade, and a node
+    /// that has [returned](Returned) from a disk fault is left out.
+    pub(super) fn effect(&self, now_ms: u64) -> Option<Cow<'_, Effect>> {
+        let is_halted = self.halt.as_ref().is_some_and(|halt| halt.blocks_node_at(now_ms));
+        let mut effect = Cow::Borrowed(&self.plan.effect);
+        if !self.returned.is_empty()
+            && let Effect::Process(process) = effect.to_mut()
+        {
+            process.nodes.retain(|node| !self.returned.contains(node));
+        }
+        ((is_halted || self.requested_at_ms.is_some()) && self.open_at_ms.is_none()).then_some(effect)
     }
 
     fn kind(&self) -> &dyn Kind<NodeIndex> {
@@ -188,13 +195,13 @@ impl FaultState {
 
     /// Returns whether the fault suspends this node, or did so and the node has not been seen running since.
     /// Nothing is expected of such a node.
-    pub(crate) fn suspends(&self, node: NodeIndex) -> bool {
-        let is_awaited = self.waits_for_nodes() && !self.returned.contains_key(&node);
+    pub(super) fn suspends(&self, node: NodeIndex) -> bool {
+        let is_awaited = self.waits_for_nodes() && !self.returned.contains(&node);
         is_awaited && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 
     /// Returns whether the fault [suspends](Self::suspends) this node in a way that leaves it no process.
-    pub(crate) fn keeps_down(&self, node: NodeIndex) -> bool {
+    pub(super) fn keeps_down(&self, node: NodeIndex) -> bool {
         self.suspends(node) && self.process().is_some_and(SuspensionFault::ends_processes)
     }
 
@@ -218,7 +225,7 @@ impl FaultState {
     }
 
     /// Returns whether the fault suspends this node now, as far as is known.
-    pub(crate) fn suspends_now(&self, node: NodeIndex) -> bool {
+    pub(super) fn suspends_now(&self, node: NodeIndex) -> bool {
         self.is_outstanding() && self.process().is_some_and(|process| process.nodes.contains(&node))
     }
 

@@ -2,12 +2,11 @@
 
 use super::{
     Phase, State, TimelineKind,
+    block_time::{BlockTime, Fresh},
     limits::REPORT_GRACE_MS,
     log::{Log, seconds},
     made_blocks::Heights,
-    nodes::Fresh,
     observed::{ConductObserved, NodeObserved, Observed},
-    span::{Pause, Span},
 };
 
 fn followed_honest(observed: &Observed) -> impl Iterator<Item = &NodeObserved> {
@@ -62,47 +61,32 @@ impl State {
     /// Follows the chain's highest final height.
     pub(super) fn note_finality(&mut self, log: &mut Log, fresh: &[Fresh]) {
         let mut blocks: Vec<&Fresh> = fresh.iter().collect();
-        blocks.sort_by_key(|block| (block.height, block.at_ms));
+        blocks.sort_by_key(|block| (block.height, block.time.latest_ms()));
         for block in blocks {
             if block.height <= self.nodes.height {
                 continue;
             }
             self.nodes.height = block.height;
             // The run's zero moves with a long baseline, and must not shorten a pause that began in it.
-            let earliest_before_ms = self.nodes.advanced_earliest_ms().unwrap_or(0).max(self.started_ms);
-            let before_ms = self.nodes.advanced_at_ms.unwrap_or(0).max(self.started_ms);
-            // Nodes may report blocks out of order; the time of the last one must not decrease.
-            let at_ms = block.at_ms.max(self.nodes.advanced_at_ms.unwrap_or(0));
-            let earliest_ms = block.earliest_ms.max(earliest_before_ms);
-            // Whatever a fault has hidden, no block is older than the one before it.
-            let oldest_ms = block.at_ms.saturating_sub(earliest_before_ms) + self.nodes.advanced_lag_ms;
-            let whole_lag_ms = block.lag.read_ms.max(block.longest_lag_ms().min(oldest_ms));
-            // A long lag is already a part of the time in which the block may have become final.
-            let further_lag_ms = whole_lag_ms.saturating_sub(block.at_ms - block.earliest_ms);
-            let lag_ms = std::mem::replace(&mut self.nodes.advanced_lag_ms, further_lag_ms);
-            self.nodes.advanced_at_ms = Some(at_ms);
-            self.nodes.advanced_earliest_ms = Some(earliest_ms).filter(|earliest_ms| *earliest_ms < at_ms);
+            let before =
+                self.nodes.advanced.unwrap_or(BlockTime::exact(0)).after(BlockTime::exact(self.started_ms));
+            let time = self.nodes.advanced.map_or(block.time, |lower| block.time.after(lower));
+            self.nodes.advanced = Some(time);
             // Until the baseline, streams may still deliver the chain's history.
             if self.phase != Phase::Pending {
                 let calm_since_ms = self.calm_since_ms();
-                let watched_since_ms = before_ms.max(self.zero_ms.unwrap_or(0));
-                self.pace.see_block(block, self.block_time_ms, watched_since_ms, calm_since_ms);
+                let watched_since_ms = before.latest_ms().max(self.zero_ms.unwrap_or(0));
+                self.pace.see_block(block.time, self.block_time_ms, watched_since_ms, calm_since_ms);
             }
             if self.phase.is_after_baseline() {
-                let unseen_ms = block.replayed.map_or(0, |replayed| replayed.unseen_ms);
-                let pause = Pause {
-                    most: Span::new(earliest_before_ms, at_ms),
-                    least_ms: earliest_ms.saturating_sub(before_ms + block.lag.poll_ms + unseen_ms),
-                    lag_ms,
-                };
-                self.expect.iter_mut().for_each(|judge| judge.advanced(pause));
+                self.expect.iter_mut().for_each(|judge| judge.advanced(block.height, before, time));
             }
             if std::mem::take(&mut self.silent) {
                 let text = format!("finality resumed at height {}", block.height);
-                log.note_at(at_ms, TimelineKind::FinalityResumed, text);
+                log.note_at(time.latest_ms(), TimelineKind::FinalityResumed, text);
             }
         }
-        let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms.unwrap_or(u64::MAX));
+        let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms().unwrap_or(u64::MAX));
         if !self.silent && silent_ms > self.longest_quiet_ms(log.now_ms) {
             self.silent = true;
             let text =

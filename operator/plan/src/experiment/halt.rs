@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use self::resume::Resume;
 use super::{
     LogRead, Observed, Outcome, Phase, Problem, Reason, State, TimelineKind,
+    block_time::BlockTime,
     ending::End,
     exits::ExitEvent,
     faults::FaultState,
@@ -183,8 +184,8 @@ impl Halt {
     /// Returns whether the chain may have reached the halt, including the blocks that were not read yet.
     fn is_near(&self, record: &Record<'_>) -> bool {
         let nodes = record.nodes;
-        let silent_ms = record.now_ms.saturating_sub(nodes.advanced_earliest_ms().unwrap_or(record.now_ms));
-        let unread_ms = silent_ms + nodes.advanced_lag_ms + REPORT_GRACE_MS;
+        let since_ms = nodes.advanced.map_or(record.now_ms, BlockTime::earliest_ms);
+        let unread_ms = record.now_ms.saturating_sub(since_ms) + REPORT_GRACE_MS;
         let unread = unread_ms.div_ceil(record.pace.block_interval_ms(record.block_time_ms).max(1));
         nodes.height.max(self.shown_height).saturating_add(unread) >= self.last_old_height()
     }
@@ -303,7 +304,8 @@ impl State {
         }
         halt.see_log(&record, observed.logs_of(fault).first());
         let is_near = halt.is_near(&record);
-        let is_blocked = halt.is_shown() && record.blocked_without_halts()[halt.node];
+        let is_blocked = halt.is_shown()
+            && record.blocked_by(|other| self.faults[other].halt.is_none()).contains(&halt.node);
         let problem = halt.see_exit(now_ms, is_near, &mut self.nodes);
         if halt.shown_height >= halt.last_old_height() || halt.is_shown() {
             halt.reached_at_ms.get_or_insert(now_ms);

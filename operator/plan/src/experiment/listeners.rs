@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     FaultState, Outcome, Phase, PowerLoss, Problem, Reason, State, TimelineKind, Verdict,
+    history::Condition,
     limits::{LISTENER_LOST_MS, LISTENER_SILENT_MS},
     log::{Log, seconds},
     proven_misses::unnoticed_ms,
@@ -141,7 +142,7 @@ impl State {
         let watched_ms = if counts { watched_ms } else { 0 };
         for (index, (node, seen)) in self.nodes.list.iter().zip(&observed.nodes).enumerate() {
             let listener = &mut self.listeners.nodes[index];
-            let is_needed = node.up && !self.faults.iter().any(|fault| fault.keeps_down(index));
+            let is_needed = node.up && !self.history.is(index, Condition::Down);
             let loss = listener.see(*seen, watched_ms, is_needed).filter(|_| counts);
             if self.ending.is_none() {
                 listener.checks_since_ending = 0;

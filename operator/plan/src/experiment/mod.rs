@@ -34,6 +34,7 @@ mod acceptance;
 mod advance;
 mod affected;
 pub(crate) mod agreement;
+pub(crate) mod block_time;
 mod checked;
 mod ending;
 pub(crate) mod evidence;
@@ -47,6 +48,7 @@ mod finality;
 mod gaps;
 mod halt;
 mod height_regressions;
+pub(crate) mod history;
 pub(crate) mod laggards;
 mod late_links;
 mod latency_histogram;
@@ -69,7 +71,7 @@ mod power_losses;
 pub(crate) mod pressure;
 mod proven_misses;
 mod reach;
-pub(crate) mod read_lag;
+mod read_lag;
 mod reason;
 pub(crate) mod record;
 pub mod recording;
@@ -120,6 +122,7 @@ pub use failing_disks::Fate;
 use final_audit::FinalAudit;
 use gaps::Gaps;
 use height_regressions::HeightRegressions;
+use history::History;
 use laggards::Laggards;
 use late_links::LateLinks;
 use listeners::Listeners;
@@ -180,6 +183,7 @@ pub struct State {
     validators: Vec<String>,
     allow_exits: bool,
     finality: Finality,
+    history: History,
     gaps: Gaps,
     others: Others,
     /// Whether another process has taken over the run since the last step.
@@ -228,11 +232,10 @@ pub enum Action {
 /// Returns the initial state of a run.
 pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let ids: Vec<String> = experiment.faults.iter().map(|fault| fault.id.clone()).collect();
-    let nodes = experiment.nodes.len();
     let judge = |(n, expected)| {
-        let mut judge = Judge::new(n, expected, &ids, nodes);
+        let mut judge = Judge::new(n, expected, &ids);
         if experiment.without_after.contains(&n) {
-            judge.add_earlier_turns(expected, &ids, nodes);
+            judge.add_earlier_turns(expected, &ids);
         }
         judge.add_awaited_faults(expected, experiment, &ids);
         judge
@@ -273,6 +276,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         validators: Vec::new(),
         allow_exits: experiment.allow_exits,
         finality: experiment.finality.clone(),
+        history: History::default(),
         gaps: Gaps::default(),
         others: Others::default(),
         is_resumed: false,

@@ -1,18 +1,17 @@
 //! The observed state of the nodes, and their new blocks.
 
-mod fresh;
 mod lifecycle;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::fresh::Fresh;
 use self::lifecycle::Ended;
 pub(crate) use self::lifecycle::Exit;
 use super::agreement::Agreement;
+use super::block_time::{BlockTime, Fresh};
 use super::exits::ExitLog;
 use super::failing_disks::ExcusedExits;
-use super::gaps::{Gap, Gaps};
-use super::limits::{GAP_MS, REPORT_GRACE_MS};
+use super::history::History;
+use super::limits::REPORT_GRACE_MS;
 use super::log::Log;
 use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::polls::Polls;
@@ -28,14 +27,10 @@ pub(crate) struct Nodes {
     pub chains: Vec<String>,
     /// The highest final height on any node.
     pub height: u64,
-    /// The time at which a node first had that height.
-    pub advanced_at_ms: Option<u64>,
+    /// When a node first had that height.
+    pub advanced: Option<BlockTime>,
     /// The exits up to this time are shown, but do not count.
     pub exits_forgotten_at_ms: u64,
-    /// The earliest possible value of `advanced_at_ms`, if the time of the highest block is not known.
-    pub advanced_earliest_ms: Option<u64>,
-    /// How late the highest block may have been read.
-    pub advanced_lag_ms: u64,
     pub exits: ExitLog,
     pub read_lags: ReadLags,
     /// Whether blocks are found by polls, which may show them long after they have become final.
@@ -98,7 +93,7 @@ pub(crate) struct NodeState {
     pub unseen: Unseen,
 }
 
-/// What the run's own faults do to a node.
+/// What the [`History`] says of a node at the start of a step.
 #[derive(Clone, Copy, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "several faults may hold a node in different ways")]
 pub(crate) struct Suspension {
@@ -130,7 +125,7 @@ pub(crate) enum FailingDisk {
 pub(crate) struct Trackers<'a> {
     pub agreement: &'a mut Agreement,
     pub validity: Option<&'a mut Validity>,
-    pub gaps: &'a mut Gaps,
+    pub history: &'a mut History,
 }
 
 impl Nodes {
@@ -140,9 +135,9 @@ impl Nodes {
         Self { list, ..Self::default() }
     }
 
-    /// Returns the earliest time at which the highest block can have become final.
-    pub fn advanced_earliest_ms(&self) -> Option<u64> {
-        self.advanced_earliest_ms.or(self.advanced_at_ms)
+    /// Returns the time at which the highest block was first reported.
+    pub fn advanced_at_ms(&self) -> Option<u64> {
+        self.advanced.map(BlockTime::latest_ms)
     }
 
     /// Records that no node was watched from `from_ms` until now.
@@ -162,7 +157,7 @@ impl Nodes {
         suspensions: &[Suspension],
         trackers: Trackers<'_>,
     ) -> Vec<Fresh> {
-        let Trackers { agreement, mut validity, gaps } = trackers;
+        let Trackers { agreement, mut validity, history } = trackers;
         let gone = NodeObserved::default();
         let mut fresh = Vec::new();
         self.read_lags.see(log.now_ms, &observed.host);
@@ -190,7 +185,7 @@ impl Nodes {
                 continue;
             }
             if let Some(span) = node.see_stream(log.now_ms, suspension.is_suspended) {
-                gaps.add(Gap { node: Some(index), span });
+                history.add_unwatched(index, span);
             }
             node.polls.see(log.now_ms, seen, suspension);
             self.are_polled |= seen.new_blocks.iter().any(|block| block.is_polled);
@@ -211,19 +206,8 @@ impl Nodes {
                     }
                     node.height = block.height;
                     node.last_final_at_ms = node.last_final_at_ms.max(Some(block.at_ms));
-                    let at_ms = block.at_ms;
-                    let backlog = node.backlog.filter(|_| block.is_timed_on_arrival);
-                    let earliest_ms = backlog.map_or(at_ms, |backlog| backlog.from_ms.min(at_ms));
-                    let lag = node.polls.lag_of(block, self.read_lags.of(block));
-                    fresh.push(Fresh {
-                        node: index,
-                        height: block.height,
-                        earliest_ms,
-                        at_ms,
-                        lag,
-                        replayed: None,
-                        overtaken_at_ms: node.unseen.overtaken_at_ms,
-                    });
+                    let time = node.time_of(index, block, self.read_lags.of(block));
+                    fresh.push(Fresh { node: index, height: block.height, time });
                 }
             }
             // Blocks that the observer lost are also a gap in heights, unless they are the newest.
@@ -321,7 +305,7 @@ impl NodeState {
         self.outran_stream &= self.outruns_since_ms.take() <= Some(from_ms.midpoint(now_ms));
         let earliest_ms = self.backlog.map_or(from_ms, |backlog| backlog.from_ms.min(from_ms));
         self.backlog = Some(Span::new(earliest_ms, now_ms + REPORT_GRACE_MS));
-        Some(Span::new(from_ms, now_ms)).filter(|gap| gap.lasts_ms() > GAP_MS)
+        Some(Span::new(from_ms, now_ms))
     }
 }
 

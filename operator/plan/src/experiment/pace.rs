@@ -7,8 +7,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    block_time::BlockTime,
     limits::{MAX_UNFINAL_BLOCKS, STEP_READ_MS, STEP_SPREAD_MS, WHOLE_STEP_MS},
-    nodes::Fresh,
 };
 
 const PAUSES_KEPT: usize = 15;
@@ -57,19 +57,25 @@ impl Pace {
     ///
     /// Before this block, the chain had been silent since `silent_since_ms`. No fault has been in force since
     /// `calm_since_ms`.
-    pub fn see_block(&mut self, block: &Fresh, block_time_ms: u64, silent_since_ms: u64, calm_since_ms: u64) {
-        let pause_ms = block.at_ms.saturating_sub(self.latest.at_ms);
+    pub fn see_block(
+        &mut self,
+        time: BlockTime,
+        block_time_ms: u64,
+        silent_since_ms: u64,
+        calm_since_ms: u64,
+    ) {
+        let pause_ms = time.latest_ms().saturating_sub(self.latest.at_ms);
         if self.steps == 0 || pause_ms >= self.step_lasts_ms(block_time_ms) {
-            let is_timed = block.earliest_ms == block.at_ms;
+            let is_timed = time.unwatched.is_none();
             if self.steps == 0 && silent_since_ms >= calm_since_ms {
-                self.first_silence_ms = block.earliest_ms.saturating_sub(silent_since_ms);
+                self.first_silence_ms = time.read.from_ms.saturating_sub(silent_since_ms);
             }
             if is_timed && self.latest.is_timed && self.latest.at_ms >= calm_since_ms {
                 keep(&mut self.pauses_ms, pause_ms);
                 keep(&mut self.intervals_ms, pause_ms / self.latest.blocks.max(1));
             }
             self.steps += 1;
-            self.latest = Step { at_ms: block.at_ms, blocks: 0, is_timed };
+            self.latest = Step { at_ms: time.latest_ms(), blocks: 0, is_timed };
         }
         self.latest.blocks += 1;
         self.unfinal = 0;
@@ -174,8 +180,7 @@ mod tests {
         let mut pace = Pace::default();
         pace.see_head(0, unfinal);
         for &(at_ms, blocks) in batches {
-            let block = Fresh { node: 0, height: 0, earliest_ms: at_ms, at_ms, ..Fresh::default() };
-            (0..blocks).for_each(|_| pace.see_block(&block, BLOCK_MS, 0, calm_since_ms));
+            (0..blocks).for_each(|_| pace.see_block(BlockTime::exact(at_ms), BLOCK_MS, 0, calm_since_ms));
         }
         pace
     }

@@ -205,6 +205,10 @@ impl State {
                 self.note_heal_request(n);
             }
         }
+        if self.faults.iter().any(|fault| fault.requested_at_ms == Some(log.now_ms)) {
+            self.note_obstacles(log.now_ms);
+        }
+        self.note_suspensions(log.now_ms);
         if self.phase == Phase::Running
             && self.faults.iter().all(|fault| fault.heal_requested_at_ms.is_some())
         {
@@ -242,7 +246,8 @@ impl State {
         // The default `settle` ends before the timeline notes a stop. A healthy chain only has to show its next
         // block, so a much shorter silence is reason enough to wait.
         let unusual_ms = self.record(now_ms, false).silence_ms(4).max(UNUSUAL_SILENCE_MS);
-        let Some(advanced_ms) = self.nodes.advanced_at_ms.filter(|at_ms| now_ms > at_ms + unusual_ms) else {
+        let Some(advanced_ms) = self.nodes.advanced_at_ms().filter(|at_ms| now_ms > at_ms + unusual_ms)
+        else {
             return false;
         };
         let stopped_ms = advanced_ms + self.longest_quiet_ms(now_ms);
@@ -379,6 +384,7 @@ impl State {
             nodes: &self.nodes,
             faults: &self.faults,
             pressure: &self.pressure,
+            history: &self.history,
             gaps: &self.gaps,
             others: &self.others,
             agreement: &self.agreement,

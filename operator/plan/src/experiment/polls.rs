@@ -6,10 +6,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    block_time::{BlockTime, Hidden},
     limits::{LAG_MS, REPORT_GRACE_MS},
-    nodes::Suspension,
+    nodes::{NodeState, Suspension},
     observed::{FinalBlock, NodeObserved},
-    read_lag::BlockLag,
+    span::Span,
 };
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,7 +22,7 @@ pub(crate) struct Polls {
     was_slow_before_suspension: bool,
     /// The latest [`NodeObserved::read_until_ms`].
     pub read_until_ms: Option<u64>,
-    /// The longest [`BlockLag::poll_ms`] among the node's latest blocks.
+    /// The longest lag that slow or failed polls have caused for the node's latest blocks.
     pub lag_ms: u64,
     /// The time from which a shorter lag may replace `lag_ms`. The delay is needed because a ruling may wait
     /// for the node's next status.
@@ -29,7 +30,7 @@ pub(crate) struct Polls {
 }
 
 impl Polls {
-    /// Records one step. Call it before [`Self::lag_of`] for the blocks of the same step.
+    /// Records one step. Call it before [`NodeState::time_of`] for the blocks of the same step.
     pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, suspension: Suspension) {
         self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
         if suspension.is_suspended {
@@ -44,15 +45,6 @@ impl Polls {
         }
     }
 
-    pub fn lag_of(&self, block: &FinalBlock, host_lag_ms: u64) -> BlockLag {
-        let poll_ms = lag_since(block, self.suspended_at_ms);
-        let across_suspension_ms = host_lag_ms.max(lag_since(block, 0));
-        // A slow node may have had a block unread for a long time when its suspension began.
-        let read_ms =
-            if self.was_slow_before_suspension { across_suspension_ms } else { host_lag_ms.max(poll_ms) };
-        BlockLag { read_ms, poll_ms, across_suspension_ms }
-    }
-
     /// Returns whether the node has had unread blocks in every step so far.
     pub fn has_never_caught_up(&self) -> bool {
         self.read_until_ms == Some(0)
@@ -61,6 +53,30 @@ impl Polls {
     /// Returns whether a poll may still show a block that was final at `at_ms`.
     pub fn may_show_block_of(&self, at_ms: u64) -> bool {
         self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
+    }
+}
+
+impl NodeState {
+    /// Returns when a block of this node, which has this index, can have become final. It leaves out replays.
+    pub(super) fn time_of(&self, index: usize, block: &FinalBlock, host_lag_ms: u64) -> BlockTime {
+        let earlier_by_polls =
+            |since_ms| block.at_ms.saturating_sub(host_lag_ms.max(lag_since(block, since_ms)));
+        let last_poll_ms = earlier_by_polls(0);
+        // A slow node may have had a block unread for a long time when its suspension began.
+        let read_ms = if self.polls.was_slow_before_suspension {
+            last_poll_ms
+        } else {
+            earlier_by_polls(self.polls.suspended_at_ms)
+        };
+        let backlog =
+            self.backlog.filter(|backlog| block.is_timed_on_arrival && backlog.from_ms < block.at_ms);
+        let hidden =
+            Hidden { node: index, since_ms: last_poll_ms.max(self.unseen.overtaken_at_ms), unseen_ms: 0 };
+        BlockTime {
+            read: Span::new(backlog.map_or(read_ms, |backlog| backlog.from_ms.min(read_ms)), block.at_ms),
+            unwatched: backlog.map(|_| index),
+            hidden: Some(hidden).filter(|hidden| hidden.since_ms < read_ms),
+        }
     }
 }
 

@@ -1,7 +1,4 @@
-//! The record of a run, as every expectation reads it. This module alone decides whether a node counts as
-//! suspended, cut off or watched.
-
-use std::borrow::Cow;
+//! The record of a run, as every expectation reads it.
 
 use netsplit_spec::{Finality, NodeIndex};
 
@@ -11,24 +8,20 @@ use super::{
     faults::FaultState,
     final_audit::FinalAudit,
     gaps::Gaps,
+    history::{Condition, History},
     laggards::Laggards,
-    limits::{
-        AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, LAGGED_READ_MS, SILENT_PAUSES, STEP_GAP_MS,
-        UNWATCHED_MS,
-    },
+    limits::{AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS, UNWATCHED_MS},
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
     others::Others,
     pace::Pace,
     pressure::Pressure,
-    reach,
     reason::{Problem, Reason},
     relapses::Relapses,
     span::Span,
     validity::Validity,
 };
-use crate::faults::Effect;
 
 pub(crate) struct Record<'a> {
     pub now_ms: u64,
@@ -47,6 +40,7 @@ pub(crate) struct Record<'a> {
     pub nodes: &'a Nodes,
     pub faults: &'a [FaultState],
     pub pressure: &'a Pressure,
+    pub history: &'a History,
     pub gaps: &'a Gaps,
     pub others: &'a Others,
     pub agreement: &'a Agreement,
@@ -124,7 +118,7 @@ impl Record<'_> {
     }
 
     pub fn is_suspended(&self, node: NodeIndex) -> bool {
-        self.faults.iter().any(|fault| fault.suspends(node))
+        self.history.is(node, Condition::Suspended)
     }
 
     /// Returns the period in which a line of this node counts as logged after the fault. If the fault upgrades
@@ -167,53 +161,6 @@ impl Record<'_> {
             && self.has_backlog_before(self.now_ms)
     }
 
-    /// Returns for each node whether faults other than `except` keep it from making progress now.
-    pub fn blocked_nodes(&self, except: usize) -> Vec<bool> {
-        self.blocked_nodes_at(except, self.now_ms)
-    }
-
-    /// Returns [`Self::blocked_nodes`] for an earlier time of the run.
-    pub fn blocked_nodes_at(&self, except: usize, at_ms: u64) -> Vec<bool> {
-        let others =
-            self.faults.iter().enumerate().filter(|(n, fault)| *n != except && fault.had_effect_at(at_ms));
-        let others: Vec<_> = others.map(|(_, fault)| fault.effect_at(at_ms)).collect();
-        self.blocked_by(&others)
-    }
-
-    /// Returns for each node whether it could make no progress now even if no node had halted.
-    pub fn blocked_without_halts(&self) -> Vec<bool> {
-        let others = self.faults.iter().filter(|fault| fault.has_effect() && fault.halt.is_none());
-        self.blocked_by(&others.map(|fault| fault.effect_at(self.now_ms)).collect::<Vec<_>>())
-    }
-
-    /// Returns for each node whether a fault keeps it from making progress now, or changes its links, its
-    /// clock or its disk.
-    pub fn affected(&self) -> Vec<bool> {
-        let effects = self
-            .faults
-            .iter()
-            .filter(|fault| fault.had_effect_at(self.now_ms))
-            .map(|fault| fault.effect_at(self.now_ms));
-        let effects: Vec<_> = effects.collect();
-        let mut affected = self.blocked_by(&effects);
-        for kind in effects.iter().filter(|effect| effect.cut().is_none()).map(|effect| effect.kind()) {
-            let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-            kind.nodes().iter().chain(ends).for_each(|node| affected[*node] = true);
-        }
-        affected
-    }
-
-    fn blocked_by(&self, effects: &[Cow<'_, Effect>]) -> Vec<bool> {
-        if effects.is_empty() {
-            return vec![false; self.nodes.list.len()];
-        }
-        let effects: Vec<&Effect> = effects.iter().map(Cow::as_ref).collect();
-        reach::can_progress(&self.nodes.list, self.finality, &effects)
-            .into_iter()
-            .map(|goes_on| !goes_on)
-            .collect()
-    }
-
     /// Returns what may have disturbed the run in this window. A missed time limit has a stricter rule, in
     /// `expectations::delay`.
     pub fn invalidating_cause(&self, window: Span) -> Option<Problem> {
@@ -248,56 +195,6 @@ impl Record<'_> {
         Problem::new(Reason::RunNotWatched, format!("no operator watched the run {}", self.during(gap)))
     }
 
-    /// Returns the problem for a result that depends on the time of a block which this node reported late and
-    /// without a timestamp.
-    pub fn untimed(&self, node: NodeIndex) -> Problem {
-        let name = self.nodes.name(node);
-        let text = format!(
-            "the time of a block is not known: {name} reported it late, or after it had not been watched"
-        );
-        Problem::new(Reason::NodeNotWatched, text).on_nodes([name])
-    }
-
-    /// Returns the problem for a result that depends on the time of a block which may have been read late. The
-    /// block was read at the end of `unread`. `doubt` says what may be true instead.
-    pub fn read_late(&self, unread: Span, doubt: &str) -> Problem {
-        let at = seconds(unread.to_ms.saturating_sub(self.started_ms));
-        let text = format!(
-            "a node slow to answer or suspended by a fault: the block at {at} may have been read late, so {doubt}"
-        );
-        self.answered_late(unread, text)
-    }
-
-    /// Returns the problem for blocks that were read late in this time. The host is blamed only if it was
-    /// overloaded then.
-    pub fn answered_late(&self, unread: Span, text: String) -> Problem {
-        // The step that measures a lag may come shortly before or after the read that the lag has delayed.
-        let around = Span::new(unread.from_ms.saturating_sub(LAGGED_READ_MS), unread.to_ms + LAGGED_READ_MS);
-        match self.pressure.overload_in(around) {
-            Some(_) => Problem::new(Reason::HostOverloaded, format!("host overloaded, or {text}")),
-            None => Problem::new(Reason::NodeAnsweredLate, text),
-        }
-    }
-
-    /// Returns the problem for a result that depends on blocks which a node may have made before a fault
-    /// suspended it.
-    pub fn unseen_before_suspension(&self, node: NodeIndex, height: u64, doubt: &str) -> Problem {
-        if self.nodes.list[node].unseen.replay.is_some_and(|replay| replay.is_unbounded) {
-            let text = format!(
-                "netsplit had never caught up with the blocks of {} before it was paused or stopped, and cannot \
-                 tell which blocks are new; lower the load, or use a faster host",
-                self.nodes.name(node)
-            );
-            return Problem::new(Reason::ObserverBehind, text).on_nodes([self.nodes.name(node)]);
-        }
-        let name = self.nodes.name(node);
-        let text = format!(
-            "{name} may have had block {height} before it was paused or stopped, so {doubt}; if the chain is only slow, \
-             allow at least the time of the node's shutdown, of its start, and of two steps of finality"
-        );
-        Problem::new(Reason::NodeNotWatched, text).on_nodes([name])
-    }
-
     /// Formats a span in the times of the timeline, such as `for 7.10s from 6.00s on`.
     pub fn during(&self, span: Span) -> String {
         let from = seconds(span.from_ms.saturating_sub(self.started_ms));
@@ -313,7 +210,7 @@ impl Record<'_> {
             self.faults.iter().filter(overlaps)
         };
         let (suspending, others): (Vec<&FaultState>, Vec<&FaultState>) =
-            during(Span::new(middle_ms, middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
+            during(Span::at(middle_ms)).partition(|fault| fault.plan.effect.process().is_some());
         if let ([only], []) | ([], [only]) = (&suspending[..], &others[..]) {
             miss = miss.of_fault(&only.plan.id);
         }

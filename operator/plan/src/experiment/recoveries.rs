@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use netsplit_spec::{Milestone, NodeIndex};
 use serde::{Deserialize, Serialize};
 
-use super::{FaultState, Observed, State, nodes::Fresh};
+use super::{FaultState, Observed, State, block_time::Fresh};
 
 /// What happened after the heal of one fault.
 ///
@@ -65,13 +65,6 @@ impl Recoveries {
     }
 }
 
-/// Returns the nodes of a fault, or the ends of its links. A node may occur several times.
-pub(super) fn nodes_of(fault: &FaultState) -> impl Iterator<Item = NodeIndex> {
-    let kind = fault.plan.effect.kind();
-    let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
-    kind.nodes().iter().chain(ends).copied()
-}
-
 impl State {
     /// Returns the height of a node's newest block, final or not.
     fn head_of(&self, node: NodeIndex, observed: &Observed) -> u64 {
@@ -100,7 +93,11 @@ impl State {
                     |milestone| self.node_before(milestone, fault, healed.old_head, observed).is_none();
                 let has_progress = head > healed.old_head
                     && is_reached(Milestone::Progress)
-                    && !nodes_of(fault).any(|node| self.nodes.list[node].unseen.is_leaving_replay(now_ms));
+                    && !fault
+                        .plan
+                        .effect
+                        .touched()
+                        .any(|node| self.nodes.list[node].unseen.is_leaving_replay(now_ms));
                 if has_progress || is_reached(Milestone::Answer) {
                     healed.answer_at_ms.get_or_insert(now_ms);
                 }
@@ -115,7 +112,7 @@ impl State {
 
     /// Returns the highest block from before the heal that a node reports only now, or may yet replay.
     fn highest_old_block(&self, fault: &FaultState, heal_ms: u64, fresh: &[Fresh]) -> u64 {
-        let late = fresh.iter().filter(|block| block.earliest_ms < heal_ms).map(|block| block.height);
+        let late = fresh.iter().filter(|block| block.time.read.from_ms < heal_ms).map(|block| block.height);
         let suspended = fault.plan.effect.kind().nodes().iter();
         let replays = suspended.filter_map(|node| self.nodes.list[*node].unseen.replay);
         late.chain(replays.map(|replay| replay.head)).max().unwrap_or(0)
@@ -135,7 +132,7 @@ impl State {
                 .is_some_and(|seen| seen.answered_at_ms > fault.healed_at_ms),
             Milestone::Progress => self.head_of(node, observed) > old_head,
         };
-        nodes_of(fault).find(|node| self.nodes.list[*node].is_honest() && !has_reached(*node))
+        fault.plan.effect.touched().find(|node| self.nodes.list[*node].is_honest() && !has_reached(*node))
     }
 
     /// Describes what is missing for a healed fault's milestone, or returns `None` if nothing is.
@@ -163,12 +160,12 @@ impl State {
         let (n, fault) = self.faults.iter().enumerate().find(|(_, fault)| fault.plan.id == id)?;
         let healed = self.recoveries.0.get(&n)?;
         let heal_ms = fault.healed_at_ms?;
-        let own: BTreeSet<NodeIndex> = nodes_of(fault).collect();
+        let own: BTreeSet<NodeIndex> = fault.plan.effect.touched().collect();
         let duration = |at_ms: Option<u64>| {
             let at_ms = at_ms?;
             let came_first = |other: &FaultState| {
                 other.requested_at_ms.is_some_and(|request_ms| (heal_ms..at_ms).contains(&request_ms))
-                    && nodes_of(other).any(|node| own.contains(&node))
+                    && other.plan.effect.touched().any(|node| own.contains(&node))
             };
             (!self.faults.iter().any(came_first)).then(|| at_ms.saturating_sub(heal_ms))
         };

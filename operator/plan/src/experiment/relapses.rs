@@ -9,8 +9,8 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FaultState, Problem, Reason, laggards::stop_threshold_ms, limits::REPORT_GRACE_MS, log::seconds,
-    nodes::Fresh, record::Record, recoveries::nodes_of, span::Span,
+    FaultState, Problem, Reason, block_time::Fresh, laggards::stop_threshold_ms, limits::REPORT_GRACE_MS,
+    log::seconds, record::Record, span::Span,
 };
 use crate::SuspensionFault;
 
@@ -63,13 +63,13 @@ impl Relapses {
         };
         let unusual_ms = record.fresh_ms();
         for block in fresh {
-            if previous_ms[block.node].is_some_and(|at_ms| block.at_ms > at_ms + unusual_ms) {
-                self.slow_until_ms.insert(block.node, block.at_ms);
+            if previous_ms[block.node].is_some_and(|at_ms| block.time.latest_ms() > at_ms + unusual_ms) {
+                self.slow_until_ms.insert(block.node, block.time.latest_ms());
             }
-            if let Some(pause) = pause_until(previous_ms[block.node].replace(block.at_ms), block.at_ms) {
-                let lag_ms = block.lag.across_suspension_ms.max(block.replay_lag_ms());
-                let read_ms = block.earliest_ms.min(block.at_ms.saturating_sub(lag_ms));
-                self.add(record, block.node, pause, read_ms);
+            if let Some(pause) =
+                pause_until(previous_ms[block.node].replace(block.time.latest_ms()), block.time.latest_ms())
+            {
+                self.add(record, block.node, pause, block.time.earliest_ms());
             }
             self.stopped.remove(&block.node);
         }
@@ -150,7 +150,7 @@ impl Surroundings {
                 && nodes[*other].last_final_at_ms >= pause.to_ms.checked_sub(unusual_ms)
         };
         let is_harmless = |fault: &FaultState| {
-            let own: BTreeSet<NodeIndex> = nodes_of(fault).collect();
+            let own: BTreeSet<NodeIndex> = fault.plan.effect.touched().collect();
             // A node that has followed the chain while these nodes were down does not depend on them.
             if fault.process().is_some_and(SuspensionFault::ends_processes)
                 && fault.proven_at_ms().is_some_and(|at_ms| at_ms + REPORT_GRACE_MS < pause.from_ms)

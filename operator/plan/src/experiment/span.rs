@@ -9,20 +9,13 @@ pub(crate) struct Span {
     pub to_ms: u64,
 }
 
-/// The pause from one final block to the next. The times of these blocks may be known only within bounds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pause {
-    /// The longest span that the pause can have covered.
-    pub most: Span,
-    pub least_ms: u64,
-    /// How much earlier than `most` the pause may have begun, because the block before it may have been read
-    /// late.
-    pub lag_ms: u64,
-}
-
 impl Span {
     pub fn new(from_ms: u64, to_ms: u64) -> Self {
         Self { from_ms, to_ms }
+    }
+
+    pub fn at(at_ms: u64) -> Self {
+        Self::new(at_ms, at_ms)
     }
 
     pub fn lasts_ms(self) -> u64 {

@@ -186,7 +186,7 @@ impl State {
             return Some(Obstacle::Missed(Problem { text, ..step }));
         }
         let silent_ms =
-            self.permanent_stall_ms(now_ms, self.nodes.advanced_at_ms).filter(|_| reached < height)?;
+            self.permanent_stall_ms(now_ms, self.nodes.advanced_at_ms()).filter(|_| reached < height)?;
         let silent = seconds(silent_ms);
         let text =
             format!("{name} waits for height {height}, but the chain has been at {reached} for {silent}");

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     State,
-    nodes::{NodeState, Suspension},
+    block_time::{Fresh, Hidden},
+    nodes::{NodeState, Nodes, Suspension},
     observed::{NodeObserved, Observed},
     span::Span,
 };
@@ -99,17 +100,6 @@ enum Stage {
     Over,
 }
 
-/// A new block that may be replayed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Replayed {
-    /// The node that may already have had the block.
-    pub node: usize,
-    /// How old the block may be.
-    pub age_ms: u64,
-    /// See [`Replay::lasted_ms`].
-    pub unseen_ms: u64,
-}
-
 /// The bounds on the blocks that a node can have made unseen.
 #[derive(Clone, Copy)]
 struct Bounds {
@@ -184,6 +174,39 @@ impl State {
                 node.unseen.overtaken_at_ms = now_ms;
             }
         }
+    }
+}
+
+impl Nodes {
+    /// Widens the intervals of the blocks that may be replays. Any node that reports a block may have fetched it from
+    /// a node that replayed it after a fault.
+    pub(super) fn mark_replayed(&self, fresh: &mut [Fresh], suspensions: &[Suspension]) {
+        let replaying: Vec<(usize, &NodeState)> =
+            self.list.iter().enumerate().filter(|(_, node)| node.unseen.replay.is_some()).collect();
+        for block in fresh {
+            let is_source = |(index, node): &&(usize, &NodeState)| {
+                *index == block.node || (node.up && !suspensions[*index].is_suspended)
+            };
+            let hidden = |&(index, node): &(usize, &NodeState)| {
+                let replay = node.unseen.replay_of(block.height)?;
+                let since_ms = replay.since_ms.max(node.unseen.overtaken_at_ms);
+                Some(Hidden { node: index, since_ms, unseen_ms: replay.lasted_ms })
+            };
+            if let Some(replay) =
+                replaying.iter().filter(is_source).filter_map(hidden).min_by_key(|one| one.since_ms)
+            {
+                let since_ms =
+                    block.time.hidden.map_or(replay.since_ms, |own| own.since_ms.min(replay.since_ms));
+                block.time.hidden = Some(Hidden { since_ms, ..replay });
+            }
+        }
+    }
+
+    /// Returns how long the chain may have made progress unseen after its highest known block.
+    pub fn unseen_ms(&self) -> u64 {
+        let replays =
+            self.list.iter().filter_map(|node| node.unseen.replay_of(self.height.saturating_add(1)));
+        replays.map(|replay| replay.lasted_ms).max().unwrap_or(0)
     }
 }
 

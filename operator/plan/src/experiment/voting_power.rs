@@ -4,7 +4,7 @@
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
-use super::{Observed, Outcome, Phase, Problem, Reason, State, TimelineKind, log::Log};
+use super::{Observed, Outcome, Phase, Problem, Reason, State, TimelineKind, history::Condition, log::Log};
 use crate::expectations::Judge;
 
 /// The number of consecutive answers that confirm a power or an error. Nodes are not asked at the same time,
@@ -94,7 +94,7 @@ impl State {
         self.powers.nodes.resize_with(self.nodes.list.len(), Readings::default);
         for (index, (node, seen)) in self.nodes.list.iter().zip(&observed.voting_powers).enumerate() {
             let readings = &mut self.powers.nodes[index];
-            let is_suspended = self.faults.iter().any(|fault| fault.suspends(index));
+            let is_suspended = self.history.is(index, Condition::Suspended);
             if self.phase == Phase::Pending || is_suspended || !node.is_watched() {
                 readings.away_height = self.nodes.height;
             } else if let Some(seen) = seen.as_ref().filter(|seen| seen.asked_at_ms != readings.asked_at_ms) {

@@ -143,6 +143,13 @@ impl<N: Clone + Ord> Effect<N> {
         }
     }
 
+    /// Returns the fault's nodes, or the ends of its links. A node may occur several times.
+    pub(crate) fn touched(&self) -> impl Iterator<Item = N> {
+        let kind = self.kind();
+        let ends = kind.link_sets().iter().flat_map(|link_set| link_set.from.iter().chain(&link_set.to));
+        kind.nodes().iter().chain(ends).cloned()
+    }
+
     fn failing_disk(nodes: &[N], failure: DiskFailure) -> Self {
         Self::Process(SuspensionFault {
             failure: Some(failure),

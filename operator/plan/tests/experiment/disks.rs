@@ -129,7 +129,7 @@ fn a_node_may_be_halted_from_its_disk_failure_until_its_own_next_restart() {
         ));
         valid.faults[0].is_interposed = true;
         let run = World::default().run(&valid, &|_| false);
-        let awaits = |at_ms: u64| run.state.awaits_restart_after_disk_failure("validator-1", EPOCH + at_ms);
+        let awaits = |at_ms: u64| run.state.excuses_answer(1, EPOCH + at_ms);
         assert_eq!([4_000, 11_000, 15_000].map(awaits), [false, is_awaited, false], "{:?}", run.verdict);
     }
 }

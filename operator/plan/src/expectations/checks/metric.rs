@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
 use crate::experiment::{
-    Checked, Problem, Reason, Sample, limits::UNSAMPLED_MS, log::seconds, record::Record,
+    Checked, Problem, Reason, Sample, history::Condition, limits::UNSAMPLED_MS, log::seconds, record::Record,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,8 +29,6 @@ struct Sampled {
     node: NodeIndex,
     /// When the node's last good sample was requested.
     good_ms: Option<u64>,
-    /// The last step at which a fault suspended the node.
-    suspended_ms: Option<u64>,
     /// The time of the node's last sample that was out of bounds, but excused by a fault.
     excused_ms: Option<u64>,
     /// The reason why the node has given no good sample since `good_ms`.
@@ -52,9 +50,14 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
 }
 
 impl Sampled {
+    /// Returns when a fault last suspended the node.
+    fn suspended_ms(&self, record: &Record<'_>) -> Option<u64> {
+        record.history.spans(self.node, Condition::Suspended).last().map(|span| span.to_ms)
+    }
+
     /// Returns a problem if the node has given no sample for too long between these times.
     fn hole(&self, record: &Record<'_>, from_ms: u64, to_ms: u64) -> Option<Problem> {
-        let last_ms = self.good_ms.max(self.suspended_ms).max(self.excused_ms);
+        let last_ms = self.good_ms.max(self.suspended_ms(record)).max(self.excused_ms);
         let unsampled_ms = to_ms.saturating_sub(last_ms.unwrap_or(0).max(from_ms));
         (unsampled_ms > UNSAMPLED_MS).then(|| {
             let name = record.nodes.name(self.node);
@@ -68,13 +71,8 @@ impl Sampled {
 
 impl Metric {
     pub fn new(wanted: &ValidMetric) -> Self {
-        let sampled = |node: &NodeIndex| Sampled {
-            node: *node,
-            good_ms: None,
-            suspended_ms: None,
-            excused_ms: None,
-            trouble: None,
-        };
+        let sampled =
+            |node: &NodeIndex| Sampled { node: *node, good_ms: None, excused_ms: None, trouble: None };
         Self {
             at_least: wanted.at_least,
             at_most: wanted.at_most,
@@ -89,13 +87,10 @@ impl Metric {
     pub fn see(&mut self, step: &Step<'_>) -> Option<Finding> {
         let record = step.record;
         let from_ms = if self.when == When::Always { record.running_ms } else { step.due_ms? };
-        for sampled in self.nodes.iter_mut().filter(|sampled| record.is_suspended(sampled.node)) {
-            sampled.suspended_ms = Some(record.now_ms);
-        }
         for news in step.news {
             if let Checked::Sample(sample) = news
                 && sample.at_ms >= from_ms
-                && let Some(miss) = self.take(record, sample)
+                && let Some(miss) = self.take(record, sample, from_ms)
             {
                 return Some(miss);
             }
@@ -114,8 +109,8 @@ impl Metric {
         is_whole.then(|| self.lack.clone().map_or_else(|| self.met(), Finding::Lacks))
     }
 
-    /// Records a sample, and returns a miss if it is out of bounds.
-    fn take(&mut self, record: &Record<'_>, sample: &Sample) -> Option<Finding> {
+    /// Records a sample, and returns a miss if it is out of bounds. The check has applied since `from_ms`.
+    fn take(&mut self, record: &Record<'_>, sample: &Sample, from_ms: u64) -> Option<Finding> {
         let name = record.nodes.name(sample.node);
         let at = seconds(sample.at_ms.saturating_sub(record.started_ms));
         let values = sample.values.as_deref().unwrap_or_default();
@@ -126,8 +121,9 @@ impl Metric {
             self.lack = sampled.hole(record, record.running_ms, sample.at_ms);
         }
         // A node that has just been started or resumed may serve metrics before they are complete or normal.
-        let is_starting =
-            sampled.suspended_ms.is_some_and(|suspended_ms| sample.at_ms <= suspended_ms + UNSAMPLED_MS);
+        let is_starting = sampled
+            .suspended_ms(record)
+            .is_some_and(|at_ms| from_ms <= at_ms && sample.at_ms <= at_ms + UNSAMPLED_MS);
         if let Some(SeriesValue { series, value }) = outside {
             if is_starting {
                 // This does not count as a good sample, so a run cannot end on it.

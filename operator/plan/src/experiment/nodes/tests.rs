@@ -28,7 +28,8 @@ fn heights_left_out_are_blocks_that_were_not_compared() {
         let node =
             NodeObserved { name: "a-0".to_owned(), new_blocks, lost_blocks, ..NodeObserved::default() };
         let observed = Observed { nodes: vec![node], ..Observed::default() };
-        let trackers = Trackers { agreement: &mut agreement, validity: None, gaps: &mut Gaps::default() };
+        let trackers =
+            Trackers { agreement: &mut agreement, validity: None, history: &mut History::default() };
         let fresh = nodes.see(&mut log, &observed, &[], trackers).len();
         (fresh, agreement.uncompared())
     };
@@ -50,7 +51,7 @@ fn a_light_node_that_left_blocks_out_has_reported_only_those_since() {
         ..NodeObserved::default()
     };
     let trackers =
-        Trackers { agreement: &mut Agreement::default(), validity: None, gaps: &mut Gaps::default() };
+        Trackers { agreement: &mut Agreement::default(), validity: None, history: &mut History::default() };
     let observed = Observed { nodes: vec![node], ..Observed::default() };
     nodes.see(&mut Log::new(0), &observed, &[], trackers);
     let node = &nodes.list[0];
