@@ -26,7 +26,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     })
 }
 
-pub(crate) fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
+fn fork_text(conflict: &Conflict, nodes: &Nodes) -> String {
     let Sides { first, second, one, other } = Sides::of(conflict, nodes);
     let height = conflict.height;
     if first == second {

@@ -25,9 +25,9 @@ use netsplit_spec::{LatencyLimits, ValidExpectation};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    agreement::{fork, fork_text},
+    agreement::fork,
     checks::{Check, Turn},
-    validity::{states_differ, states_text},
+    validity::states_differ,
 };
 use self::{
     anonymity::Anonymity, converge::Converge, delay::Delay, download::Download, earlier_turns::EarlierTurns,

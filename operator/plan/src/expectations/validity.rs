@@ -22,7 +22,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     })
 }
 
-pub(crate) fn states_text(conflict: &Conflict, nodes: &Nodes) -> String {
+fn states_text(conflict: &Conflict, nodes: &Nodes) -> String {
     let Sides { first, second, one, other } = Sides::of(conflict, nodes);
     format!("after height {} the state of {first} is {one}, and that of {second} is {other}", conflict.height)
 }

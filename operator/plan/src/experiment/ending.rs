@@ -1,40 +1,19 @@
-//! Ends a run: decides its outcome, waits for the heals, and builds the verdict.
+//! Decides when a run ends, waits for its heals, and builds the verdict.
 
-use serde::{Deserialize, Serialize};
-
-use super::evidence::{Evidence, Need};
+use super::evidence::Need;
 use super::exits::ExitEvent;
 use super::history::Condition;
 use super::limits::{AUDIT_FINALITIES, EXIT_GRACE_MS, PROOF_MS, REPORT_GRACE_MS};
 use super::log::{Log, seconds};
 use super::nodes::{Exit, NodeState};
+use super::outcome::Weight;
 use super::proven_misses::unnoticed_ms;
 use super::reason::{Problem, Reason};
 use super::span::Span;
-use super::validity::Validity;
 use super::{
     ExitMoment, ExpectationResult, Facts, NodeExit, Observed, Outcome, Phase, State, TimelineKind, Verdict,
 };
-use crate::expectations::{Judge, fork, fork_text, states_differ, states_text};
-
-/// The end of a run whose outcome is known, but whose faults are still being healed.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Ending {
-    pub phase: Phase,
-    pub problems: Vec<Problem>,
-    /// The [conflict](State::conflict) that `problems` reports.
-    conflict: Option<Problem>,
-    /// How long the run has waited for the heals, excluding any time without an operator.
-    waited_ms: u64,
-}
-
-/// How a run ends.
-pub(super) enum End {
-    Passed(Evidence),
-    Failed(Vec<Problem>),
-    Invalid(Vec<Problem>),
-    Aborted(Problem),
-}
+use crate::expectations::{Judge, fork, states_differ};
 
 /// The problems that may end a run early.
 pub(super) struct EarlyProblems {
@@ -69,76 +48,79 @@ impl State {
         // may be a result of the exit.
         let has_exit = self.exits().next().is_some();
         // A run that has passed may still be waiting for its listeners.
-        self.ending.take_if(|ending| has_exit && ending.phase == Phase::Passed);
+        self.ending.take_if(|ending| has_exit && ending.phase() == Phase::Passed);
         let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
-        if let Some(conflict) = self.conflict() {
-            // A conflict replaces any other outcome, but only once.
-            if self.ending.as_ref().is_none_or(|ending| ending.conflict.as_ref() != Some(&conflict)) {
-                self.end_by_conflict(log, conflict.clone());
-                if let Some(ending) = &mut self.ending {
-                    ending.conflict = Some(conflict);
-                }
-            }
-        } else if self.ending.is_some() {
-            // The outcome that was decided first stands.
-        } else if self.listeners.has_problem() {
-            // The verdict gets the listeners' problems at the very end.
-            self.end(End::Invalid(spoiled.into_iter().collect()));
-        } else if !self.misbehaviour.failures.is_empty() {
-            self.end_by_misbehaviour(log.now_ms, spoiled);
-        } else if let Some(abort) = abort {
-            let failure = match abort.reason {
-                Reason::Interrupted => None,
-                _ => self.earlier_failure(log.now_ms, std::slice::from_ref(&abort)),
-            };
-            self.end(failure.unwrap_or(End::Aborted(abort)));
-        } else if let Some(spoiled) = spoiled {
-            self.end_invalid(log.now_ms, [spoiled].into_iter().chain(invalid).collect());
-        } else if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
-            // An exit also breaks the proofs of faults, but the exit is the cause to report.
-            if log.now_ms >= first_ms + EXIT_GRACE_MS {
-                self.end(End::Failed(
-                    self.exits().map(|(node, exit)| self.exit_problem(node, exit)).collect(),
-                ));
-            }
-        } else if let Some(fall) = self.falls.problem(&self.record(log.now_ms, false)) {
-            self.end(End::Failed(vec![fall]));
-        } else if let Some(loss) = self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations()) {
-            self.end(End::Failed(vec![loss]));
-        } else if !invalid.is_empty() {
-            self.end_invalid(log.now_ms, invalid);
+        self.end_by_conflict(log);
+        if self.ending.is_some() {
+            return;
+        }
+        let failures = self.failures_of_nodes(log.now_ms).filter(|_| spoiled.is_none());
+        let awaits_exit = failures.as_ref().is_some_and(Vec::is_empty);
+        let mut found = self.misbehaviour.problems(spoiled.as_ref());
+        found.extend(abort.and_then(|abort| match abort.reason {
+            Reason::Interrupted => Some((Weight::Interruption, abort)),
+            _ => (!awaits_exit).then_some((Weight::Abort, abort)),
+        }));
+        found.extend(failures.into_iter().flatten().map(|failure| (Weight::Failure, failure)));
+        // Any of those problems may also have broken the proofs of faults. The verdict gets the listeners' problems at
+        // the very end.
+        let has_cause = !found.is_empty() || awaits_exit || self.listeners.has_problem();
+        let doubts = spoiled.into_iter().chain(invalid.into_iter().filter(|_| !has_cause));
+        found.extend(doubts.map(|doubt| (Weight::Doubt, doubt)));
+        if self.listeners.has_problem()
+            || found.iter().any(|(weight, _)| !matches!(weight, Weight::Abort | Weight::Doubt))
+        {
+            self.end(found);
+        } else if !found.is_empty() {
+            self.end_after_misses(log.now_ms, found);
         }
     }
 
-    /// Ends the run because nodes disagree.
-    fn end_by_conflict(&mut self, log: &mut Log, mut conflict: Problem) {
-        let record = self.record(log.now_ms, false);
-        if let Some(blocks) = self.agreement.conflict() {
-            conflict = fork(blocks, &record).reworded(|text| format!("fork: {text}"));
-        } else if let Some(states) = self.validity.as_ref().and_then(Validity::conflict) {
-            conflict = states_differ(states, &record).reworded(|text| format!("different states: {text}"));
+    /// Returns the exits or the lost blocks that fail the run. The list is empty while the machine may still turn out to
+    /// be the cause of an exit.
+    fn failures_of_nodes(&self, now_ms: u64) -> Option<Vec<Problem>> {
+        if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
+            let exits = self.exits().filter(|_| now_ms >= first_ms + EXIT_GRACE_MS);
+            return Some(exits.map(|(node, exit)| self.exit_problem(node, exit)).collect());
         }
+        let loss = || self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations());
+        self.falls.problem(&self.record(now_ms, false)).or_else(loss).map(|problem| vec![problem])
+    }
+
+    /// Ends the run if two nodes have different blocks or states, or if a node has changed a final block. That also
+    /// applies to a run that is already ending.
+    fn end_by_conflict(&mut self, log: &mut Log) {
+        let record = self.record(log.now_ms, false);
+        let fork = self
+            .agreement
+            .conflict()
+            .map(|blocks| fork(blocks, &record).reworded(|text| format!("fork: {text}")));
+        let states = || {
+            let states = self.validity.as_ref()?.conflict()?;
+            Some(states_differ(states, &record).reworded(|text| format!("different states: {text}")))
+        };
+        let conflict = fork.or_else(states).or_else(|| self.closing.mismatch.clone());
+        let Some(conflict) = conflict.filter(|_| self.ending.as_ref().is_none_or(|it| !it.has_conflict))
+        else {
+            return;
+        };
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork just as they do in a partition.
         let depth = u64::from(self.finality.depth);
-        let made =
-            Span::new(log.now_ms.saturating_sub(AUDIT_FINALITIES * depth * self.block_time_ms), log.now_ms);
+        let made_ms = log.now_ms.saturating_sub(AUDIT_FINALITIES * depth * self.block_time_ms);
         let is_mined_fork = depth > 0 && self.agreement.conflict().is_some();
-        if let Some(overload) = self.pressure.excuse(made.from_ms, made.to_ms).filter(|_| is_mined_fork) {
-            let excused = conflict.with_excuse(Some(Problem::new(Reason::HostOverloaded, overload)));
-            if let Some(failed) = self.ending.as_mut().filter(|ending| ending.phase == Phase::Failed) {
-                failed.problems.push(excused);
-            } else {
-                self.end_invalid(log.now_ms, vec![excused]);
-            }
-            return;
+        if let Some(overload) = self.pressure.excuse(made_ms, log.now_ms).filter(|_| is_mined_fork) {
+            let excuse = Problem::new(Reason::HostOverloaded, overload);
+            self.end_invalid(log.now_ms, vec![conflict.with_excuse(Some(excuse))]);
+        } else {
+            self.with_judges(log.now_ms, false, |judge, record| {
+                if judge.is_safety_property() {
+                    judge.judge(record);
+                }
+            });
+            self.end([(Weight::Safety, conflict)]);
         }
-        self.with_judges(log.now_ms, false, |judge, record| {
-            if judge.is_safety_property() {
-                judge.judge(record);
-            }
-        });
-        self.end(End::Failed(vec![conflict]));
+        self.ending.get_or_insert_default().has_conflict = true;
     }
 
     /// Returns the nodes whose exits and crashes fail the run.
@@ -223,31 +205,24 @@ impl State {
         Problem { facts, ..Problem::new(Reason::NodeExited, text) }
     }
 
-    /// Returns a problem if two nodes have different blocks or states, or if a node has changed a final
-    /// block. It leaves out the circumstances, so that it stays the same at later steps.
-    fn conflict(&self) -> Option<Problem> {
-        if let Some(fork) = self.agreement.conflict() {
-            return Some(Problem::new(Reason::Fork, fork_text(fork, &self.nodes)));
-        }
-        let Some(conflict) = self.validity.as_ref().and_then(Validity::conflict) else {
-            return self.closing.mismatch.clone();
-        };
-        Some(Problem::new(Reason::StatesDiffer, states_text(conflict, &self.nodes)))
-    }
-
-    pub(super) fn end(&mut self, end: End) {
+    /// Ends the run with these problems, and with the expectations that have failed so far.
+    pub(super) fn end(&mut self, found: impl IntoIterator<Item = (Weight, Problem)>) {
         self.invalidate_for_other_powers();
-        let (phase, problems) = match end {
-            End::Passed(Evidence { .. }) => (Phase::Passed, Vec::new()),
-            End::Failed(problems) => (Phase::Failed, problems),
-            End::Invalid(problems) => (Phase::Invalid, problems),
-            End::Aborted(problem) => (Phase::Aborted, vec![problem]),
-        };
-        self.ending = Some(Ending { phase, problems, conflict: None, waited_ms: 0 });
+        let found: Vec<(Weight, Problem)> = found.into_iter().collect();
+        // A conflict is also the result of `agreement` or `validity`.
+        let has_conflict = found.iter().any(|(weight, _)| *weight == Weight::Safety);
+        let mut misses = self.problems_of(Outcome::Failed);
+        misses.retain(|miss| {
+            !(has_conflict && miss.expectation.is_some_and(|n| self.expect[n].is_safety_property()))
+        });
+        let ending = self.ending.get_or_insert_default();
+        for (weight, problem) in misses.into_iter().map(|miss| (Weight::Failure, miss)).chain(found) {
+            ending.add(weight, problem);
+        }
     }
 
     /// Returns a problem for each expectation that has this outcome.
-    pub(super) fn problems_of(&self, outcome: Outcome) -> Vec<Problem> {
+    fn problems_of(&self, outcome: Outcome) -> Vec<Problem> {
         let problem = |(index, result): (usize, ExpectationResult)| Problem {
             reason: result.reason.unwrap_or(Reason::Unspecified),
             text: format!("{}: {}", result.text, result.detail),
@@ -262,7 +237,6 @@ impl State {
     pub(super) fn conclude(&mut self, log: &mut Log) {
         self.invalidate_for_other_powers();
         self.invalidate_for_unknown_powers();
-        let mut failed = self.problems_of(Outcome::Failed);
         let mut invalid = self.problems_of(Outcome::Invalid);
         invalid.extend(self.problems_of(Outcome::NotJudged));
         invalid.extend(self.possible_crash());
@@ -285,7 +259,7 @@ impl State {
             }
         }
         let record = self.record(log.now_ms, true);
-        failed.extend(self.closing.lost_blocks(&record));
+        let loss = self.closing.lost_blocks(&record).map(|loss| (Weight::Failure, loss));
         let mut needs: Vec<Need> =
             (0..self.faults.len()).flat_map(|n| [Need::Proof(n), Need::Heal(n), Need::Answers(n)]).collect();
         // A fork fails every run with expectations, so every such run has to rule out a fork.
@@ -293,13 +267,15 @@ impl State {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
         needs.push(Need::Halts);
-        let end = match record.evidence(&needs) {
-            _ if !failed.is_empty() => End::Failed(failed.into_iter().chain(invalid).collect()),
-            _ if !invalid.is_empty() => End::Invalid(invalid),
-            Ok(evidence) => End::Passed(evidence),
-            Err(missing) => End::Invalid(vec![missing]),
-        };
-        self.end(end);
+        let evidence = record.evidence(&needs);
+        self.end(loss.into_iter().chain(invalid.into_iter().map(|doubt| (Weight::Doubt, doubt))));
+        let ending = self.ending.get_or_insert_default();
+        match evidence {
+            Ok(evidence) => ending.add_evidence(evidence),
+            Err(missing) if ending.problems().next().is_none() => ending.add(Weight::Doubt, missing),
+            // Missing evidence is usually a consequence of the other problems.
+            Err(_) => {}
+        }
     }
 
     /// Returns a remark if the host was busy when a user-defined check failed. The check fails on any host,
@@ -318,7 +294,7 @@ impl State {
         let awaits_listeners = self.awaits_listeners();
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
-        let phase = ending.phase;
+        let mut ending = ending.clone();
         let out: Vec<&str> = self
             .faults
             .iter()
@@ -328,33 +304,33 @@ impl State {
         if awaits_listeners || (!out.is_empty() && ending.waited_ms <= PROOF_MS) {
             return None;
         }
-        let mut problems = ending.problems.clone();
-        let seen = |id: &str| observed.faults.iter().find(|seen| seen.id == id);
-        for id in out.into_iter().filter(|id| seen(id).is_none_or(|seen| !seen.is_withdrawn)) {
+        let is_withdrawn = |id: &str| observed.faults.iter().any(|seen| seen.id == id && seen.is_withdrawn);
+        let heals = out.into_iter().filter(|id| !is_withdrawn(id)).map(|id| {
             let text = format!("the heal of `{id}` was not confirmed: the fault ends with its lease");
-            problems.push(Problem::new(Reason::FaultNotHealed, text).of_fault(id));
-        }
+            Problem::new(Reason::FaultNotHealed, text).of_fault(id)
+        });
         let nodes = || self.nodes.list.iter();
         let exits = nodes().filter_map(|node| Some(self.exit_problem(node, node.exit.as_ref()?)));
-        let host =
-            if phase == Phase::Passed { self.late_links.remark() } else { self.busy_host_remark(log.now_ms) };
-        let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
-        for remark in exits.chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
-            if problems.iter().all(|known| known.text != remark.text) {
-                problems.push(remark);
-            }
-        }
-        let zero_ms = self.zero_ms.unwrap_or(self.started_ms);
-        let verdict = Verdict {
-            phase,
-            expectations: self.expect.iter().map(Judge::result).collect(),
-            problems,
-            lasted_ms: log.now_ms.saturating_sub(zero_ms),
+        let host = if ending.phase() == Phase::Passed {
+            self.late_links.remark()
+        } else {
+            self.busy_host_remark(log.now_ms)
         };
-        let verdict = self.listeners.overrule(verdict);
-        self.phase = verdict.phase;
-        log.note(TimelineKind::Verdict, verdict.phase.as_str());
-        self.verdict = Some(verdict.clone());
-        Some(verdict)
+        let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
+        for remark in heals.chain(exits).chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
+            ending.add(Weight::Remark, remark);
+        }
+        let mut expectations: Vec<ExpectationResult> = self.expect.iter().map(Judge::result).collect();
+        for problem in self.listeners.problems_for(&ending) {
+            let failed = expectations.iter_mut().filter(|result| result.outcome == Outcome::Failed);
+            failed.for_each(|result| result.invalidate(problem));
+            ending.add(Weight::Interception, problem.clone());
+        }
+        self.phase = ending.phase();
+        log.note(TimelineKind::Verdict, self.phase.as_str());
+        let lasted_ms = log.now_ms.saturating_sub(self.zero_ms.unwrap_or(self.started_ms));
+        let problems = ending.problems().cloned().collect();
+        self.verdict = Some(Verdict { phase: self.phase, expectations, problems, lasted_ms });
+        self.verdict.clone()
     }
 }

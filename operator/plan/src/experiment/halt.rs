@@ -14,12 +14,12 @@ use self::resume::Resume;
 use super::{
     LogRead, Observed, Outcome, Phase, Problem, Reason, State, TimelineKind,
     block_time::BlockTime,
-    ending::End,
     exits::ExitEvent,
     faults::FaultState,
     limits::{HALT_REPORT_MS, REPORT_GRACE_MS},
     log::Log,
     nodes::{Exit, Nodes},
+    outcome::Weight,
     record::Record,
     span::Span,
 };
@@ -351,8 +351,7 @@ impl State {
                 format!("{}; {} had not succeeded by then ({})", problem.text, script.text, script.detail);
             self.end_invalid(now_ms, vec![Problem { reason: Reason::FaultNotApplied, text, ..problem }]);
         } else {
-            let earlier = self.earlier_failure(now_ms, std::slice::from_ref(&problem));
-            self.end(earlier.unwrap_or(End::Failed(vec![problem])));
+            self.end_after_misses(now_ms, vec![(Weight::Failure, problem)]);
         }
     }
 }

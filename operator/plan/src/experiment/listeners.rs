@@ -9,10 +9,11 @@ use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    FaultState, Outcome, Phase, PowerLoss, Problem, Reason, State, TimelineKind, Verdict,
+    FaultState, Phase, PowerLoss, Problem, Reason, State, TimelineKind,
     history::Condition,
     limits::{LISTENER_LOST_MS, LISTENER_SILENT_MS},
     log::{Log, seconds},
+    outcome::Ending,
     proven_misses::unnoticed_ms,
 };
 
@@ -96,20 +97,10 @@ impl Listeners {
         }
     }
 
-    /// Makes the verdict Invalid if a listener had a problem. Its own reasons then follow those problems.
-    pub fn overrule(&self, mut verdict: Verdict) -> Verdict {
-        let may_be_delay = verdict.phase == Phase::Failed && !verdict.problems.iter().any(is_about_data);
-        let problems =
-            if may_be_delay && !self.has_problem() { self.silence.as_slice() } else { &self.problems };
-        let Some(first) = problems.first().filter(|_| verdict.phase != Phase::Aborted) else {
-            return verdict;
-        };
-        verdict.phase = Phase::Invalid;
-        for result in verdict.expectations.iter_mut().filter(|result| result.outcome == Outcome::Failed) {
-            result.invalidate(first);
-        }
-        verdict.problems.splice(..0, problems.iter().cloned());
-        verdict
+    /// Returns the problems that make a run with this ending Invalid.
+    pub fn problems_for(&self, ending: &Ending) -> &[Problem] {
+        let may_be_delay = ending.phase() == Phase::Failed && !ending.problems().any(is_about_data);
+        if may_be_delay && !self.has_problem() { self.silence.as_slice() } else { &self.problems }
     }
 }
 
@@ -182,9 +173,9 @@ impl State {
     /// Returns whether the run has ended, but a listener may still turn out to be the cause.
     pub(super) fn awaits_listeners(&self) -> bool {
         let Some(ending) = &self.ending else { return false };
-        let blames_machine = ending.phase == Phase::Invalid
-            && ending.problems.iter().any(|problem| unnoticed_ms(&problem.reason).is_some());
-        let is_settled = ending.phase == Phase::Aborted || blames_machine || self.listeners.has_problem();
+        let blames_machine = ending.phase() == Phase::Invalid
+            && ending.problems().any(|problem| unnoticed_ms(&problem.reason).is_some());
+        let is_settled = ending.phase() == Phase::Aborted || blames_machine || self.listeners.has_problem();
         self.depends_on_listeners()
             && !is_settled
             && self.listeners.nodes.iter().any(|listener| listener.checks_since_ending < FINAL_CHECKS)
@@ -193,9 +184,9 @@ impl State {
     /// Returns what is known about a node's failure, if the run is about to fail and the node has exited or is
     /// named in a reason. The caller searches the text for effects of the interception, such as `EINTR`.
     pub fn failure_of(&self, node: NodeIndex) -> Option<String> {
-        let ending = self.ending.as_ref().filter(|ending| ending.phase == Phase::Failed)?;
+        let ending = self.ending.as_ref().filter(|ending| ending.phase() == Phase::Failed)?;
         let node = self.nodes.list.get(node)?;
-        let own = ending.problems.iter().filter(|problem| problem.facts.nodes.contains(&node.name));
+        let own = ending.problems().filter(|problem| problem.facts.nodes.contains(&node.name));
         let process = node.exit.iter().filter_map(|exit| exit.process.as_ref());
         let output = process.flat_map(|process| process.lines.iter().chain(&process.panic));
         let lines: Vec<&str> = own.map(|problem| &problem.text).chain(output).map(String::as_str).collect();

@@ -8,7 +8,7 @@ use std::fmt;
 use netsplit_spec::NodeFault;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultState, Observed, Phase, Problem, Reason, State, TimelineKind, ending::End, log::Log};
+use super::{FaultState, Observed, Phase, Problem, Reason, State, TimelineKind, log::Log, outcome::Weight};
 
 /// The evidence in one final block against one validator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,12 +53,20 @@ pub(super) struct Misbehaviour {
     /// The height of the newest evidence from before the run.
     earlier_height: u64,
     /// The evidence that fails the run.
-    pub failures: Vec<Problem>,
+    failures: Vec<Problem>,
     /// The first reason why misbehaviour can be neither proven nor ruled out.
     pub doubt: Option<Problem>,
 }
 
 impl Misbehaviour {
+    /// Returns the evidence that ends the run. Of all problems of the machine, only a replaced pod excuses it, because
+    /// the node may have lost the record of what it had signed.
+    pub fn problems(&self, spoiled: Option<&Problem>) -> Vec<(Weight, Problem)> {
+        let excuse = spoiled.filter(|problem| problem.reason == Reason::PodReplaced);
+        let weight = if excuse.is_some() { Weight::Doubt } else { Weight::Safety };
+        self.failures.iter().map(|failure| (weight, failure.clone().with_excuse(excuse.cloned()))).collect()
+    }
+
     fn add_doubt(&mut self, log: &mut Log, text: String) {
         if self.doubt.is_none() {
             log.note(TimelineKind::Note, text.as_str());
@@ -94,18 +102,6 @@ impl State {
                 Ok(false) => {}
                 Err(why) => self.misbehaviour.add_doubt(log, format!("{accusation}; {why}")),
             }
-        }
-    }
-
-    /// Ends the run because of the evidence. Of all problems, only a replaced pod excuses it, because the node
-    /// may have lost the record of what it had signed.
-    pub(super) fn end_by_misbehaviour(&mut self, now_ms: u64, spoiled: Option<Problem>) {
-        let failures = self.misbehaviour.failures.clone();
-        if let Some(replaced) = spoiled.filter(|problem| problem.reason == Reason::PodReplaced) {
-            let excused = |failure: Problem| failure.with_excuse(Some(replaced.clone()));
-            self.end_invalid(now_ms, failures.into_iter().map(excused).collect());
-        } else {
-            self.end(End::Failed(failures));
         }
     }
 

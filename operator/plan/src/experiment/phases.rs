@@ -1,6 +1,5 @@
 //! The phases of a run: what each waits for, and what ends it.
 
-use super::ending::End;
 use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
@@ -10,6 +9,7 @@ use super::log::{Log, seconds};
 use super::nodes::NodeState;
 use super::observed::{Observed, OtherFault};
 use super::others::Others;
+use super::outcome::Weight;
 use super::reason::{Problem, Reason};
 use super::record::Record;
 use super::span::Span;
@@ -53,10 +53,10 @@ impl State {
                 log.note(TimelineKind::Note, format!("waiting for {}, which {what}", node.name));
             }
             if let Some(problem) = self.exit_before_the_run(now_ms, observed) {
-                self.end(End::Invalid(vec![problem]));
+                self.end([(Weight::Doubt, problem)]);
             } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
                 let problem = self.not_ready_problem(node, now_ms, observed);
-                self.end(End::Invalid(vec![problem]));
+                self.end([(Weight::Doubt, problem)]);
             }
         } else if !self.awaits_earlier_blocks(now_ms) {
             self.zero_ms = Some(now_ms);

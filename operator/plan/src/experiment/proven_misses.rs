@@ -3,10 +3,10 @@
 //! A miss fails the run unless the faults, the links or the machine may have been unsound when it happened.
 
 use super::{
-    Outcome, State,
-    ending::End,
+    State,
     faults::FaultState,
     limits::UNNOTICED_MS,
+    outcome::Weight,
     reason::{Problem, Reason},
 };
 use crate::expectations::Judge;
@@ -34,14 +34,20 @@ pub(super) fn unnoticed_ms(reason: &Reason) -> Option<u64> {
 impl State {
     /// Ends the run as Failed if a miss was proven before these problems, and otherwise as Invalid.
     pub(super) fn end_invalid(&mut self, now_ms: u64, problems: Vec<Problem>) {
-        let end = self.earlier_failure(now_ms, &problems);
-        self.end(end.unwrap_or(End::Invalid(problems)));
+        self.end_after_misses(now_ms, problems.into_iter().map(|problem| (Weight::Doubt, problem)).collect());
     }
 
-    /// Returns a Failed end if an expectation was missed before these problems began. A miss that they may
-    /// have caused becomes Invalid.
-    pub(super) fn earlier_failure(&mut self, now_ms: u64, problems: &[Problem]) -> Option<End> {
-        let unsound = self.first_unsound(now_ms, problems);
+    /// Ends the run with these problems, and with the expectations that were missed before they began. A miss that they
+    /// may have caused becomes Invalid.
+    pub(super) fn end_after_misses(&mut self, now_ms: u64, found: Vec<(Weight, Problem)>) {
+        if self.ending.is_none() {
+            self.judge_misses_before(now_ms, &found);
+        }
+        self.end(found);
+    }
+
+    fn judge_misses_before(&mut self, now_ms: u64, found: &[(Weight, Problem)]) {
+        let unsound = self.first_unsound(now_ms, found);
         let has_begun = self.phase.is_after_baseline();
         if has_begun && !self.record(now_ms, false).catches_up() {
             let sound_until_ms = unsound.as_ref().map_or(now_ms, |unsound| unsound.since_ms);
@@ -51,13 +57,10 @@ impl State {
         if let Some(Unsound { since_ms, problem }) = &unsound {
             self.expect.iter_mut().for_each(|judge| judge.invalidate_after(*since_ms, problem));
         }
-        self.invalidate_for_other_powers();
-        let failed = self.problems_of(Outcome::Failed);
-        (!failed.is_empty()).then(|| End::Failed([failed.as_slice(), problems].concat()))
     }
 
-    fn first_unsound(&self, now_ms: u64, problems: &[Problem]) -> Option<Unsound> {
-        let of_machine = problems.iter().filter_map(|problem| {
+    fn first_unsound(&self, now_ms: u64, found: &[(Weight, Problem)]) -> Option<Unsound> {
+        let of_machine = found.iter().filter_map(|(_, problem)| {
             let since_ms = now_ms.saturating_sub(unnoticed_ms(&problem.reason)?);
             Some(Unsound { since_ms, problem: problem.clone() })
         });

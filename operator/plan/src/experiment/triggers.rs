@@ -4,11 +4,11 @@
 use netsplit_spec::{NodeIndex, Trigger};
 
 use super::{
-    LogLine, LogRead, Observed, Outcome, State, TimelineKind,
-    ending::End,
+    LogLine, LogRead, Observed, State, TimelineKind,
     faults::FaultState,
     limits::{GAP_MS, SLOW_SHUTDOWN_MS},
     log::{Log, seconds},
+    outcome::Weight,
     reason::{Problem, Reason},
 };
 use crate::expectations::Judge;
@@ -164,7 +164,10 @@ impl State {
         let obstacle = self.faults.iter().enumerate().filter_map(of_fault).chain(of_scripts).next();
         match obstacle {
             Some(Obstacle::Missed(problem)) => self.end_invalid(now_ms, vec![problem]),
-            Some(Obstacle::Stalled(problem)) => self.give_up(log, problem),
+            Some(Obstacle::Stalled(problem)) => {
+                self.judge(log, true);
+                self.end([(Weight::Doubt, problem)]);
+            }
             None => {}
         }
     }
@@ -266,19 +269,5 @@ impl State {
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
         let since_ms = last_block_ms.max(healed_ms).max(self.zero_ms)?;
         Some(now_ms.saturating_sub(since_ms))
-    }
-
-    /// Ends the run as Invalid with this problem, or as Failed if the chain has already missed an
-    /// expectation.
-    fn give_up(&mut self, log: &mut Log, problem: Problem) {
-        self.judge(log, true);
-        self.invalidate_for_other_powers();
-        let mut failed = self.problems_of(Outcome::Failed);
-        if failed.is_empty() {
-            self.end(End::Invalid(vec![problem]));
-        } else {
-            failed.push(problem);
-            self.end(End::Failed(failed));
-        }
     }
 }

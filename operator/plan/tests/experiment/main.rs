@@ -19,6 +19,7 @@ mod misbehaviour;
 mod node_faults;
 mod overload;
 mod pace;
+mod precedence;
 mod preview;
 mod proven_misses;
 mod reasons;
