@@ -1,22 +1,52 @@
-//! Measures how long nodes wait for a processor, while a run keeps watching after a miss on an overloaded host.
+//! Measures whether nodes are able to work, while a run watches a silent node or a miss on an overloaded host.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
 
-use netsplit_backend::{Backend, CpuWait};
-use netsplit_plan::experiment::{self, Observed, State};
-use tokio::{sync::mpsc, time::sleep};
+use futures::future::join_all;
+use netsplit_backend::{Backend, BackendError, CpuWait};
+use netsplit_observe::NodeView;
+use netsplit_plan::{
+    PlannedNode,
+    experiment::{self, Observed, State},
+};
+use tokio::{
+    sync::mpsc,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 
-use crate::collectors::{Collector, Snapshot};
+use crate::{
+    Session,
+    collectors::{Collector, Snapshot},
+    unix_ms,
+};
 
+/// No node listens on this port, so its kernel refuses the connection. A node that hangs may accept none on its own
+/// port, once the backlog is full.
+const CLOSED_PORT: u16 = 9;
+const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The accumulated wait of each node, by node name.
 pub(crate) type Totals = BTreeMap<String, CpuWait>;
 
+struct Sample {
+    totals: Totals,
+    /// The probe of each node, in the order of the plan's nodes.
+    probes: Vec<Probe>,
+}
+
+/// What has been found out about a node that is mute.
+#[derive(Default)]
+struct Probe {
+    is_reachable: bool,
+    has_answered: bool,
+}
+
 #[derive(Default)]
 pub(crate) struct CpuWaits {
     /// The receiver of the samples. Dropping it ends the measurement.
-    samples: Option<mpsc::Receiver<Totals>>,
+    samples: Option<mpsc::Receiver<Sample>>,
     before: Totals,
 }
 
@@ -26,9 +56,11 @@ impl Collector for CpuWaits {
             *self = Self::default();
             return;
         }
-        let samples = self.samples.get_or_insert_with(|| start(Arc::clone(&snapshot.session.backend)));
-        let Ok(totals) = samples.try_recv() else { return };
-        for seen in &mut observed.nodes {
+        let samples = self.samples.get_or_insert_with(|| start(Arc::clone(snapshot.session)));
+        let Ok(Sample { totals, probes }) = samples.try_recv() else { return };
+        for (seen, probe) in observed.nodes.iter_mut().zip(probes) {
+            seen.is_reachable = probe.is_reachable;
+            seen.is_silent &= !probe.has_answered;
             seen.cpu_wait = growth(self.before.get(&seen.name), totals.get(&seen.name)).unwrap_or_default();
         }
         self.before = totals;
@@ -50,12 +82,46 @@ pub(crate) async fn sample(backend: &dyn Backend) -> Option<Totals> {
     totals.inspect_err(|error| tracing::warn!(%error, "cannot measure whether nodes are starved")).ok()
 }
 
-fn start(backend: Arc<dyn Backend>) -> mpsc::Receiver<Totals> {
+/// Returns whether the node's kernel answers on the path that netsplit's calls take.
+async fn is_reachable(session: &Session, node: &PlannedNode) -> bool {
+    let answers =
+        async |port: u16| match timeout(CONNECT_WITHIN, session.backend.connect(&node.name, port)).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(BackendError::Connect { source, .. })) => source.kind() == ErrorKind::ConnectionRefused,
+            Ok(Err(_)) | Err(_) => false,
+        };
+    // A network policy may drop the packets for any port but the node's own.
+    answers(CLOSED_PORT).await || answers(session.chain.ports(node.index).api).await
+}
+
+/// Probes a node if it is mute. `call` is the request that the node has yet to answer, which stays open across samples.
+async fn probe(
+    session: &Arc<Session>,
+    node: &PlannedNode,
+    view: &NodeView,
+    call: &mut JoinSet<bool>,
+) -> Probe {
+    if !view.is_mute(unix_ms()) {
+        return Probe::default();
+    }
+    let has_answered = matches!(call.try_join_next(), Some(Ok(true)));
+    if call.is_empty() {
+        let client = Arc::clone(&session.clients[node.index]);
+        call.spawn(async move { client.answers().await });
+    }
+    Probe { is_reachable: is_reachable(session, node).await, has_answered }
+}
+
+fn start(session: Arc<Session>) -> mpsc::Receiver<Sample> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
+        let mut calls: Vec<JoinSet<bool>> = session.plan.nodes.iter().map(|_| JoinSet::new()).collect();
         while let Ok(permit) = sender.reserve().await {
-            if let Some(totals) = sample(&*backend).await {
-                permit.send(totals);
+            let views = session.views();
+            let nodes = session.plan.nodes.iter().zip(&views).zip(&mut calls);
+            let probes = join_all(nodes.map(|((node, view), call)| probe(&session, node, view, call))).await;
+            if let Some(totals) = sample(&*session.backend).await {
+                permit.send(Sample { totals, probes });
             }
             sleep(PAUSE).await;
         }

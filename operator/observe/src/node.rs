@@ -271,8 +271,12 @@ impl Node {
     }
 
     pub fn failed(&self, error: &ClientError) {
+        let view = &mut self.inner.lock().view;
+        if !matches!(error, ClientError::Unreachable { .. }) {
+            view.refused_at_ms = Some(crate::now_ms());
+        }
         if matches!(error, ClientError::Unusable { .. }) {
-            self.inner.lock().view.unusable = Some(Complaint::of(error));
+            view.unusable = Some(Complaint::of(error));
         }
     }
 

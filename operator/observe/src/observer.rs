@@ -312,6 +312,7 @@ impl Watch {
                 following: news.view.following && !news.has_backlog,
                 outruns_stream: news.outruns_stream(crate::now_ms()),
                 is_mute: news.view.is_mute(crate::now_ms()),
+                is_silent: news.view.is_silent(crate::now_ms()),
                 answered_at_ms: news.view.answered_at_ms,
                 final_height: news.view.final_height,
                 read_until_ms: news.view.read_until_ms(),

@@ -73,6 +73,9 @@ pub struct NodeView {
     pub asked_at_ms: Option<u64>,
     #[serde(skip)]
     pub answered_at_ms: Option<u64>,
+    /// When the node last answered any call with an error, or with something unusable.
+    #[serde(skip)]
+    pub refused_at_ms: Option<u64>,
     /// The time that the node reported in its last status.
     #[serde(skip)]
     pub clock: Option<ReportedTime>,
@@ -109,6 +112,15 @@ impl NodeView {
     pub fn is_mute(&self, now_ms: u64) -> bool {
         self.asked_at_ms > self.answered_at_ms
             && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)
+    }
+
+    /// See [`NodeObserved::is_silent`](netsplit_plan::experiment::NodeObserved::is_silent).
+    pub(crate) fn is_silent(&self, now_ms: u64) -> bool {
+        // A stream that is made of polls stays open only while the node answers them.
+        let answers_polls = self.following && self.clock.is_none();
+        self.is_mute(now_ms)
+            && !answers_polls
+            && self.refused_at_ms.is_none_or(|at_ms| at_ms + MUTE_MS <= now_ms)
     }
 }
 

@@ -78,8 +78,8 @@ impl HangDetector {
                 Suspect { head, since_ms: now_ms, answered_at_ms, cpu_wait: CpuWait::default() };
             if let Some(earlier) = self.suspects.get(node).filter(|earlier| earlier.head == head) {
                 suspect.since_ms = earlier.since_ms;
-                suspect.cpu_wait.measured_ms = earlier.cpu_wait.measured_ms + cpu_wait.measured_ms;
-                suspect.cpu_wait.waited_ms = earlier.cpu_wait.waited_ms + cpu_wait.waited_ms;
+                suspect.cpu_wait = earlier.cpu_wait;
+                suspect.cpu_wait += cpu_wait;
             }
             (node.to_owned(), suspect)
         };
@@ -120,7 +120,7 @@ impl HangDetector {
             Some(_) => format!("it stayed at height {head}"),
         };
         let starved = (2 * cpu_wait.measured_ms >= lasted_ms).then(|| cpu_wait.is_starved());
-        let percent = 100 * cpu_wait.waited_ms / cpu_wait.measured_ms.max(1);
+        let percent = cpu_wait.percent();
         let processor = match starved {
             None => "netsplit could not measure whether it was starved of processor time".to_owned(),
             Some(true) => format!("it was starved (it waited for a processor {percent} % of that time)"),

@@ -12,9 +12,11 @@
 //! * `experiment/limits.rs` has the limits that make a run Invalid.
 //! * `experiment/pace.rs` estimates the chain's usual pause between blocks.
 //! * `experiment/triggers.rs` decides when a fault begins.
-//! * `experiment/record.rs` and `experiment/reach.rs` know which nodes are suspended, cut off or observed.
+//! * `experiment/history.rs` and `experiment/reach.rs` know which nodes are suspended, cut off or unwatched.
+//! * `experiment/block_time.rs` knows when a block can have become final.
 //! * `experiment/evidence.rs` and `experiment/final_audit.rs` define what it takes to pass.
-//! * `experiment/laggards.rs` and `experiment/relapses.rs` decide when a node has stopped following the chain.
+//! * `experiment/stops.rs` decides when a node has stopped following the chain, or hangs.
+//! * `experiment/outcome.rs` has the precedence among the problems of a run.
 //! * `experiment/proven_misses.rs` decides when a miss stays Failed after a later problem.
 //! * `experiment/listeners.rs` decides when the interception of system calls makes a run Invalid.
 //! * `experiment/send_errors.rs` decides which refused transactions count against the chain.

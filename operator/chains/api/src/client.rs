@@ -44,6 +44,12 @@ pub trait ChainClient: Send + Sync {
     /// Returns the status that the node reports.
     async fn status(&self) -> Result<NodeState, ClientError>;
 
+    /// Returns whether the node answers a request at all, even with an error. It waits much longer than other calls, so
+    /// that a slow node is not mistaken for one that hangs.
+    async fn answers(&self) -> bool {
+        !matches!(self.status().await, Err(ClientError::Unreachable { .. }))
+    }
+
     /// Streams the final blocks. Reconnecting is up to the caller, which knows the last height that it
     /// received.
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError>;

@@ -6,7 +6,7 @@ mod load;
 mod polls;
 
 use netsplit_plan::experiment::{
-    Action, Audited, BranchBlock, Branches, ExitCause, ExitObserved, FinalBlock, ListenerObserved,
+    Action, Audited, BranchBlock, Branches, CpuWait, ExitCause, ExitObserved, FinalBlock, ListenerObserved,
     ListenersObserved, NodeObserved, Observed, ProcessExit, resume, start, step,
 };
 
@@ -15,7 +15,7 @@ use self::{faults::Proof, load::Load, polls::Polls};
 use crate::{
     LONGEST_MS, Played,
     chain::{Chain, Node, has_honest_peer},
-    world::{Cause, Ending, Exit, Expect, NODES, STEP_MS, What, World, name},
+    world::{Cause, Ending, Exit, Expect, NODES, STEP_MS, Sight, What, World, name},
 };
 
 struct Player {
@@ -228,6 +228,7 @@ impl Player {
         };
         let last_step = self.now_ms - STEP_MS..self.now_ms;
         let overload = world.overload.as_ref().filter(|_| node.is_up());
+        let hang = world.hang(index, self.now_ms);
         NodeObserved {
             name: name(index),
             up: node.is_up(),
@@ -242,7 +243,13 @@ impl Player {
             branch_asked_at_ms: reader.filter(|_| shows_branch).map(|reader| reader.answered_ms),
             has_honest_peer: world.expect.contains(&Expect::HonestPeer(index))
                 && has_honest_peer(world, &chain.faults(), index, self.now_ms),
-            cpu_wait: overload.map(|overload| overload.cpu_wait(index, last_step)).unwrap_or_default(),
+            is_reachable: hang.is_some_and(|sight| sight != Sight::Unreachable),
+            cpu_wait: match hang {
+                None => overload.map(|overload| overload.cpu_wait(index, last_step)).unwrap_or_default(),
+                Some(Sight::Unmeasured) => CpuWait::default(),
+                Some(Sight::Starved) => CpuWait { measured_ms: STEP_MS, waited_ms: STEP_MS },
+                Some(Sight::Idle | Sight::Unreachable) => CpuWait { measured_ms: STEP_MS, waited_ms: 0 },
+            },
             ..read
         }
     }

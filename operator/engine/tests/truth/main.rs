@@ -42,6 +42,8 @@ const RARE_WORLDS: [u64; 20] = [
 ];
 /// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
+/// The same for polled worlds.
+const RARE_POLLED_WORLDS: [u64; 4] = [586, 935, 1_127, 2_255];
 /// The timeout for a world, which is far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
@@ -162,8 +164,9 @@ fn no_verdict_on_a_polled_chain_contradicts_what_happened() {
         Reason::NotRecovered,
         Reason::NotConverged,
         Reason::NotStalled,
+        Reason::NodeHung,
         Reason::NodeNotWatched,
-        Reason::HostOverloaded,
+        Reason::NodeAnsweredLate,
     ];
     try_worlds(
         "polled worlds, state machine",
@@ -188,7 +191,8 @@ fn rare_worlds_get_the_right_verdict() {
     };
     let extended = RARE_WORLDS.map(|seed| (seed, World::draw_extended(seed)));
     let basic = RARE_BASIC_WORLDS.map(|seed| (seed, World::draw(seed)));
-    let wrong: Vec<String> = extended.into_iter().chain(basic).filter_map(mistake).collect();
+    let polled = RARE_POLLED_WORLDS.map(|seed| (seed, World::draw_polled(seed)));
+    let wrong: Vec<String> = extended.into_iter().chain(basic).chain(polled).filter_map(mistake).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

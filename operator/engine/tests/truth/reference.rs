@@ -119,10 +119,12 @@ impl Reference {
         let of_check = world.check.iter().map(|check| checks::check(past, check));
         let faults = run::faults(past);
         let record = run::record(past);
-        let is_sound = faults.doubts.is_empty() && record.doubts.is_empty();
+        let (hang, is_provable) = run::hang(past);
+        let is_sound = faults.doubts.is_empty() && record.doubts.is_empty() && is_provable;
         let mut run = vec![
             ("faults", faults),
             ("record", record),
+            ("hang", hang),
             ("baseline", run::baseline(past)),
             ("exits", run::exits(past)),
             ("forks", run::forks(past)),

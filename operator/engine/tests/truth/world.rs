@@ -81,6 +81,12 @@ pub enum Defect {
         node: usize,
         at_ms: u64,
     },
+    /// The node of a declared chain gets no more blocks, and answers no more calls.
+    Hangs {
+        node: usize,
+        at_ms: u64,
+        sight: Sight,
+    },
     /// The node builds a branch of its own and finalizes nothing. Afterwards it drops that branch.
     Strays {
         node: usize,
@@ -104,6 +110,15 @@ pub enum Defect {
     Leak {
         at_ms: u64,
     },
+}
+
+/// What netsplit finds when it examines a node that does not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sight {
+    Idle,
+    Starved,
+    Unmeasured,
+    Unreachable,
 }
 
 /// A load of ten transfers per second. Any refusal other than those listed here is caused by a defect.
@@ -198,7 +213,12 @@ impl World {
     }
 
     pub fn is_stuck(&self, index: usize, now_ms: u64) -> bool {
-        matches!(self.defect, Some(Defect::Stuck { node, at_ms }) if node == index && at_ms <= now_ms)
+        matches!(self.defect, Some(Defect::Stuck { node, at_ms } | Defect::Hangs { node, at_ms, .. }) if node == index && at_ms <= now_ms)
+    }
+
+    pub fn hang(&self, index: usize, now_ms: u64) -> Option<Sight> {
+        let Some(Defect::Hangs { sight, .. }) = self.defect else { return None };
+        self.is_stuck(index, now_ms).then_some(sight)
     }
 
     pub fn has_lost_peers(&self, index: usize, at_ms: u64) -> bool {

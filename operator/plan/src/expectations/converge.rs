@@ -19,6 +19,7 @@ use crate::experiment::{
     block_time::{Doubt, Fresh, OldBlocks},
     evidence::Need,
     history::Condition,
+    limits::UNREAD_MS,
     log::{listed, seconds},
     record::Record,
     span::Span,
@@ -45,6 +46,8 @@ pub(super) struct Converge {
     is_in_doubt: bool,
     /// The nodes that have answered a poll that was sent after the heal.
     polled: BTreeSet<NodeIndex>,
+    /// When the oldest of the polls was sent that last showed the nodes not to agree.
+    apart_ms: Option<u64>,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -63,6 +66,7 @@ impl Converge {
             in_doubt: BTreeSet::new(),
             is_in_doubt: false,
             polled: BTreeSet::new(),
+            apart_ms: None,
         }
     }
 
@@ -87,6 +91,10 @@ impl Converge {
         }
         self.is_in_doubt |= (self.old.height + 1..=self.old.highest()).contains(&self.seen.agreed);
         let free = self.free_nodes(record, healed_ms);
+        if self.seen.agreed <= self.old.height {
+            let running = free.keys().map(|node| &record.nodes.list[*node]).filter(|node| node.up);
+            self.apart_ms = running.filter_map(|node| node.polls.read_until_ms).min();
+        }
         let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
         let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
         for time_ms in times {
@@ -238,7 +246,10 @@ impl Converge {
     }
 
     fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {
-        let poll_lag_ms = record.nodes.poll_lags_ms().max().unwrap_or(0);
+        let lag_ms = record.nodes.poll_lags_ms().max().unwrap_or(0);
+        // Branches come with a node's status, which a slow node can delay for longer than its blocks.
+        let unread_ms = self.apart_ms.map_or(0, |at_ms| record.now_ms.saturating_sub(at_ms));
+        let poll_lag_ms = if lag_ms > 0 || unread_ms > UNREAD_MS { lag_ms.max(unread_ms) } else { 0 };
         Delay { poll_lag_ms, ..Delay::new(record, window, used_ms - self.within_ms) }.awaiting_chain(
             record,
             self.within_ms,

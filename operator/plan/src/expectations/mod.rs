@@ -38,10 +38,11 @@ use crate::experiment::{
     ExpectationResult, Expected, Observed, Outcome, Problem, Reason, TimelineKind,
     agreement::Conflict,
     block_time::{BlockTime, Fresh},
-    laggards::Stopped,
     log::{Log, seconds},
     nodes::Nodes,
     record::Record,
+    span::Span,
+    stops::Stop,
 };
 
 /// The state of one expectation in a run.
@@ -317,23 +318,50 @@ impl Judge {
         (result.outcome == Outcome::Passed || is_in_doubt).then_some(recover.fault)
     }
 
-    /// Returns the worst miss by nodes that have stopped following the chain, for good or for too long.
-    fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {
-        let mut misses = Vec::from_iter(self.nodes_stopped_at_end(record));
-        if let Rule::Recover(rule) = &self.rule {
-            let faults = self.earlier.faults.iter().chain([&rule.fault]);
-            misses.extend(faults.filter_map(|fault| rule.relapse_after(*fault, record)));
-        }
-        misses.into_iter().reduce(|worst, miss| if miss.is_worse_than(&worst) { miss } else { worst })
+    /// Returns the faults from which a `recover` expects the chain to recover.
+    fn recovery_faults(&self) -> impl Iterator<Item = usize> {
+        let own = if let Rule::Recover(rule) = &self.rule { Some(rule.fault) } else { None };
+        own.into_iter().flat_map(|own| self.earlier.faults.iter().copied().chain([own]))
     }
 
-    fn nodes_stopped_at_end(&self, record: &Record<'_>) -> Option<Ruling> {
+    /// Returns the worst miss by nodes that have stopped following the chain, for good or for too long.
+    fn stopped_nodes(&self, record: &Record<'_>) -> Option<Ruling> {
         let limit_ms = self.limit_for_nodes_ms()?;
-        let Stopped { nodes, problem, window, by_ms } = record.laggards.stopped(record, limit_ms)?;
-        let is_recover = matches!(self.rule, Rule::Recover(_));
-        let reason = if is_recover { Reason::NotRecovered } else { Reason::NoBlockFinalized };
-        let delay = Delay { awaited: nodes, limit_ms, ..Delay::new(record, window, by_ms) };
-        Some(Ruling::late(record, delay, Problem { reason, ..problem }))
+        let reason = if matches!(self.rule, Rule::Recover(_)) {
+            Reason::NotRecovered
+        } else {
+            Reason::NoBlockFinalized
+        };
+        let ruling = |Stop { nodes, still, allowed_ms, is_proven, problem }| {
+            let measured_ms = nodes.is_empty().then(|| still.lasts_ms());
+            if !is_proven {
+                return Ruling::invalid_because(problem.with_excuse(record.invalidating_cause(still)))
+                    .measured(measured_ms);
+            }
+            let window = Span::new(still.from_ms, still.from_ms + allowed_ms);
+            let delay = Delay::new(record, window, still.to_ms - window.to_ms);
+            let delay = Delay { awaited: nodes, limit_ms, until_ms: still.to_ms, ..delay };
+            Ruling::late(record, delay, Problem { reason: reason.clone(), ..problem }).measured(measured_ms)
+        };
+        let misses =
+            record.stops.longer_than(record, limit_ms, self.recovery_faults()).into_iter().map(ruling);
+        misses.reduce(|worst, miss| if miss.is_worse_than(&worst) { miss } else { worst })
+    }
+
+    /// Returns the expectation's limit, if a node that hangs now would miss it.
+    pub fn limit_for_hangs_ms(&self, record: &Record<'_>) -> Option<u64> {
+        let applies = matches!(self.rule, Rule::Progress(_))
+            || self.recovery_faults().any(|fault| record.faults[fault].healed_at_ms.is_some());
+        self.limit_for_nodes_ms().filter(|_| applies)
+    }
+
+    /// Replaces any result but a failure if a node hangs. Returns whether it did.
+    pub fn fail_for_hang(&mut self, record: &Record<'_>) -> bool {
+        let hang = self.limit_for_hangs_ms(record).and_then(|limit_ms| record.stops.hang(record, limit_ms));
+        let miss = hang.filter(|_| self.result().outcome != Outcome::Failed).map(Ruling::failed);
+        let is_replaced = miss.is_some();
+        self.decide(miss, record);
+        is_replaced
     }
 
     /// Replaces an earlier result if a node has stopped following the chain. Returns whether it did.

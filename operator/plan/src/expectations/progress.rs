@@ -48,7 +48,7 @@ impl Pause {
     /// Returns the pause that has not ended yet.
     fn open(record: &Record<'_>) -> Self {
         let Record { nodes, now_ms, started_ms, .. } = *record;
-        let from = nodes.advanced.unwrap_or(BlockTime::exact(0)).after(BlockTime::exact(started_ms));
+        let from = BlockTime::or_start(nodes.advanced, started_ms);
         // The block that ends it may be final already.
         let lag_ms = nodes.poll_lags_ms().max().unwrap_or(0);
         let least_ms = now_ms.saturating_sub(from.latest_ms() + lag_ms + nodes.unseen_ms());

@@ -20,7 +20,6 @@ use crate::experiment::{
     limits::{FINAL_AUDIT_MS, REPORT_GRACE_MS, UNWATCHED_MS},
     log::{listed, seconds},
     record::Record,
-    relapses::Relapse,
     span::Span,
 };
 
@@ -202,26 +201,6 @@ impl Recover {
             && !had_gap(record.lately());
         !(node.is_watched() || node.is_known_down() || record.is_suspended(one.node))
             || (was_unwatched && !has_caught_up)
-    }
-
-    /// Returns the miss by a node that had a block after this fault, and then stood still for too long.
-    pub fn relapse_after(&self, fault: usize, record: &Record<'_>) -> Option<Ruling> {
-        let allowed_ms = record.relapses.allowed_ms(self.within_ms);
-        let is_too_long = |relapse: &Relapse| relapse.still.lasts_ms() > allowed_ms;
-        let Some(relapse) = record.relapses.proven_after(fault).filter(is_too_long) else {
-            let relapse = record.relapses.possible_after(fault).filter(is_too_long)?;
-            let problem = relapse
-                .problem(record, fault, Reason::NodeNotWatched, "may have stopped")
-                .reworded(|text| format!("{text}, and no answer for a part of that time"));
-            let ruling =
-                Ruling::invalid_because(problem.with_excuse(record.invalidating_cause(relapse.still)));
-            return Some(ruling.measured(Some(relapse.still.lasts_ms())));
-        };
-        let still = relapse.still;
-        let window = Span::new(still.from_ms, still.from_ms + allowed_ms);
-        let delay = Delay { until_ms: still.to_ms, ..Delay::new(record, window, still.to_ms - window.to_ms) };
-        let miss = relapse.problem(record, fault, Reason::NotRecovered, "stopped");
-        Some(Ruling::late(record, delay, miss).measured(Some(still.lasts_ms())))
     }
 
     /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one

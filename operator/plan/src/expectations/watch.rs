@@ -11,11 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    CpuWait, Observed, Problem,
-    history::Condition,
-    limits::{WATCH_LEAST_MS, WATCH_LIMITS, WATCH_MOST_MS},
-    log::seconds,
-    record::Record,
+    CpuWait, Observed, Problem, history::Condition, limits::watch_ms, log::seconds, record::Record,
 };
 
 /// A miss that an overload explains so far, and that still goes on.
@@ -56,7 +52,7 @@ impl Watch {
         Self {
             excused: open.excused(),
             missed_at_ms: open.delay.window.to_ms,
-            length_ms: (WATCH_LIMITS * open.delay.limit_ms).clamp(WATCH_LEAST_MS, WATCH_MOST_MS),
+            length_ms: watch_ms(open.delay.limit_ms),
             elapsed_ms: 0,
             awaited: Vec::new(),
             conditions: BTreeMap::new(),
@@ -105,9 +101,7 @@ impl Watch {
             if !node.is_watched() || seen.is_none_or(|seen| seen.is_mute) {
                 conditions.unanswered_ms += step_ms;
             }
-            let cpu = seen.map(|seen| seen.cpu_wait).unwrap_or_default();
-            conditions.cpu.measured_ms += cpu.measured_ms;
-            conditions.cpu.waited_ms += cpu.waited_ms;
+            conditions.cpu += seen.map(|seen| seen.cpu_wait).unwrap_or_default();
         }
     }
 
@@ -143,8 +137,7 @@ impl Watch {
         } else if 2 * cpu.measured_ms < self.elapsed_ms {
             Some(format!("it cannot measure whether {name} was starved"))
         } else if cpu.is_starved() {
-            let percent = 100 * cpu.waited_ms / cpu.measured_ms.max(1);
-            Some(format!("{name} was starved: it waited for a processor {percent} % of that time"))
+            Some(format!("{name} was starved: it waited for a processor {} % of that time", cpu.percent()))
         } else {
             None
         }

@@ -63,7 +63,6 @@ impl State {
         }
         self.note_unseen(log.now_ms, observed, &suspensions);
         self.see_lost_blocks(log, observed);
-        let previous_ms = self.nodes.list.iter().map(|node| node.last_final_at_ms).collect();
         let fresh = self.see_nodes(log, observed, &suspensions);
         if self.phase.is_after_baseline() {
             self.agreement.see_earlier(self.nodes.list.iter().enumerate().filter_map(|(index, node)| {
@@ -74,8 +73,6 @@ impl State {
         self.note_answers(log.now_ms);
         self.see_listeners(log, watched_ms, &observed.listeners);
         self.closing.see(watched_ms, observed.audit.as_deref(), &self.nodes, &mut self.agreement);
-        self.see_relapses(log.now_ms, previous_ms, &fresh);
-        self.laggards = self.laggards.next(&self.record(log.now_ms, false), observed, watched_ms);
         if !self.has_no_expectations() && self.phase != Phase::Pending {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
@@ -89,6 +86,7 @@ impl State {
         self.note_outage(observed);
         invalid.extend(self.see_halts(log, observed));
         self.note_obstacles(log.now_ms);
+        self.see_stops(log.now_ms, observed, &fresh);
         self.note_election(log, &observed.validators);
         self.see_voting_powers(log, observed);
         if self.phase.is_after_baseline() {
@@ -136,10 +134,10 @@ impl State {
         self.nodes.see(log, observed, suspensions, trackers)
     }
 
-    fn see_relapses(&mut self, now_ms: u64, previous_ms: Vec<Option<u64>>, fresh: &[Fresh]) {
-        let mut relapses = std::mem::take(&mut self.relapses);
-        relapses.see(&self.record(now_ms, false), previous_ms, fresh);
-        self.relapses = relapses;
+    fn see_stops(&mut self, now_ms: u64, observed: &Observed, fresh: &[Fresh]) {
+        let mut stops = std::mem::take(&mut self.stops);
+        stops.see(&self.record(now_ms, false), observed, fresh);
+        self.stops = stops;
     }
 
     /// Adds a recent fault from outside the run, such as a manual restart, to the text of each problem. It

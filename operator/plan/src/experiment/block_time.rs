@@ -68,11 +68,20 @@ impl BlockTime {
         self.hidden.filter(|hidden| hidden.since_ms < at_ms).map(|hidden| Doubt::Suspended(hidden.node))
     }
 
+    /// Returns the time of a block, or `at_ms` if there is none or it is older.
+    pub fn or_start(time: Option<Self>, at_ms: u64) -> Self {
+        time.filter(|time| time.latest_ms() > at_ms)
+            .map_or(Self::exact(at_ms), |time| time.after(Self::exact(at_ms)))
+    }
+
     /// Narrows the interval of a block that is higher than the one of `lower`, and so cannot be older.
     pub fn after(self, lower: Self) -> Self {
         let earliest_ms = lower.earliest_ms();
+        // A scheduling lag may be measured only after the lower block was read, and is then missing from its interval.
+        let from_ms =
+            if self.unwatched.is_some() { self.read.from_ms.max(earliest_ms) } else { self.read.from_ms };
         Self {
-            read: Span::new(self.read.from_ms.max(earliest_ms), self.latest_ms().max(lower.latest_ms())),
+            read: Span::new(from_ms, self.latest_ms().max(lower.latest_ms())),
             hidden: self.hidden.map(|hidden| Hidden { since_ms: hidden.since_ms.max(earliest_ms), ..hidden }),
             ..self
         }

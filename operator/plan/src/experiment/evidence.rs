@@ -78,7 +78,7 @@ impl Record<'_> {
                 let gap = self.gaps.of_run(self.so_far()).filter(|gap| gap.lasts_ms() > longest_gap_ms)?;
                 Some(self.not_driven(gap))
             }
-            Need::CaughtUp => self.laggards.missing_evidence(self),
+            Need::CaughtUp => self.stops.missing_evidence(self),
             Need::Load => self.acceptance.missing_evidence(),
             Need::Blocks => self.missing_evidence(Need::Streams).or_else(|| self.missing_blocks()),
         }

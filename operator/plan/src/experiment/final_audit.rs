@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     agreement::Agreement,
     limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
-    nodes::Nodes,
+    nodes::{NodeState, Nodes},
     observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
     record::Record,
@@ -27,8 +27,9 @@ pub(crate) struct FinalAudit {
     pub began_ms: Option<u64>,
     /// The highest final height at `began_ms`.
     pub final_height: u64,
-    /// Whether the nodes need a block above `final_height`, because the chain had gone silent after it recovered.
-    pub needs_new_block: bool,
+    /// The height that every node has to reach. It includes the blocks of the first audit, which slow polls may not
+    /// have shown by `began_ms`.
+    pub target_height: u64,
     /// How long the run has waited since `began_ms`, excluding any time without an operator.
     waited_ms: u64,
     /// Each node's final height in the newest audit, if it has answered. The list is empty before the first
@@ -51,6 +52,7 @@ impl FinalAudit {
     pub fn forget_above(&mut self, height: u64) {
         self.needed_height = height + 1;
         self.final_height = self.final_height.min(height + 1);
+        self.target_height = self.target_height.min(height + 1);
     }
 
     /// Raises the needed height. Call it at each step after the baseline. `had_faults` says whether any fault
@@ -67,11 +69,12 @@ impl FinalAudit {
         }
     }
 
+    /// Begins the final audit, unless it has begun. With `needs_new_block`, no node has reached its target yet.
     pub fn begin(&mut self, now_ms: u64, nodes: &Nodes, needs_new_block: bool) {
         if self.began_ms.is_none() {
             self.began_ms = Some(now_ms);
             self.final_height = nodes.height;
-            self.needs_new_block = needs_new_block;
+            self.target_height = nodes.height + u64::from(needs_new_block);
         }
     }
 
@@ -95,6 +98,7 @@ impl FinalAudit {
             self.waited_ms += watched_ms;
         }
         let Some(audit) = audit else { return };
+        let is_first = !self.is_audited();
         self.audited.clear();
         for (index, node) in nodes.list.iter().enumerate() {
             let answer = audit.iter().find(|answer| answer.name == node.name).filter(|_| node.is_honest());
@@ -111,6 +115,9 @@ impl FinalAudit {
                 self.audited.push(answer.map(|answer| answer.final_height));
             }
         }
+        if is_first {
+            self.target_height = self.audited.iter().flatten().copied().fold(self.target_height, u64::max);
+        }
         self.mismatch = self.mismatch.take().or_else(|| results::difference(audit, nodes));
         self.unread_results = results::unread(audit);
         self.doubt = results::wrong_expression(audit, nodes);
@@ -122,6 +129,14 @@ impl FinalAudit {
 
     pub fn audited_height(&self, node: NodeIndex) -> Option<u64> {
         self.audited.get(node).copied().flatten()
+    }
+
+    /// Returns the height of a node that has answered, but has not reached the target. Only an answer shows that a
+    /// node still has its blocks, but its stream can show those that are newer than the audit's start.
+    pub fn height_if_behind(&self, index: NodeIndex, node: &NodeState) -> Option<u64> {
+        let answered = self.audited_height(index)?;
+        let height = if answered >= self.final_height { answered.max(node.height) } else { answered };
+        (height < self.target_height).then_some(height)
     }
 
     /// Returns whether the run should stop waiting for the missing blocks. A node that is fetching blocks

@@ -3,7 +3,6 @@
 use super::{
     Phase, State, TimelineKind,
     block_time::{BlockTime, Fresh},
-    limits::REPORT_GRACE_MS,
     log::{Log, seconds},
     made_blocks::Heights,
     observed::{ConductObserved, NodeObserved, Observed},
@@ -68,8 +67,7 @@ impl State {
             }
             self.nodes.height = block.height;
             // The run's zero moves with a long baseline, and must not shorten a pause that began in it.
-            let before =
-                self.nodes.advanced.unwrap_or(BlockTime::exact(0)).after(BlockTime::exact(self.started_ms));
+            let before = BlockTime::or_start(self.nodes.advanced, self.started_ms);
             let time = self.nodes.advanced.map_or(block.time, |lower| block.time.after(lower));
             self.nodes.advanced = Some(time);
             // Until the baseline, streams may still deliver the chain's history.
@@ -87,16 +85,11 @@ impl State {
             }
         }
         let silent_ms = log.now_ms.saturating_sub(self.nodes.advanced_at_ms().unwrap_or(u64::MAX));
-        if !self.silent && silent_ms > self.longest_quiet_ms(log.now_ms) {
+        if !self.silent && silent_ms > self.record(log.now_ms, false).quiet_ms() {
             self.silent = true;
             let text =
                 format!("no block finalized after height {} for {}", self.nodes.height, seconds(silent_ms));
             log.note(TimelineKind::FinalityStopped, text);
         }
-    }
-
-    /// Returns the time without a final block after which finality counts as stopped.
-    pub(super) fn longest_quiet_ms(&self, now_ms: u64) -> u64 {
-        self.record(now_ms, false).fresh_ms() + REPORT_GRACE_MS / 2
     }
 }

@@ -33,6 +33,8 @@ pub const BASELINE_AUDIT_MS: u64 = 5_000;
 pub const FRESH_MS: u64 = 2_000;
 /// The shortest silence at the end of a run after which a chain that has recovered must show another block.
 pub const UNUSUAL_SILENCE_MS: u64 = 500;
+/// Faults that are planned to end together are healed up to this far apart, and in any order.
+pub const TOGETHER_MS: u64 = 1_000;
 /// Each limit that counts block times of silence also allows this many usual pauses of the chain.
 pub const SILENT_PAUSES: u64 = 2;
 /// A run waits at least this many usual pauses for a step of finality.
@@ -66,6 +68,8 @@ pub const FREE_BLOCKS: u64 = 2;
 /// A node is mute after this long without an answer. It counts as hanging once it has been mute for the same
 /// time again.
 pub const MUTE_MS: u64 = 1_250;
+/// A polled node that has not been read for this long has missed a status.
+pub const UNREAD_MS: u64 = 1_000;
 /// A node cannot be judged if its block stream is disconnected for longer than this.
 pub const UNWATCHED_MS: u64 = 10_000;
 /// A stream that is disconnected for longer than this leaves a gap in the record. Connecting to a node that
@@ -110,11 +114,16 @@ pub const LATE_LINK_PARTS: u32 = 10;
 /// An overload explains a delay of up to this many times its own length, because a node that has missed a
 /// timeout usually waits twice as long before its next attempt.
 pub const DELAY_PER_OVERLOAD: u64 = 2;
-/// After a miss that an overload explains, the run keeps watching for this many times the limit, but at least
+/// After a miss that an overload explains, or while a node is silent, the run keeps watching for this many times the limit, but at least
 /// for [`WATCH_LEAST_MS`] and at most for [`WATCH_MOST_MS`].
 pub const WATCH_LIMITS: u64 = 3;
 pub const WATCH_LEAST_MS: u64 = 30_000;
 pub const WATCH_MOST_MS: u64 = 600_000;
+
+/// Returns the length of the watch for an expectation with this limit.
+pub fn watch_ms(limit_ms: u64) -> u64 {
+    (WATCH_LIMITS * limit_ms).clamp(WATCH_LEAST_MS, WATCH_MOST_MS)
+}
 
 /// The figures of a load may be this old when they are observed.
 pub const STALE_LOAD_MS: u64 = 300;

@@ -121,6 +121,11 @@ fn has_crashed(node: Option<&NodeObserved>, fault: &FaultState) -> bool {
 }
 
 impl LostBlocks {
+    /// Returns whether nodes may still lose blocks in a way that is excused.
+    pub fn is_undecided(&self, nodes: &Nodes) -> bool {
+        self.outage.is_some() || self.unconfirmed.keys().any(|node| nodes.list[*node].up)
+    }
+
     /// Compares each node's loss, which begins at the height `from`, with the bound of its own Chain.
     fn judge(&mut self, nodes: &Nodes, observed: &Observed, outage: Outage, from: u64) {
         let mut is_excused = true;
@@ -279,12 +284,13 @@ impl State {
     /// Returns whether the final audit has to wait, because it would compare new blocks with lost ones. After
     /// a loss, `settle` begins again, so that transactions of the restarted load become final.
     pub(super) fn awaits_lost_blocks(&self, now_ms: u64, healed_ms: u64) -> bool {
-        let LostBlocks { outage, unconfirmed, excused_at_ms, .. } = &self.lost_blocks;
-        let is_open = outage.is_some() || unconfirmed.keys().any(|node| self.nodes.list[*node].up);
+        let is_open = self.lost_blocks.is_undecided(&self.nodes);
         let record = self.record(now_ms, false);
         let waited_ms = now_ms.saturating_sub(healed_ms + record.finality_ms());
-        let settles =
-            excused_at_ms.is_some_and(|at_ms| now_ms < at_ms + record.finality_ms() + self.settle_ms);
+        let settles = self
+            .lost_blocks
+            .excused_at_ms
+            .is_some_and(|at_ms| now_ms < at_ms + record.finality_ms() + self.settle_ms);
         !self.has_no_expectations()
             && (settles || (is_open && !record.has_waited_enough(waited_ms, AWAITED_BLOCKS)))
     }

@@ -1,25 +1,14 @@
 //! The experiment's state machine: `step(state, now, observed) -> (state, actions)`.
 //!
-//! Each step adds its observations to one `record`, which all expectations read. The module `phases` moves a
-//! run from one phase to the next, and `ending` decides how it ends. The rules are these:
-//! - Nothing passes without `evidence`. If evidence is missing, the result is Invalid.
-//! - A fork fails the run and ends it at once. If `validity` is expected, so does a block that leads two
-//!   nodes to different states. A fork between miners is Invalid instead if an overloaded host explains it.
-//! - The run ends at once as Invalid if a fault is violated, ends early, or is not applied, proven or healed
-//!   within [`limits::PROOF_MS`]. The same happens if the chain makes no progress before the first fault.
-//! - The run is Invalid if links differ from the testnet's `links`, or if the emulation loses packets or lets
-//!   them pass unshaped. A link that a busy host makes slightly late counts as an overload instead.
-//! - A problem of the machine, such as a full disk, ends the run at once as Invalid.
-//! - A missed expectation is Failed, unless no operator was watching, or an overloaded host (see [`limits`])
-//!   explains the delay and the chain recovers. An overload does not excuse a forbidden log line, a script's
-//!   exit code or a metric.
-//! - A node does not have to make progress while a fault suspends it or cuts it off. It is judged afterwards.
-//! - An honest node that exits without a fault fails the run, unless exits are allowed. A node also fails the
-//!   run if it loses final blocks while it is running.
-//! - If a node's block stream is disconnected, its silence is not a failure, and the result is Invalid.
-//! - One Failed expectation outweighs any Invalid ones, because it was missed under good conditions. It also
-//!   outweighs a problem that ends the run later (see `proven_misses`).
-//! - A problem of the nodes' seccomp `listeners` makes the run Invalid, and outweighs any failure.
+//! Each step adds its observations to one `record`, which all expectations read. docs/internals/verdicts.md explains
+//! the rules, and each of these modules has one of them:
+//! - `history` says when a fault excused a node.
+//! - `block_time` says when a block can have become final.
+//! - `stops` finds the nodes that stand still or hang.
+//! - `evidence` says what it takes to pass.
+//! - `outcome` has the precedence among the problems of a run.
+//!
+//! The module `phases` moves a run from one phase to the next, and `ending` decides when it ends.
 //!
 //! Every requested fault is healed before the verdict, which names each heal that was not confirmed.
 //!
@@ -49,7 +38,6 @@ mod gaps;
 mod halt;
 mod height_regressions;
 pub(crate) mod history;
-pub(crate) mod laggards;
 mod late_links;
 mod latency_histogram;
 pub mod legacy;
@@ -77,10 +65,10 @@ mod reason;
 pub(crate) mod record;
 pub mod recording;
 mod recoveries;
-pub(crate) mod relapses;
 mod results;
 mod send_errors;
 pub(crate) mod span;
+pub(crate) mod stops;
 mod triggers;
 mod turns;
 pub(crate) mod unseen;
@@ -122,8 +110,7 @@ pub use failing_disks::Fate;
 use final_audit::FinalAudit;
 use gaps::Gaps;
 use height_regressions::HeightRegressions;
-use history::History;
-use laggards::Laggards;
+use history::{Condition, History};
 use late_links::LateLinks;
 use listeners::Listeners;
 use load::LoadSeen;
@@ -138,12 +125,12 @@ use pace::Pace;
 use power_losses::PowerLosses;
 use pressure::Pressure;
 use recoveries::Recoveries;
-use relapses::Relapses;
+use stops::Stops;
 use validity::Validity;
 use voting_power::VotingPowers;
 
 /// The state of a run. It is opaque to the caller, which persists it with serde and passes it back.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct State {
     format: Format,
     phase: Phase,
@@ -190,8 +177,7 @@ pub struct State {
     /// Whether another process has taken over the run since the last step.
     is_resumed: bool,
     closing: FinalAudit,
-    laggards: Laggards,
-    relapses: Relapses,
+    stops: Stops,
     falls: HeightRegressions,
     lost_blocks: LostBlocks,
     misbehaviour: Misbehaviour,
@@ -205,8 +191,9 @@ pub struct State {
 
 /// The version of a stored state. Rename it when a field changes. A state of another version cannot be read, and its
 /// run ends as Invalid. The command line reads `started_ms` and `timeline` of any version, so keep those.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
+    #[default]
     V2,
 }
 
@@ -244,55 +231,23 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
     let planned: Vec<PlannedFault> = experiment.faults.iter().map(PlannedFault::of).collect();
     let extra_shutdown_ms = experiment.extra_shutdown_time.as_millis() as u64;
     State {
-        format: Format::V2,
-        phase: Phase::Pending,
         started_ms: now_ms,
         last_step_ms: now_ms,
-        zero_ms: None,
-        reading_since_ms: None,
-        baseline_heights: Vec::new(),
         baseline_ms: experiment.baseline.as_millis() as u64,
         settle_ms: experiment.settle.as_millis() as u64,
         block_time_ms: experiment.block_time.as_millis() as u64,
-        pace: Pace::default(),
-        pace_meter: PaceMeter::default(),
-        recoveries: Recoveries::default(),
         nodes: Nodes { chains: experiment.chains.clone(), ..Nodes::new(&experiment.nodes) },
         faults: planned
             .iter()
             .map(|fault| FaultState::new(fault.clone(), &planned, extra_shutdown_ms))
             .collect(),
         expect: experiment.expect.iter().enumerate().map(judge).collect(),
-        agreement: Agreement::default(),
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
-        pressure: Pressure::default(),
-        links_off_ms: 0,
-        late_links: LateLinks::default(),
-        earlier_emulation_faults: None,
-        silent: false,
         notes: experiment.picks.iter().map(|pick| picked(pick, &experiment.nodes)).collect(),
-        load: LoadSeen::default(),
-        acceptance: Acceptance::default(),
         abort: experiment.abort,
-        validators: Vec::new(),
         allow_exits: experiment.allow_exits,
         finality: experiment.finality.clone(),
-        history: History::default(),
-        gaps: Gaps::default(),
-        others: Others::default(),
-        is_resumed: false,
-        closing: FinalAudit::default(),
-        laggards: Laggards::default(),
-        relapses: Relapses::default(),
-        falls: HeightRegressions::default(),
-        lost_blocks: LostBlocks::default(),
-        misbehaviour: Misbehaviour::default(),
-        powers: VotingPowers::default(),
-        listeners: Listeners::default(),
-        power_losses: PowerLosses::default(),
-        ending: None,
-        verdict: None,
-        timeline: Timeline::default(),
+        ..State::default()
     }
 }
 
@@ -395,10 +350,21 @@ impl State {
         (is_stuck || self.closing.began_ms.is_some()) && self.ending.is_none() && !self.has_no_expectations()
     }
 
-    /// Returns whether the run keeps watching after a miss on an overloaded host, for which it needs
+    /// Returns whether a difference in this node's blocks would fail the run now, because no fault can excuse it.
+    /// The caller may then audit the node before the end of the run.
+    pub fn may_audit(&self, node: usize) -> bool {
+        self.phase.is_after_baseline()
+            && self.ending.is_none()
+            && !self.has_no_expectations()
+            && !self.history.is(node, Condition::Affected)
+            && !self.excuses_answer(node, self.last_step_ms)
+            && !self.lost_blocks.is_undecided(&self.nodes)
+    }
+
+    /// Returns whether the run is watching a silent node, or a miss on an overloaded host. It then needs
     /// [`NodeObserved::cpu_wait`].
     pub fn is_watching(&self) -> bool {
-        self.ending.is_none() && self.expect.iter().any(Judge::is_watching)
+        self.ending.is_none() && (self.stops.has_silent_node() || self.expect.iter().any(Judge::is_watching))
     }
 
     /// Returns whether any node has reported a block to this run.

@@ -112,6 +112,11 @@ pub struct NodeObserved {
     pub unread_head: Option<u64>,
     /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     pub is_mute: bool,
+    /// Whether the node is mute, and has not answered any other call for that long either, not even with an error.
+    pub is_silent: bool,
+    /// Whether the node's network stack has answered netsplit in the sample that `cpu_wait` is from. It is needed only
+    /// for a silent node.
+    pub is_reachable: bool,
     /// When the last status request that it has answered was sent.
     pub answered_at_ms: Option<u64>,
     /// The CPU wait that was measured since the last step. It is needed only while
@@ -169,6 +174,17 @@ impl CpuWait {
     /// Returns whether the processes spent most of the measured time waiting.
     pub(crate) fn is_starved(self) -> bool {
         2 * self.waited_ms > self.measured_ms
+    }
+
+    pub(crate) fn percent(self) -> u64 {
+        100 * self.waited_ms / self.measured_ms.max(1)
+    }
+}
+
+impl std::ops::AddAssign for CpuWait {
+    fn add_assign(&mut self, other: Self) {
+        self.measured_ms += other.measured_ms;
+        self.waited_ms += other.waited_ms;
     }
 }
 

@@ -4,7 +4,7 @@ use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
 use super::halt::Halt;
-use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS, UNUSUAL_SILENCE_MS};
+use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS, watch_ms};
 use super::log::{Log, seconds};
 use super::nodes::NodeState;
 use super::observed::{Observed, OtherFault};
@@ -224,15 +224,21 @@ impl State {
         if self.record(log.now_ms, false).catches_up() {
             return;
         }
+        self.fail_for_hangs(log);
         self.judge(log, false);
         self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
         if settled && decided && !self.awaits_lost_blocks(log.now_ms, from_ms) {
-            let has_relapsed = self.has_relapsed(log.now_ms);
-            self.closing.begin(log.now_ms, &self.nodes, has_relapsed);
+            let record = self.record(log.now_ms, false);
+            let needs_new_block = self
+                .expect
+                .iter()
+                .filter_map(Judge::recovered_fault)
+                .any(|fault| record.may_have_stopped_after(fault));
+            self.closing.begin(log.now_ms, &self.nodes, needs_new_block);
             if !self.can_conclude(log.now_ms) {
                 self.miss_shorter_limits(log);
-            } else if !self.keeps_watching(log.now_ms) {
+            } else if !self.keeps_watching(log.now_ms) && !self.awaits_hang(log) {
                 self.fail_for_stopped_nodes(log);
                 self.judge(log, true);
                 self.conclude(log);
@@ -240,27 +246,10 @@ impl State {
         }
     }
 
-    /// Returns whether finality seems to have stopped after `recover` saw blocks, although all honest nodes are running and
-    /// no later fault can be the cause.
-    fn has_relapsed(&self, now_ms: u64) -> bool {
-        // The default `settle` ends before the timeline notes a stop. A healthy chain only has to show its next
-        // block, so a much shorter silence is reason enough to wait.
-        let unusual_ms = self.record(now_ms, false).silence_ms(4).max(UNUSUAL_SILENCE_MS);
-        let Some(advanced_ms) = self.nodes.advanced_at_ms().filter(|at_ms| now_ms > at_ms + unusual_ms)
-        else {
-            return false;
-        };
-        let stopped_ms = advanced_ms + self.longest_quiet_ms(now_ms);
-        let suspects = || self.faults.iter().filter(|fault| fault.applied_at_ms <= Some(stopped_ms));
-        let mut faults = self.expect.iter().filter_map(Judge::recovered_fault);
-        faults.any(|fault| !suspects().any(|other| other.has_outlasted(&self.faults[fault])))
-            && !self.nodes.list.iter().any(|node| node.is_honest() && node.is_known_down())
-    }
-
     /// Returns whether the record is as complete as it will get.
     fn can_conclude(&self, now_ms: u64) -> bool {
         // More blocks or lines could not change the verdict.
-        let has_failed = self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed);
+        let has_failed = self.has_failed();
         let awaits_line = !has_failed && self.awaits_resume_line(now_ms);
         if awaits_line || self.faults.iter().any(|fault| fault.awaits_proof) {
             return false;
@@ -282,9 +271,10 @@ impl State {
         let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
             && self.closing.lost_blocks(&record).is_none()
             && !self.awaits_voting_powers();
-        let may_catch_up = self.laggards.may_catch_up(&record, self.longest_limit_ms());
+        let may_catch_up = self.stops.may_catch_up(&record, self.longest_limit_ms());
         let gives_up = self.closing.gives_up(&record) && !may_catch_up;
-        let awaits_longer_limit = may_catch_up && self.laggards.stopped(&record, 0).is_some();
+        let awaits_longer_limit =
+            may_catch_up && !self.stops.longer_than(&record, 0, std::iter::empty()).is_empty();
         let is_final =
             has_blocks || (has_failed && self.closing.is_audited() && !awaits_longer_limit) || gives_up;
         is_final && self.expect.iter().all(|judge| judge.can_end(&record))
@@ -306,6 +296,36 @@ impl State {
                 note_result(log, judge);
             }
         });
+    }
+
+    fn has_failed(&self) -> bool {
+        self.expect
+            .iter()
+            .any(|judge| judge.result.as_ref().is_some_and(|result| result.outcome == Outcome::Failed))
+    }
+
+    fn fail_for_hangs(&mut self, log: &mut Log) {
+        self.with_all_judges(log.now_ms, false, |judge, record| {
+            if judge.fail_for_hang(record) {
+                note_result(log, judge);
+            }
+        });
+    }
+
+    /// Returns whether a run that could end now has to wait, because a silent node may turn out to hang.
+    pub(super) fn awaits_hang(&mut self, log: &mut Log) -> bool {
+        let record = self.record(log.now_ms, false);
+        let limit_ms = self.expect.iter().filter_map(|judge| judge.limit_for_hangs_ms(&record)).min();
+        let suspect = self.stops.may_hang(&record).filter(|_| !self.has_failed());
+        let Some((node, limit_ms)) = suspect.zip(limit_ms) else { return false };
+        if !std::mem::replace(&mut self.stops.is_hang_announced, true) {
+            let (name, needed) = (self.nodes.name(node), seconds(limit_ms + watch_ms(limit_ms)));
+            log.note(
+                TimelineKind::Note,
+                format!("{name} does not answer; it counts as hung after {needed} of silence"),
+            );
+        }
+        true
     }
 
     fn longest_limit_ms(&self) -> u64 {
@@ -391,8 +411,7 @@ impl State {
             validity: self.validity.as_ref(),
             load: &self.load,
             acceptance: &self.acceptance,
-            laggards: &self.laggards,
-            relapses: &self.relapses,
+            stops: &self.stops,
             final_audit: &self.closing,
         }
     }

@@ -210,7 +210,8 @@ mod tests {
     #[test]
     fn the_documentation_has_every_code_and_no_other() {
         let page = include_str!("../../../../docs/reference/reason-codes.md");
-        let (_, table) = page.split_once("| code | meaning |\n").expect("the page has the codes");
+        let (_, table) =
+            page.split_once("| code | meaning | what to do |\n").expect("the page has the codes");
         let rows = table.lines().take_while(|line| !line.is_empty());
         let documented: BTreeSet<&str> =
             rows.filter_map(|line| line.strip_prefix("| `")?.split('`').next()).collect();

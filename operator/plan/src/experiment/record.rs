@@ -9,8 +9,10 @@ use super::{
     final_audit::FinalAudit,
     gaps::Gaps,
     history::{Condition, History},
-    laggards::Laggards,
-    limits::{AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, SILENT_PAUSES, STEP_GAP_MS, UNWATCHED_MS},
+    limits::{
+        AWAITED_PAUSES, BASELINE_WAIT_MS, BUSY_MS, FRESH_MS, REPORT_GRACE_MS, SILENT_PAUSES, STEP_GAP_MS,
+        UNWATCHED_MS,
+    },
     load::LoadSeen,
     log::{listed, seconds},
     nodes::{NodeState, Nodes},
@@ -18,8 +20,8 @@ use super::{
     pace::Pace,
     pressure::Pressure,
     reason::{Problem, Reason},
-    relapses::Relapses,
     span::Span,
+    stops::Stops,
     validity::Validity,
 };
 
@@ -47,8 +49,7 @@ pub(crate) struct Record<'a> {
     pub validity: Option<&'a Validity>,
     pub load: &'a LoadSeen,
     pub acceptance: &'a Acceptance,
-    pub laggards: &'a Laggards,
-    pub relapses: &'a Relapses,
+    pub stops: &'a Stops,
     pub final_audit: &'a FinalAudit,
 }
 
@@ -76,6 +77,11 @@ impl Record<'_> {
     /// Returns the maximum age that the last final block can have on a chain that makes progress.
     pub fn fresh_ms(&self) -> u64 {
         FRESH_MS.max(self.silence_ms(4))
+    }
+
+    /// Returns the time without a final block after which the timeline says that finality has stopped.
+    pub fn quiet_ms(&self) -> u64 {
+        self.fresh_ms() + REPORT_GRACE_MS / 2
     }
 
     /// Returns whether it is time to give up waiting for finality after `waited_ms`. The wait lasts at least

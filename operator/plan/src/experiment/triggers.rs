@@ -164,11 +164,11 @@ impl State {
         let obstacle = self.faults.iter().enumerate().filter_map(of_fault).chain(of_scripts).next();
         match obstacle {
             Some(Obstacle::Missed(problem)) => self.end_invalid(now_ms, vec![problem]),
-            Some(Obstacle::Stalled(problem)) => {
+            Some(Obstacle::Stalled(problem)) if !self.awaits_hang(log) => {
                 self.judge(log, true);
                 self.end([(Weight::Doubt, problem)]);
             }
-            None => {}
+            Some(Obstacle::Stalled(_)) | None => {}
         }
     }
 

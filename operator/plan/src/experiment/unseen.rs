@@ -10,13 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::{
     State,
     block_time::{Fresh, Hidden},
+    limits::UNREAD_MS,
     nodes::{NodeState, Nodes, Suspension},
     observed::{NodeObserved, Observed},
     span::Span,
 };
 
-/// A node that has not been read for this long has missed a status.
-const UNREAD_MS: u64 = 1_000;
 /// After an outage, an API may lag behind its node for this many times as long as the chain ran unseen. That
 /// is enough if the API catches up at one and a half times the chain's pace.
 const CATCH_UP_FACTOR: u64 = 2;

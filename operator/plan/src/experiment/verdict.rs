@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Expected, Facts, Problem, Reason, legacy};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Phase {
     /// The run waits until every node is running and its block stream is connected.
+    #[default]
     Pending,
     /// The run observes the chain without faults.
     Baseline,

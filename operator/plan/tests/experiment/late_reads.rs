@@ -88,10 +88,16 @@ fn progress_does_not_pass_by_less_than_the_lag_of_the_block_before_the_pause() {
 fn a_block_that_may_be_from_before_the_heal_proves_a_recovery_only_if_another_follows() {
     let recover = |world: World| verdict(world, SPLIT, "recover: {within: 5s}");
     assert_eq!(recover(lagging(20_400, untimed())), PASSED);
-    for until_ms in [25_700, u64::MAX] {
-        let stops = World { dead: Box::new(move |now| (20_900..until_ms).contains(&now)), ..untimed() };
-        assert_eq!(recover(lagging(20_400, stops)), overloaded(), "until {until_ms}");
-    }
+    let stops_until = |until_ms: u64| {
+        let world = World { dead: Box::new(move |now| (20_900..until_ms).contains(&now)), ..untimed() };
+        recover(lagging(20_400, world))
+    };
+    assert_eq!(stops_until(25_700), overloaded());
+    assert_eq!(
+        stops_until(u64::MAX),
+        (Phase::Failed, vec![Reason::NotRecovered]),
+        "whether or not the block was new"
+    );
 }
 
 /// All nodes are on one branch, which ends with their final blocks.
@@ -299,7 +305,7 @@ fn a_block_that_may_be_replayed_does_not_split_a_pause_that_exceeds_the_limit() 
         let world = World { dead: Box::new(move |now| (20_600..dead_until_ms).contains(&now)), ..untimed() };
         verdict(closing_api(5_000, polled(60, world)), KILL, "progress: {within: 18s}")
     };
-    assert_eq!([21_500, 24_500].map(progress), [PASSED, answered_late()]);
+    assert_eq!([21_500, 24_500].map(progress), [PASSED, not_watched()]);
 }
 
 #[test]

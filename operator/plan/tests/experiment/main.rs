@@ -10,6 +10,7 @@ mod expectations;
 mod facts;
 mod forks;
 mod halts;
+mod hangs;
 mod laggards;
 mod late_reads;
 mod links;

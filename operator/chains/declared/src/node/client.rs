@@ -202,6 +202,10 @@ impl ChainClient for Client {
         }
     }
 
+    async fn answers(&self) -> bool {
+        self.0.node.answers().await
+    }
+
     async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
         let mut retry = self.0.retry();
         let heights = loop {

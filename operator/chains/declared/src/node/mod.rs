@@ -52,6 +52,8 @@ const REQUEST_COPIES: usize = 3;
 /// The time limit for an expression that only reads. A slower node counts as unobserved, because its final
 /// blocks would be seen too late.
 const READ_LIMIT: Duration = Duration::from_secs(2);
+/// The time limit for finding out whether a node answers at all, which is longer than any run watches a silence.
+const PATIENT_LIMIT: Duration = Duration::from_hours(2);
 const SEND_LIMIT: Duration = Duration::from_secs(5);
 /// The interval at which a load checks whether it can begin.
 const START_POLL: Duration = Duration::from_millis(100);
@@ -188,6 +190,13 @@ impl Node {
     /// Evaluates an expression whose value does not matter.
     pub async fn run(&self, expression: &Expression, with: With<'_>) -> Result<Evaluated, ClientError> {
         self.read(expression, with, |_| Ok(())).await.map(|((), evaluated)| evaluated)
+    }
+
+    /// See [`ChainClient::answers`](netsplit_chain_api::ChainClient::answers).
+    pub(super) async fn answers(&self) -> bool {
+        let with = With { limit: PATIENT_LIMIT, ..With::default() };
+        let read = self.read(&self.chain.expressions.height, with, |_| Ok(())).await;
+        !matches!(read, Err(ClientError::Unreachable { .. }))
     }
 
     /// Evaluates an expression and converts its value. If the value is unusable, the error of `convert` says

@@ -59,7 +59,7 @@ impl Chain {
             _ if !node.is_up() || is_closed || self.is_stream_broken(index, now_ms) => Api::Refuses,
             Some((_, Stop::Kill | Stop::Restart)) => Api::Refuses,
             Some((_, Stop::Pause)) => Api::Hangs,
-            None if node.is_paused => Api::Hangs,
+            None if node.is_paused || self.world.hang(index, now_ms).is_some() => Api::Hangs,
             None => Api::Answers(node.shown()),
         }
     }

@@ -168,9 +168,11 @@ impl Reader {
     pub fn observe(&mut self, now_ms: u64) -> NodeObserved {
         let has_read_all = self.told.last_final <= self.read.last_final;
         let unfinal_blocks = self.read.head.saturating_sub(self.told.last_final.max(self.read.last_final));
+        let is_mute = self.asked_ms > self.answered_ms && self.answered_ms + MUTE_MS <= now_ms;
         NodeObserved {
             following: self.is_following,
-            is_mute: self.asked_ms > self.answered_ms && self.answered_ms + MUTE_MS <= now_ms,
+            is_mute,
+            is_silent: is_mute && !self.is_following,
             answered_at_ms: Some(self.answered_ms),
             final_height: self.read.last_final,
             read_until_ms: Some(if has_read_all { self.answered_ms } else { 0 }),

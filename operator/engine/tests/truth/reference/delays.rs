@@ -17,7 +17,7 @@ use crate::{
 
 /// The slack for a node's unfinal blocks and peers. They are polled twice a second instead of streamed, so
 /// changes are seen later.
-const POLLED_SLACK_MS: u64 = 1_000;
+pub const POLLED_SLACK_MS: u64 = 1_000;
 
 /// A period in which the run waited for a block or a peer.
 pub struct Wait {
@@ -156,7 +156,9 @@ pub fn converge(past: &Past<'_>, fault: usize) -> Finding {
     // If a node leaves the chain before the last one has arrived, there may be no moment at which all agree.
     let until_ms = last_ms + slack_ms;
     let has_one_left = match &past.world.defect {
-        Some(Defect::Fork { at_ms, .. } | Defect::Stuck { at_ms, .. }) => *at_ms <= until_ms,
+        Some(Defect::Fork { at_ms, .. } | Defect::Stuck { at_ms, .. } | Defect::Hangs { at_ms, .. }) => {
+            *at_ms <= until_ms
+        }
         Some(Defect::Strays { during, .. }) => {
             during.start <= until_ms && during.end + slack_ms > healed_ms + past.world.recover_ms()
         }

@@ -9,7 +9,7 @@ use super::past::Past;
 use crate::direct::RECONNECT_MS;
 
 /// The codes for a result that depends on a block whose time is not known.
-pub const UNTIMED: [Reason; 2] = [Reason::HostOverloaded, Reason::NodeNotWatched];
+pub const UNTIMED: [Reason; 2] = [Reason::NodeAnsweredLate, Reason::NodeNotWatched];
 
 impl Past<'_> {
     /// Returns how long slow polls that began by `until_ms` can take to show a block. The block may just miss

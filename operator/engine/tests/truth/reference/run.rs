@@ -5,13 +5,13 @@ use netsplit_plan::experiment::Reason;
 use super::{
     Demand, Finding, SLACK_MS,
     checks::missing_evidence,
-    delays::Wait,
+    delays::{POLLED_SLACK_MS, Wait},
     past::{Past, steps},
     polls::UNTIMED,
 };
 use crate::{
     chain::{FIRST_HEIGHT, are_apart, is_suspended},
-    world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS, What},
+    world::{BASELINE_MS, Defect, Expect, NODES, STEP_MS, Sight, What},
 };
 
 /// A node that is behind has stopped if it gains no block for at least this long.
@@ -113,6 +113,28 @@ pub fn record(past: &Past<'_>) -> Finding {
         .may_be_invalid(&of_faults, was_away && !world.faults.is_empty())
         .may_be_invalid(&[Reason::LoadReplaced], was_away && world.load.is_some())
         .may_be_invalid(&of_check, was_away || was_cut || was_hidden)
+}
+
+/// Checks a node that has stopped answering. Only `recover` and `progress` can fail for that, and only if nothing but
+/// the node explains its silence. Returns the finding, and whether netsplit can prove the hang.
+pub fn hang(past: &Past<'_>) -> (Finding, bool) {
+    let Some(Defect::Hangs { at_ms, sight, .. }) = past.world.defect else {
+        return (Finding::default(), true);
+    };
+    let has_hung = at_ms <= past.end_ms;
+    let is_judged =
+        past.world.expect.iter().any(|expect| matches!(expect, Expect::Progress | Expect::Recover(_)));
+    // A hang before the first fault stays Invalid, but netsplit needs a moment to notice that a node is silent.
+    let first_fault_ms = past.history.applied_ms.iter().flatten().min();
+    let began_by = |at_ms: u64| {
+        sight == Sight::Idle && is_judged && first_fault_ms.is_some_and(|first_ms| *first_ms <= at_ms)
+    };
+    let is_provable = began_by(at_ms - POLLED_SLACK_MS);
+    let finding = Finding::default()
+        .violated(at_ms + SLACK_MS < past.settled_ms.min(past.end_ms), !is_provable)
+        .may_fail(Reason::NodeHung, has_hung && began_by(at_ms + 2 * POLLED_SLACK_MS))
+        .may_be_invalid(&[Reason::NodeNotWatched, Reason::BlocksNotCompared], has_hung);
+    (finding, is_provable || !has_hung)
 }
 
 /// Checks the baseline. A run cannot begin on a chain that the defect or the host has already stopped.

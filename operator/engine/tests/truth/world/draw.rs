@@ -226,6 +226,7 @@ impl World {
                 | Defect::SidecarExits { at_ms, .. }
                 | Defect::Fork { at_ms, .. }
                 | Defect::Stuck { at_ms, .. }
+                | Defect::Hangs { at_ms, .. }
                 | Defect::Leak { at_ms },
             ) => *at_ms += by_ms,
             Some(

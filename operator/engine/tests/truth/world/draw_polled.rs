@@ -4,7 +4,8 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::{
-    Declared, Defect, Expect, Fault, NEVER, NODES, Process, Reaction, STEP_MS, Sidecar, Stop, What, World,
+    Declared, Defect, Expect, Fault, NEVER, NODES, Process, Reaction, STEP_MS, Sidecar, Sight, Stop, What,
+    World,
     draw::{instant, pick},
 };
 
@@ -48,24 +49,13 @@ impl World {
                 world.depth = 0;
                 world.epoch = 4;
             }
-            LateFreeze => world.add_late_freeze(rng),
+            LateFreeze => {
+                world.add_late_freeze(rng);
+                world.add_hang(rng);
+            }
             Relapse => world.add_relapse(rng),
         }
-        world.avoid_known_errors();
         world
-    }
-
-    /// Removes the slow polls from two kinds of world, in which the judge can give a wrong verdict:
-    ///
-    /// - The final audit requires only the height that was read when it began. If all polls are slow, a run can
-    ///   pass although a node has stopped below the height that was final then.
-    /// - `converge` can fail on a chain that has converged in time, because it allows for the lag of only one poll.
-    fn avoid_known_errors(&mut self) {
-        let is_stuck = matches!(self.defect, Some(Defect::Stuck { .. }));
-        let expects_converge = self.expect.iter().any(|expect| matches!(expect, Expect::Converge(_)));
-        if let Some(declared) = &mut self.declared {
-            declared.slow_polls.take_if(|slow| expects_converge || is_stuck && slow.nodes.len() == NODES);
-        }
     }
 
     /// Draws a world with faults of any kind. Most of these worlds are polled, and some have sidecars.
@@ -116,6 +106,19 @@ impl World {
         let recover = Expect::Recover(index);
         let expect = pick(rng, &[recover, recover, Expect::Converge(index), Expect::Progress]);
         self.add_expectation(rng, expect);
+    }
+
+    /// Often lets a stuck node stop answering as well.
+    fn add_hang(&mut self, rng: &mut ChaCha8Rng) {
+        let has_prompt_polls = self.declared.as_ref().is_some_and(|declared| declared.slow_polls.is_none());
+        if let Some(Defect::Stuck { node, at_ms }) = self.defect
+            && has_prompt_polls
+            && rng.random_bool(0.6)
+        {
+            let sight =
+                pick(rng, &[Sight::Idle, Sight::Idle, Sight::Starved, Sight::Unmeasured, Sight::Unreachable]);
+            self.defect = Some(Defect::Hangs { node, at_ms, sight });
+        }
     }
 
     /// Stops the chain for a while after it has recovered from the last fault.
