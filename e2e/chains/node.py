@@ -60,7 +60,8 @@ class Api(BaseHTTPRequestHandler):
             if has("hide") and cut_off.is_set():
                 self.send_error(404)
                 return
-            is_replaced = (has("swap") and cut_off.is_set()) or (has("rewrite") and number == "2")
+            is_rewritten = (has("rewrite") or has("wedge")) and number == "2"
+            is_replaced = (has("swap") and cut_off.is_set()) or is_rewritten
             block = blocks[int(number)] + ("!" if is_replaced else "")
             value = {"hash": None if has("null") else block, "state": block + ("!" if has("state") else "")}
         if has("slow"):
@@ -89,5 +90,5 @@ while True:
         os._exit(1)
     if options.leader is None or has("fork"):
         make_block()
-    else:
+    elif not has("wedge"):
         follow()

@@ -171,6 +171,11 @@ mod extended {
     }
 
     #[test]
+    fn a_planted_node_that_is_stuck_with_a_changed_block_fails_long_before_its_limit() {
+        assert_verdict("wedge", "1h", exit::FAILED, "at height 2 ");
+    }
+
+    #[test]
     fn a_planted_loss_of_blocks_a_wrong_state_and_a_crash_fail() {
         assert_verdict("fall", "1m", exit::FAILED, "final height then fell to 1");
         assert_verdict("state", "1m", exit::FAILED, "validity: Failed");

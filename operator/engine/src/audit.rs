@@ -2,21 +2,27 @@
 //! stream. It also reads each node's older blocks again, once, and the results of their transactions.
 
 mod results;
+mod stuck;
 
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use netsplit_plan::{
     PlannedNode,
-    experiment::{Audited, Replaced, limits::HISTORY_MS},
+    experiment::{Audited, Observed, Replaced, State, limits::HISTORY_MS},
 };
+use netsplit_spec::ValidExpectation;
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep, timeout, timeout_at},
 };
 
-use self::results::Results;
-use crate::Session;
+use self::{results::Results, stuck::StuckNodes};
+use crate::{
+    Session,
+    collectors::{Collector, Snapshot},
+    unix_ms,
+};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// The pause between two audits while the run waits for blocks.
@@ -27,20 +33,56 @@ const FIRST_PAUSE: Duration = Duration::from_millis(50);
 /// the first audit only, so one failed call among thousands must not end that audit.
 const READ_ATTEMPTS: u32 = 3;
 
-/// Audits the nodes repeatedly until it is dropped.
-pub(crate) struct Auditor(mpsc::Receiver<Vec<Audited>>);
+#[derive(Default)]
+pub(crate) struct Audit {
+    of_all: Option<Auditor>,
+    /// The single audit of a node that is stuck, which may be so because it has executed a block differently. The
+    /// run would otherwise find that only after all of its limits have expired.
+    of_one: Option<Auditor>,
+    stuck: StuckNodes,
+}
+
+impl Collector for Audit {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        if state.wants_audit() {
+            self.of_one = None;
+            observed.audit = self.of_all.get_or_insert_with(|| Auditor::start(snapshot, None)).answers();
+            return;
+        }
+        // Answers from the baseline say nothing about the end of the run.
+        self.of_all = None;
+        self.stuck.see(unix_ms(), &snapshot.views, |node| state.may_audit(node));
+        if let Some(auditor) = &mut self.of_one {
+            let is_excused = auditor.node.is_some_and(|node| !state.may_audit(node));
+            observed.audit = auditor.answers().filter(|_| !is_excused);
+            self.of_one.take_if(|_| is_excused || observed.audit.is_some());
+        } else {
+            self.of_one = self.stuck.take().map(|node| Auditor::start(snapshot, Some(node)));
+        }
+    }
+}
+
+/// Audits the honest nodes repeatedly until it is dropped.
+struct Auditor {
+    /// The only node to audit.
+    node: Option<usize>,
+    receiver: mpsc::Receiver<Vec<Audited>>,
+}
 
 impl Auditor {
-    /// Starts auditing. If `with_states` is true, the states after the older blocks are compared as well.
-    pub fn start(session: &Arc<Session>, with_states: bool) -> Self {
+    fn start(snapshot: &Snapshot<'_>, node: Option<usize>) -> Self {
+        // Only a `validity` expectation indicates that the chain's states can be compared. A single
+        // honest node can never meet it, so its states are always compared with its own earlier answers.
+        let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity)
+            || snapshot.session.plan.nodes.iter().filter(|node| node.is_honest()).count() == 1;
         let (sender, receiver) = mpsc::channel(1);
-        let session = Arc::clone(session);
+        let session = Arc::clone(snapshot.session);
         tokio::spawn(async move {
             let mut histories = vec![None; session.plan.nodes.len()];
             let mut pause = FIRST_PAUSE;
             loop {
                 let answers = tokio::select! {
-                    answers = audit(&session, &mut histories, with_states) => answers,
+                    answers = audit(&session, node, &mut histories, with_states) => answers,
                     () = sender.closed() => return,
                 };
                 if sender.send(answers).await.is_err() {
@@ -50,12 +92,12 @@ impl Auditor {
                 pause = PAUSE.min(2 * pause);
             }
         });
-        Self(receiver)
+        Self { node, receiver }
     }
 
     /// Returns the answers of an audit that has finished since the last call.
-    pub fn answers(&mut self) -> Option<Vec<Audited>> {
-        self.0.try_recv().ok()
+    fn answers(&mut self) -> Option<Vec<Audited>> {
+        self.receiver.try_recv().ok()
     }
 }
 
@@ -66,12 +108,17 @@ struct History {
     results: Results,
 }
 
-/// Audits all honest nodes, and omits those that do not answer. `histories` has one entry for each node.
-async fn audit(session: &Session, histories: &mut [Option<History>], with_states: bool) -> Vec<Audited> {
+/// Audits all honest nodes or `only` one, and omits those that do not answer. `histories` has one entry for each node.
+async fn audit(
+    session: &Session,
+    only: Option<usize>,
+    histories: &mut [Option<History>],
+    with_states: bool,
+) -> Vec<Audited> {
     let nodes = &session.plan.nodes;
     let deadline = Instant::now() + Duration::from_millis(HISTORY_MS);
     let reads = nodes.iter().zip(histories.iter_mut()).map(|(node, history)| async move {
-        if node.is_honest() && history.is_none() {
+        if node.is_honest() && only.is_none_or(|only| only == node.index) && history.is_none() {
             *history = read_history(session, node, with_states, deadline).await;
         }
     });

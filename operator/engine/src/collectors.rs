@@ -13,7 +13,7 @@ use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 use crate::{
     Session,
     attacks::Attacks,
-    audit::Auditor,
+    audit::Audit,
     cost::Meter,
     cpu_waits::CpuWaits,
     download::ActiveDownload,
@@ -271,25 +271,6 @@ impl Collector for Download {
         } else if state.phase().is_after_baseline() {
             observed.downloaded =
                 self.0.get_or_insert_with(|| ActiveDownload::start(snapshot.session, snapshot.valid)).news();
-        }
-    }
-}
-
-#[derive(Default)]
-struct Audit(Option<Auditor>);
-
-impl Collector for Audit {
-    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
-        if state.wants_audit() {
-            // Only a `validity` expectation indicates that the chain's states can be compared. A single
-            // honest node can never meet it, so its states are always compared with its own earlier answers.
-            let with_states = snapshot.valid.expect.contains(&ValidExpectation::Validity)
-                || snapshot.session.plan.nodes.iter().filter(|node| node.is_honest()).count() == 1;
-            observed.audit =
-                self.0.get_or_insert_with(|| Auditor::start(snapshot.session, with_states)).answers();
-        } else {
-            // Answers from the baseline say nothing about the end of the run.
-            self.0 = None;
         }
     }
 }
