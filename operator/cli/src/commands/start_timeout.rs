@@ -22,7 +22,7 @@ impl StartTimeout {
     }
 
     pub fn begin(self, now: Instant) -> Deadline {
-        Deadline { start_timeout: self, at: now + self.limit, head: 0 }
+        Deadline { start_timeout: self, at: now + self.limit, head: 0, has_failed_call: false }
     }
 }
 
@@ -37,6 +37,8 @@ pub struct Deadline {
     pub at: Instant,
     /// The highest head so far.
     head: u64,
+    /// Whether a call of the Chain has failed since that head. The blocks may then be final, but unreadable.
+    has_failed_call: bool,
 }
 
 impl Deadline {
@@ -49,7 +51,9 @@ impl Deadline {
         let is_in_reach = head.saturating_sub(state.resumed_height) <= MAX_UNFINAL_BLOCKS;
         // The first height that the nodes report does not count as an advance.
         let has_advanced = self.head > 0 && head > self.head;
-        if self.start_timeout.follows_head && has_advanced && awaits_first_step && is_in_reach {
+        self.has_failed_call |= !state.problem.is_empty() && !state.is_connection_refused;
+        let is_undisturbed = has_advanced && !std::mem::take(&mut self.has_failed_call);
+        if self.start_timeout.follows_head && is_undisturbed && awaits_first_step && is_in_reach {
             self.at = now + self.start_timeout.limit;
         }
         if let Some(left) = time_to_genesis(state).filter(|_| self.start_timeout.follows_head) {
@@ -77,6 +81,18 @@ mod tests {
             deadline.update(&State { nodes, ..State::default() }, start + Duration::from_secs(second));
         }
         (deadline.at - start).as_secs()
+    }
+
+    #[test]
+    fn a_new_head_does_not_move_the_deadline_while_a_call_keeps_failing() {
+        let start = Instant::now();
+        let mut deadline = StartTimeout::new(None, LIMIT).begin(start);
+        for (second, problem) in (0..20).zip(["", "results are not kept"].into_iter().cycle()) {
+            let nodes = vec![Node { height: 1 + second / 2, ..Node::default() }];
+            let state = State { nodes, problem: problem.to_owned(), ..State::default() };
+            deadline.update(&state, start + Duration::from_secs(second));
+        }
+        assert_eq!(deadline.at, start + LIMIT);
     }
 
     #[test]
