@@ -1,7 +1,6 @@
 //! What a search has learned from its runs: the chain's pace, the blocks in its storms, and the kinds of faults
 //! that cannot be proven on its nodes.
 
-mod follow_ups;
 mod heads;
 mod review;
 mod unprovable;
@@ -16,11 +15,11 @@ use netsplit_spec::{Fault, FaultId, FaultKind};
 use serde::{Deserialize, Serialize};
 
 pub use self::heads::{HeadSample, Heads};
-use self::{follow_ups::FollowUps, review::Review};
+use self::review::Review;
 use crate::{
     Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
     coverage::Tried,
-    silences::may_be_starting,
+    policy::Standing,
     trial::{is_only_late, silence},
 };
 
@@ -99,8 +98,9 @@ pub struct History {
     pub storms: VecDeque<Storm>,
     pub unproven: BTreeMap<Kind, Unproven>,
     pub(crate) tried: Tried,
-    #[serde(default)]
-    pub(crate) follow_ups: FollowUps,
+    /// The experiments that [`Self::learn`] has asked for, until the search takes them.
+    #[serde(default, skip_serializing)]
+    pub(crate) follow_ups: Vec<Job>,
 }
 
 /// Why a run counts as Invalid, whatever its own verdict.
@@ -108,20 +108,7 @@ pub struct History {
 pub(crate) struct Untested {
     pub reason: Reason,
     pub why: String,
-    pub weight: Weight,
-}
-
-/// How much an Invalid run counts against a pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Weight {
-    /// The search has chosen an experiment that does not suit the chain, so the run does not count.
-    Unsuitable,
-    /// The reason code decides.
-    Ordinary,
-    /// The experiment is undecided until a second try has a verdict.
-    Suspicious,
-    /// A node went silent. A second try may confirm that, but cannot clear it.
-    Silent,
+    pub standing: Standing,
 }
 
 impl History {
@@ -143,7 +130,7 @@ impl History {
             self.measure(&job.case, *style, run);
         }
         let untested = silent_node(trial, run)
-            .or_else(|| review::wasted_follow_up(job, trial, tested))
+            .or_else(|| wasted_follow_up(job, trial))
             .or_else(|| self.unprovable(generator, job, trial, run, tested));
         let review = Review { generator, pace: &self.pace, job, trial, run };
         let untested = untested.or_else(|| review.untested(tested));
@@ -155,7 +142,7 @@ impl History {
             let idle = self.add_storm(&job.case, kinds, counted.as_ref().unwrap_or(trial), run);
             return untested.or(idle);
         }
-        if untested.as_ref().is_some_and(|untested| untested.weight == Weight::Unsuitable) {
+        if untested.as_ref().is_some_and(|untested| untested.standing == Standing::Unsuitable) {
             self.tried.mixed.count(kinds, -1);
         }
         untested
@@ -203,7 +190,7 @@ impl History {
         is_idle.then(|| Untested {
             reason: Reason::RunTooShort,
             why: "the storm's nodes had no new block between its faults".to_owned(),
-            weight: Weight::Ordinary,
+            standing: Standing::Harmless,
         })
     }
 
@@ -220,10 +207,10 @@ impl History {
         let kind =
             unprovable::cause(&job.case, reason, run).filter(|kind| generator.may_be_unprovable(*kind))?;
         if unprovable::is_suspicious(job, kind, reason, run) {
-            return (!trial.may_hide_failure()).then(|| Untested {
+            return (Standing::of(trial) != Standing::Doubtful).then(|| Untested {
                 reason: reason.clone(),
                 why: format!("`{kind}` was not proven, which may hide a failure: {why}"),
-                weight: Weight::Suspicious,
+                standing: Standing::Doubtful,
             });
         }
         self.follow_ups.extend(unprovable::follow_up(job, kind, reason, run));
@@ -236,7 +223,7 @@ impl History {
         is_optional.then(|| Untested {
             reason: reason.clone(),
             why: format!("`{kind}` could not be proven{result}: {why}"),
-            weight: Weight::Unsuitable,
+            standing: Standing::Unsuitable,
         })
     }
 }
@@ -257,18 +244,24 @@ fn occurrences<'a>(
     })
 }
 
-/// Detects a node that stopped answering after a fault.
+/// Detects a node that stopped answering after a fault, but that the run could not prove to hang.
 fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
+    let has_had_fault = run.faults.iter().any(MeasuredFault::is_applied);
+    let problem = silence(run.verdict).filter(|_| has_had_fault && !trial.is_judged())?;
+    Some(Untested {
+        reason: Reason::NodeHung,
+        why: format!("a node may have deadlocked after a fault, so the search cannot pass: {}", problem.text),
+        standing: Standing::Silent,
+    })
+}
+
+/// Detects a [follow-up](Review::follow_ups) that has shown nothing.
+fn wasted_follow_up(job: &Job, trial: &Trial) -> Option<Untested> {
     let Trial::Invalid(reason) = trial else { return None };
-    let cause = if may_be_starting(run) {
-        "a node may have deadlocked after a fault, or needs a higher --recover for its slow start"
-    } else {
-        "a node may have deadlocked after a fault"
-    };
-    silence(run).map(|text| Untested {
+    (job.purpose == Purpose::FOLLOW_UP && Standing::of(trial) == Standing::Harmless).then(|| Untested {
         reason: reason.clone(),
-        why: format!("{cause}, so the search cannot pass: {text}"),
-        weight: Weight::Silent,
+        why: "it has not shown the recovery that its last run left open".to_owned(),
+        standing: Standing::Doubtful,
     })
 }
 

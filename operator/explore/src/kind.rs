@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use netsplit_spec::FaultKind;
 use serde::{Deserialize, Serialize};
 
-/// A shape of fault that the generator draws. docs/guides/explore.md describes each.
+/// A shape of fault that the generator draws. docs/reference/explore.md describes each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {

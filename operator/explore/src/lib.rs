@@ -10,13 +10,13 @@
 //! * `smaller.rs` and `finding.rs` shrink a failure.
 //! * `trial.rs`, `finding.rs` and `search.rs` decide whether two failures are the same.
 //! * `history/review.rs` decides when a recovery is too doubtful for its verdict to count.
-//! * `retry_queue.rs` decides which Invalid runs get a second try.
-//! * `hangs.rs` and `silences.rs` decide when a node that hangs, before or after a fault, is a finding.
+//! * `policy.rs` decides which runs get a second try, and which keep a search from passing.
+//! * `hangs.rs` decides when a node that hangs before the first fault is a finding.
 //! * `storm_load.rs` chooses the load of storms.
 //! * `history.rs`, `pace.rs` and `coverage.rs` record what the generator needs to know about earlier runs.
 //! * `concurrency.rs` decides how many testnets run at a time.
 //!
-//! If you change how a search behaves, update `docs/guides/explore.md`.
+//! If you change how a search behaves, update `docs/guides/explore.md` and `docs/reference/explore.md`.
 
 mod case;
 mod concurrency;
@@ -28,9 +28,8 @@ mod hangs;
 mod history;
 mod kind;
 mod pace;
-mod retry_queue;
+mod policy;
 mod search;
-mod silences;
 mod smaller;
 mod storm_load;
 pub mod sweep;

@@ -54,6 +54,11 @@ impl Pace {
         Some(self.quickest_first_start?.min(*self.quickest_comebacks.values().max()?))
     }
 
+    /// Returns the time that a new testnet needs until its first block, as long as no restart has been measured.
+    pub(crate) fn unmeasured_start(&self) -> Option<Duration> {
+        self.quickest_first_start.filter(|_| self.quickest_answer.is_none())
+    }
+
     /// Returns the shortest time in which a testnet was started and removed.
     pub(crate) fn setup(&self) -> Option<Duration> {
         self.quickest_setup

@@ -4,6 +4,7 @@
 mod counts;
 mod job;
 mod programs;
+mod stored;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,9 +29,8 @@ use crate::{
     finding::RUNS,
     generate::Known,
     hangs::Hangs,
-    history::{Untested, Weight},
-    retry_queue::RetryQueue,
-    silences::Silences,
+    history::Untested,
+    policy::{Backlog, Standing},
     storm_load::StormLoad,
 };
 
@@ -76,6 +76,7 @@ pub enum Event {
 
 /// The state of `netsplit explore` or `netsplit shrink`.
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub struct Search {
     /// All findings, including dismissed ones.
     pub findings: Vec<Finding>,
@@ -96,11 +97,12 @@ pub struct Search {
     drawn: u32,
     numbered: u32,
     storm_load: StormLoad,
-    doubts: RetryQueue,
+    #[serde(rename = "doubts")]
+    backlog: Backlog,
     #[serde(default)]
     hangs: Hangs,
-    #[serde(default)]
-    silences: Silences,
+    #[serde(default, skip_serializing)]
+    silences: stored::Silences,
     /// The kinds that need a judged run before the search can pass.
     #[serde(default)]
     required: Vec<Kind>,
@@ -173,9 +175,14 @@ impl Search {
     /// Counts, by reason code, the experiments whose Invalid run may hide a failure and that no retry has
     /// cleared.
     pub fn undecided(&self) -> BTreeMap<String, u32> {
-        let mut counts = self.doubts.undecided();
-        let hangs = self.hangs.undecided() + self.silences.undecided();
-        counts.extend((hangs > 0).then(|| (Reason::NodeHung.to_string(), hangs)));
+        let mut counts = self.backlog.undecided();
+        // A proven hang explains the silences.
+        if self.found().any(|one| one.failure.symptom.reason == Reason::NodeHung && !one.is_outdated) {
+            counts.remove(&Reason::NodeHung.to_string());
+        }
+        if self.hangs.undecided() > 0 {
+            *counts.entry(Reason::NodeHung.to_string()).or_default() += self.hangs.undecided();
+        }
         counts
     }
 
@@ -201,37 +208,23 @@ impl Search {
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
         self.live.concurrency.most = limits.jobs;
         let left = limits.time.saturating_sub(self.round.lasted);
-        let most = if self.doubts.needs_exclusive_run(left) { 1 } else { self.live.concurrency.testnets() };
+        let most = if self.backlog.needs_exclusive_run(left) { 1 } else { self.live.concurrency.testnets() };
         if self.live.running.len() >= most {
             return None;
         }
-        let retry = self.doubts.begin(left).or_else(|| self.history.follow_ups.begin());
-        let job = retry.or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
-            Some(generator) => self.generated(generator, left),
-            None => self.reproduction(left),
-        });
+        let job =
+            self.backlog.begin(left).or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
+                Some(generator) => self.generated(generator, left),
+                None => self.reproduction(left),
+            });
         self.live.running.extend(job.iter().map(|job| job.purpose.clone()));
         self.round.is_over = self.live.running.is_empty();
         job
     }
 
-    /// Returns how a run counts, given the nodes that hung in it. Call this once for each run, before
+    /// Returns how a run counts, given the nodes that hung before its first fault. Call this once for each run, before
     /// [`Self::record`].
-    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[Hang], run: &Measured<'_>) -> Trial {
-        if run.faults.is_empty() {
-            return self.weigh_hangs_before_faults(trial, hangs);
-        }
-        let trial = self.weigh_hangs_before_faults(trial, &[]);
-        // A user's experiment need not leave its nodes the time to start.
-        if self.given.is_some() {
-            trial
-        } else {
-            self.silences.weigh(trial, run, hangs, self.doubts.is_second_try())
-        }
-    }
-
-    /// Works like [`Self::weigh_hangs`], for nodes that hung before the run's first fault.
-    pub fn weigh_hangs_before_faults(&mut self, trial: Trial, hangs: &[Hang]) -> Trial {
+    pub fn weigh_hangs(&mut self, trial: Trial, hangs: &[Hang]) -> Trial {
         self.hangs.weigh(trial, hangs)
     }
 
@@ -245,35 +238,36 @@ impl Search {
         run: &Measured<'_>,
         testnet: &Testnet,
     ) -> (Vec<Event>, Option<String>) {
-        let Some(Untested { reason, why, weight }) =
-            self.history.learn(generator, &job, trial, run, &self.pairs)
-        else {
+        let untested = self.history.learn(generator, &job, trial, run, &self.pairs);
+        for follow_up in std::mem::take(&mut self.history.follow_ups) {
+            self.backlog.add(follow_up, false);
+        }
+        let Some(Untested { reason, why, standing }) = untested else {
             return (self.record(job, trial, run.lasted, testnet), None);
         };
-        let is_unsuitable = weight == Weight::Unsuitable;
+        let is_unsuitable = standing == Standing::Unsuitable;
         self.counts.unsuitable += u32::from(is_unsuitable);
         self.round.counts.unsuitable += u32::from(is_unsuitable);
         *trial = Trial::Invalid(reason);
-        (self.record_with_weight(job, trial, weight, run.lasted, testnet), Some(why))
+        (self.record_as(job, trial, standing, run.lasted, testnet), Some(why))
     }
 
     /// Records the end of a run. Do not call this for a run that was interrupted.
     pub fn record(&mut self, job: Job, trial: &Trial, lasted: Duration, testnet: &Testnet) -> Vec<Event> {
-        self.record_with_weight(job, trial, Weight::Ordinary, lasted, testnet)
+        self.record_as(job, trial, Standing::of(trial), lasted, testnet)
     }
 
-    fn record_with_weight(
+    fn record_as(
         &mut self,
         job: Job,
         trial: &Trial,
-        weight: Weight,
+        standing: Standing,
         lasted: Duration,
         testnet: &Testnet,
     ) -> Vec<Event> {
         if let Some(place) = self.live.running.iter().position(|purpose| *purpose == job.purpose) {
             self.live.running.swap_remove(place);
         }
-        self.history.follow_ups.end(&job.case);
         let mut events = Vec::new();
         let mut failures = match trial {
             Trial::Failed(failures) => failures.as_slice(),
@@ -281,7 +275,7 @@ impl Search {
         };
         let mut rate = Rate { failed: 1, runs: 1, invalid: 0 };
         // `shrink` reproduces its experiment alone anyway.
-        let is_alone = self.doubts.is_second_try() || job.purpose == Purpose::Reproduce;
+        let is_alone = self.backlog.is_second_try() || job.purpose == Purpose::Reproduce;
         let is_on_busy_host = failures.first().is_some_and(|first| first.is_on_busy_host);
         let is_unconfirmed = is_on_busy_host && !is_alone;
         match &job.purpose {
@@ -317,14 +311,20 @@ impl Search {
                 events.extend(self.advance(*number, trial, lasted, testnet));
             }
         }
+        let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
+        let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
+        self.backlog.record(&job, trial, standing, high_load.and_then(|load| self.storm_load.lower(load)));
         if job.purpose != Purpose::Probe {
-            self.doubts.record(&job, trial, weight, &mut self.storm_load);
             events.extend(
                 self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),
             );
         }
         if is_unconfirmed && !failures.is_empty() {
-            self.doubts.confirm_alone(job);
+            // By the time of the second try, a finding may have moved on to another case.
+            let purpose =
+                if matches!(job.purpose, Purpose::Explore { .. }) { job.purpose } else { Purpose::FOLLOW_UP };
+            let overloaded = Trial::Invalid(Reason::HostOverloaded);
+            self.backlog.record(&Job { purpose, ..job }, &overloaded, Standing::Doubtful, None);
             events.push(Event::Unconfirmed);
         } else if let Some(failure) = failures.first() {
             events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
@@ -398,7 +398,7 @@ impl Search {
         self.history.tried.add(&drawn);
         let job =
             Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } };
-        self.history.follow_ups.repeat_if_interrupted(&job);
+        self.backlog.add(job.clone(), true);
         Some(job)
     }
 

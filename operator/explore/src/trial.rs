@@ -1,13 +1,12 @@
 //! Reduces a verdict to what a search needs to know.
 
-use netsplit_plan::Hang;
 use netsplit_plan::experiment::{
     ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason, Verdict, legacy,
 };
 use netsplit_spec::format_duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{Measured, crash};
+use crate::{crash, policy::Standing};
 
 /// The reasons that fail a run regardless of its expectations.
 const UNCONDITIONAL: [Reason; 5] =
@@ -74,12 +73,6 @@ impl From<StoredFailure> for Failure {
 }
 
 impl Failure {
-    /// Returns the failure of a node that has stopped answering after a fault.
-    pub(crate) fn silence(hang: &Hang) -> Self {
-        let symptom = Symptom { reason: Reason::NodeHung, what: "after a fault".to_owned() };
-        Self { symptom, ..unconditional(hang.problem()) }
-    }
-
     /// Returns whether this failure would fail any run, regardless of its faults and expectations.
     pub(crate) fn is_unconditional(&self) -> bool {
         UNCONDITIONAL.contains(&self.symptom.reason) || self.is_hang()
@@ -134,8 +127,9 @@ impl Trial {
                 Self::Failed(failures)
             }
             _ => {
-                let mut all = verdict.reason_codes().into_iter().map(Self::Invalid);
-                all.find(Self::may_hide_failure).unwrap_or_else(|| Self::Invalid(first().reason))
+                let mut all = verdict.reason_codes().into_iter();
+                let doubt = all.find(|reason| Standing::of_reason(reason) == Standing::Doubtful);
+                Self::Invalid(doubt.unwrap_or_else(|| first().reason))
             }
         }
     }
@@ -208,49 +202,6 @@ impl Trial {
         matches!(self, Self::Invalid(Reason::HostOverloaded | Reason::ObserverBehind))
     }
 
-    /// Returns whether this Invalid run may hide a failure. That is so if a miss was excused, or if the
-    /// evidence for a pass is missing, as it is for a node that hangs.
-    pub(crate) fn may_hide_failure(&self) -> bool {
-        matches!(
-            self,
-            Self::Invalid(
-                Reason::HostOverloaded
-                    | Reason::HostOutOfMemory
-                    | Reason::HealNotProven
-                    | Reason::ListenerLost
-                    | Reason::NodeDisturbed
-                    | Reason::NodeNotWatched
-                    | Reason::NodeAnsweredLate
-                    | Reason::ObserverBehind
-                    | Reason::LogNotWhole
-                    | Reason::StatesNotCompared
-                    | Reason::BlocksNotRead
-                    | Reason::AnswerUnusable
-                    | Reason::BlocksNotCompared
-                    | Reason::StatesNotReported
-                    | Reason::SeriesMissing
-                    | Reason::MisbehaviourNotJudged
-                    | Reason::QuorumUnknown
-                    | Reason::LossNotBounded
-            )
-        )
-    }
-
-    /// Returns whether the chain did not run even without a fault. A retry that starts successfully does not
-    /// explain such a run.
-    pub(crate) fn has_not_started(&self) -> bool {
-        matches!(
-            self,
-            Self::Invalid(
-                Reason::TestnetNotStarted
-                    | Reason::LateForGenesis
-                    | Reason::NodeExited
-                    | Reason::NodeNotReady
-                    | Reason::NoProgressInBaseline
-            )
-        )
-    }
-
     /// Returns whether a hanging node explains why this run is Invalid. With any other reason, such as a full
     /// disk, the hang may be a consequence.
     pub(crate) fn may_be_due_to_hang(&self) -> bool {
@@ -300,19 +251,29 @@ fn failures(verdict: &Verdict) -> Vec<Failure> {
             continue;
         }
         let late = (reason == Reason::NotRecovered).then(|| late_recovery(verdict, result)).flatten();
+        // A hang is the same finding for any limit that it has exceeded.
+        let what =
+            if reason == Reason::NodeHung { "after a fault".to_owned() } else { Symptom::name_of(result) };
         failures.push(Failure {
             is_on_busy_host: reason.is_user_criterion() && verdict.problem(&Reason::HostOverloaded).is_some(),
-            symptom: Symptom { reason, what: Symptom::name_of(result) },
+            symptom: Symptom { reason, what },
             detail: late.filter(|_| !facts.standstill).unwrap_or(result).detail.clone(),
-            is_slow_recovery: late.is_some(),
+            // A slow recovery can be dismissed, and a silent node would be forgotten with it.
+            is_slow_recovery: late.is_some() && silence(verdict).is_none(),
             expected: result.expected.clone(),
             facts,
         });
     }
-    // Failures that have to be repeated before they count come last, so that they hide no other.
+    // A hang explains the other misses. Failures that have to be repeated before they count come last, so that they
+    // hide no other.
     failures.sort_by_key(|failure| {
         let place = UNCONDITIONAL.iter().position(|reason| *reason == failure.symptom.reason);
-        (place.unwrap_or(UNCONDITIONAL.len()), failure.is_on_busy_host, failure.is_slow_recovery)
+        (
+            place.unwrap_or(UNCONDITIONAL.len()),
+            failure.symptom.reason != Reason::NodeHung,
+            failure.is_on_busy_host,
+            failure.is_slow_recovery,
+        )
     });
     failures
 }
@@ -331,13 +292,10 @@ pub(crate) fn unconditional(Problem { reason, text, facts, .. }: Problem) -> Fai
     }
 }
 
-/// Returns the reason with which a run gave up on a node that did not answer after a fault. A node that came back
-/// within the longer limit of `recover` does not count.
-pub(crate) fn silence<'a>(run: &Measured<'a>) -> Option<&'a str> {
-    run.faults.iter().find(|fault| fault.is_applied())?;
-    let verdict = run.verdict;
-    let is_silence = |problem: &&Problem| problem.facts.silent && !is_about_shorter_limit(verdict, problem);
-    verdict.problems.iter().find(is_silence).map(|problem| problem.text.as_str())
+/// Returns the reason with which a run gave up on a node that did not answer. A node that came back within the longer
+/// limit of `recover` does not count.
+pub(crate) fn silence(verdict: &Verdict) -> Option<&Problem> {
+    verdict.problems.iter().find(|problem| problem.facts.silent && !is_about_shorter_limit(verdict, problem))
 }
 
 /// Returns whether a run is Invalid only for a limit of `recover`, and has met a longer one.
@@ -357,7 +315,7 @@ fn is_about_shorter_limit(verdict: &Verdict, problem: &Problem) -> bool {
 }
 
 /// Returns whether any `recover` expectation was met.
-pub(crate) fn has_recovered(verdict: &Verdict) -> bool {
+fn has_recovered(verdict: &Verdict) -> bool {
     verdict.expectations.iter().any(is_met_recovery)
 }
 

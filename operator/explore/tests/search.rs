@@ -470,9 +470,9 @@ fn the_first_run_and_those_after_an_undecided_hang_leave_the_nodes_time_to_hang(
         let job = search.next(Some(&generator), HOUR).unwrap();
         let baseline = job.case.experiment.baseline();
         let trial = if hangs {
-            search.weigh_hangs_before_faults(Trial::Invalid(Reason::NoProgressInBaseline), &hang)
+            search.weigh_hangs(Trial::Invalid(Reason::NoProgressInBaseline), &hang)
         } else {
-            search.weigh_hangs_before_faults(Trial::Passed, &[])
+            search.weigh_hangs(Trial::Passed, &[])
         };
         search.record(job, &trial, baseline, &testnet(BFT));
         baseline.as_secs()

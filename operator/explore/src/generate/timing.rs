@@ -66,6 +66,8 @@ impl Timing {
         let longest = settings.longest.unwrap_or((shortest * 3).max(whole_steps(finality / 2))).min(most);
         let start = pace.start().map_or(ASSUMED_START, whole_steps);
         let restart = (start * 3).max(whole_steps(pace.least_comeback().unwrap_or_default()) * 2);
+        // A node that is silent for much longer than the limit counts as hung.
+        let restart = restart.max(whole_steps(pace.unmeasured_start().unwrap_or_default()));
         // A sender that was cut off waits about as long as the cut lasted before it retries.
         let usual = (block_time * 20).max(longest * 2).max(restart).max(LEAST_RECOVERY) + finality * 2;
         let recover = settings.recover.unwrap_or(usual.min(LONGEST_WATCH / RECOVERY_WAIT_FACTOR));

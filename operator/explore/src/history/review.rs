@@ -3,17 +3,17 @@
 
 use std::{ops::Range, time::Duration};
 
-use netsplit_plan::experiment::Reason;
+use netsplit_plan::experiment::{Reason, limits::watch_ms};
 use netsplit_spec::{Expectation, Fault, format_duration};
 
 use super::{
-    Measured, Untested, Weight, applied,
+    Measured, Untested, applied,
     heads::{LeastPace, Slowdown},
     occurrences,
 };
 use crate::{
-    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial, case::kill_after_disk_failure,
-    trial::is_only_late,
+    Case, Generator, Job, Pace, Pairs, Purpose, Style, Trial, case::kill_after_disk_failure,
+    policy::Standing, trial::is_only_late,
 };
 
 /// A recovered node may be this many times slower than usual, as it may be on a busy host.
@@ -36,10 +36,11 @@ impl Review<'_> {
         if *self.trial == Trial::Passed {
             let why = self.late_first_block().or_else(|| self.lasting_slowdown())?;
             let why = format!("{why}; if that is normal for this chain, raise --recover");
-            return Some(Untested { reason: Reason::NotRecovered, why, weight: Weight::Suspicious });
+            return Some(Untested { reason: Reason::NotRecovered, why, standing: Standing::Doubtful });
         }
         self.halted_node()
             .or_else(|| self.outdated_limit())
+            .or_else(|| self.slow_start())
             .or_else(|| self.unseen_blocks(tested))
             .or_else(|| self.late_node())
     }
@@ -137,12 +138,37 @@ impl Review<'_> {
             reason: Reason::NotRecovered,
             why: "this time the node did not exit after its disk error, and it may rightly have halted"
                 .to_owned(),
-            weight: Weight::Suspicious,
+            standing: Standing::Doubtful,
         })
     }
 
-    /// Detects a recovery that was slow only by a limit from before the chain's pace was known.
+    /// Detects a miss of a limit from before the chain's pace was known.
     fn outdated_limit(&self) -> Option<Untested> {
+        let shortest = self.job.case.recovery_limits().min().filter(|own| *own < self.limit())?;
+        (self.may_be_starting(shortest) || self.has_met_current_limit()).then(|| Untested {
+            reason: Reason::RunTooShort,
+            why: "its time limit was too short for the measured pace of the chain".to_owned(),
+            standing: Standing::Unsuitable,
+        })
+    }
+
+    /// Detects a hang under a `--recover` that leaves the node too little time to start.
+    fn slow_start(&self) -> Option<Untested> {
+        self.may_be_starting(self.job.case.recovery_limits().min()?).then(|| Untested {
+            reason: Reason::NodeHung,
+            why: "a node that did not answer may still have been starting; raise --recover".to_owned(),
+            standing: Standing::Silent,
+        })
+    }
+
+    /// Returns whether the node of a hang was silent for less than twice as long as its first start had taken.
+    fn may_be_starting(&self, limit: Duration) -> bool {
+        let silent = limit + Duration::from_millis(watch_ms(limit.as_millis() as u64));
+        matches!(self.trial, Trial::Failed(failures) if failures[0].symptom.reason == Reason::NodeHung)
+            && silent < self.run.first_start.unwrap_or(self.run.setup()) * 2
+    }
+
+    fn has_met_current_limit(&self) -> bool {
         let case = &self.job.case;
         let is_slow = match self.trial {
             Trial::Failed(failures) => failures.iter().all(|failure| failure.is_slow_recovery),
@@ -150,14 +176,8 @@ impl Review<'_> {
         };
         let awaited =
             applied(case, self.run).filter(|_| case.waits() > 0).filter_map(|(_, one)| one.progress_ms);
-        let took = Duration::from_millis(awaited.fold(self.first_block_ms()?, u64::max));
-        let is_outdated =
-            is_slow && case.recovery_limits().any(|own| own < self.limit()) && took <= self.limit();
-        is_outdated.then(|| Untested {
-            reason: Reason::RunTooShort,
-            why: "its time limit was too short for the measured pace of the chain".to_owned(),
-            weight: Weight::Unsuitable,
-        })
+        let took_ms = self.first_block_ms().map(|first_ms| awaited.fold(first_ms, u64::max));
+        is_slow && took_ms.is_some_and(|took_ms| Duration::from_millis(took_ms) <= self.limit())
     }
 
     /// Detects a run whose shorter limit could not be judged only because a node might have been replaying blocks,
@@ -182,7 +202,7 @@ impl Review<'_> {
             why: "the nodes showed blocks in time and at their usual pace, but the limit was too short to prove that \
                   those were new; raise --recover if this happens often"
                 .to_owned(),
-            weight: Weight::Ordinary,
+            standing: Standing::Harmless,
         })
     }
 
@@ -203,21 +223,9 @@ impl Review<'_> {
             reason: reason.clone(),
             why: "only the longer limit for recovery was met; if that is normal for this chain, raise --recover"
                 .to_owned(),
-            weight: Weight::Ordinary,
+            standing: Standing::of(self.trial),
         })
     }
-}
-
-/// Detects a [follow-up](Review::follow_ups) that has shown nothing, while the run before it is the only test of a kind.
-pub(super) fn wasted_follow_up(job: &Job, trial: &Trial, tested: &Pairs) -> Option<Untested> {
-    let Trial::Invalid(reason) = trial else { return None };
-    let mut own = job.case.experiment.faults.iter().filter_map(|fault| Kind::of(&fault.kind));
-    let is_needed = job.purpose == Purpose::FOLLOW_UP && own.any(|kind| tested.runs(kind, kind) == 1);
-    (is_needed && !trial.may_hide_failure()).then(|| Untested {
-        reason: reason.clone(),
-        why: "it has not shown the recovery that its last run left open".to_owned(),
-        weight: Weight::Suspicious,
-    })
 }
 
 #[cfg(test)]

@@ -1,7 +1,4 @@
-use netsplit_plan::{
-    Hang,
-    experiment::{ExitCode, ExpectationResult, Outcome, Phase, Problem},
-};
+use netsplit_plan::experiment::{ExitCode, ExpectationResult, Outcome, Phase, Problem};
 use netsplit_spec::Expectation;
 
 use super::*;
@@ -49,13 +46,7 @@ fn search(
         // A new node has its first block as soon as it answers.
         let first_start = recovery.answer_ms.map(Duration::from_millis);
         let run = Measured { first_start, ..measured(&verdict, lasted, faults) };
-        let hang = silence(&run).map(|text| Hang {
-            node: "n-2".to_owned(),
-            silent: true,
-            starved: None,
-            detail: text.to_owned(),
-        });
-        let mut trial = search.weigh_hangs(Trial::of(&verdict), hang.as_slice(), &run);
+        let mut trial = search.weigh_hangs(Trial::of(&verdict), &[]);
         search.pass(lasted);
         search.record_measured(&generator, job, &mut trial, &run, &testnet);
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
@@ -144,19 +135,55 @@ fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only
     }
 }
 
+/// Returns the verdict for a node that has hung throughout both limits for recovery.
+fn hung() -> Verdict {
+    let missed = |limit: &str| ExpectationResult {
+        reason: Some(Reason::NodeHung),
+        ..result(&format!("recover within {limit} of the heal of `a`"), Outcome::Failed)
+    };
+    Verdict { expectations: vec![missed("1m"), missed("20s")], lasted_ms: 55_000, ..verdict(Phase::Failed) }
+}
+
 #[test]
-fn a_node_that_goes_silent_in_the_second_try_too_is_a_finding_that_is_shrunk() {
+fn a_hang_counts_only_if_the_limit_has_covered_the_first_start() {
+    for (start_ms, code) in [(30_000, ExitCode::Failed), (50_000, ExitCode::Passed)] {
+        let recovery = Recovery { answer_ms: Some(start_ms), ..QUICK };
+        let ended = search(FOUR, &[Kind::Kill], 1, recovery, |case| {
+            let is_too_short = case.recovery_limits().any(|limit| limit < Duration::from_millis(start_ms));
+            if is_too_short { hung() } else { verdict(Phase::Passed) }
+        });
+        assert_eq!(ended.exit_code(), code, "{start_ms}");
+    }
+}
+
+#[test]
+fn an_unproven_follow_up_may_hide_a_failure() {
+    let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
+    let untested =
+        wasted_follow_up(&Job { case, purpose: Purpose::FOLLOW_UP }, &Trial::Invalid(Reason::FaultNotProven));
+    assert_eq!(untested.unwrap().standing, Standing::Doubtful);
+}
+
+#[test]
+fn the_follow_ups_and_silences_of_an_earlier_release_are_kept() {
+    let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
+    let mut stored = serde_json::to_value(Search::default()).unwrap();
+    stored["history"]["follow_ups"] =
+        serde_json::json!([Job { case: case.clone(), purpose: Purpose::FOLLOW_UP }]);
+    stored["silences"] = serde_json::json!({"experiments": 2, "is_confirmed": false});
+    let read: Search = serde_json::from_value(stored).unwrap();
+    let mut again: Search = serde_json::from_value(serde_json::to_value(read).unwrap()).unwrap();
+    assert_eq!(again.undecided(), [("NodeHung".to_owned(), 2)].into());
+    assert_eq!(again.next(None, Limits { time: Duration::ZERO, jobs: 1 }).unwrap().case, case);
+}
+
+#[test]
+fn a_node_that_hangs_is_a_finding_that_is_shrunk() {
     let ended = search(FOUR, &[Kind::Kill], 60, QUICK, |case| {
         if case.experiment.name != "run-1" || case.experiment.faults.is_empty() {
             return verdict(Phase::Passed);
         }
-        Verdict {
-            problems: vec![
-                Problem::new(Reason::NodeNotWatched, "n-2 did not answer the final audit").silent(),
-            ],
-            lasted_ms: 55_000,
-            ..verdict(Phase::Invalid)
-        }
+        hung()
     });
     let [finding] = &ended.findings[..] else { panic!("{ended:?}") };
     assert_eq!(finding.failure.title(), "NodeHung (after a fault)");
@@ -201,13 +228,12 @@ fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
     let mut history = History::default();
     let generator = generator("", FOUR, &[]).unwrap();
     let untested = history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default());
-    assert_eq!(untested.unwrap().weight, Weight::Unsuitable);
-    let next = history.follow_ups.begin().unwrap();
-    assert_eq!(next.case.experiment.faults, job.case.experiment.faults[..2]);
-    assert_eq!(next.purpose, job.purpose);
-    assert!(history.follow_ups.begin().is_none());
-    let mut resumed: History = serde_json::from_value(serde_json::to_value(&history).unwrap()).unwrap();
-    assert_eq!(resumed.follow_ups.begin().unwrap().case, next.case, "an interruption does not lose it");
+    assert_eq!(untested.unwrap().standing, Standing::Unsuitable);
+    let [next] = &history.follow_ups[..] else { panic!("{history:?}") };
+    assert_eq!(
+        (&next.case.experiment.faults[..], &next.purpose),
+        (&job.case.experiment.faults[..2], &job.purpose)
+    );
 }
 
 #[test]

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use netsplit_plan::experiment::Reason;
-
 use super::Search;
-use crate::{hangs::Hangs, silences::Silences};
+use crate::hangs::Hangs;
 
 /// The digests of a run's programs. Each key identifies a use of a program, and is the same in all runs.
 pub type Programs = BTreeMap<String, String>;
@@ -22,8 +20,6 @@ impl Search {
                 outdated.push(finding.number);
                 if finding.failure.is_hang() {
                     self.hangs = Hangs::default();
-                } else if finding.failure.symptom.reason == Reason::NodeHung {
-                    self.silences = Silences::default();
                 }
             }
         }
@@ -36,6 +32,8 @@ impl Search {
 mod tests {
     use std::time::Duration;
 
+    use netsplit_plan::experiment::{Problem, Reason};
+
     use super::*;
     use crate::{
         Case, Event, Limits, Trial,
@@ -47,8 +45,7 @@ mod tests {
     fn a_run_of_another_program_does_not_count_for_a_finding() {
         let (testnet, experiment) = documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}");
         let mut search = Search::shrinking(Case { experiment, load: None });
-        let fork =
-            Trial::Failed(vec![unconditional(netsplit_plan::experiment::Problem::new(Reason::Fork, "fork"))]);
+        let fork = Trial::Failed(vec![unconditional(Problem::new(Reason::Fork, "fork"))]);
         let mut run = |key: &str, digest: &str| {
             search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
             let job = search.next(None, Limits { time: Duration::from_hours(1), jobs: 1 }).unwrap();

@@ -1,12 +1,7 @@
-use std::time::Duration;
-
 use serde_json::json;
 
 use super::*;
-use crate::{
-    MeasuredFault,
-    testing::{measured, result},
-};
+use crate::testing::result;
 
 /// Returns the problem that is read from this sentence of an earlier release.
 fn stored(reason: Reason, text: &str) -> Problem {
@@ -126,8 +121,7 @@ fn a_node_that_logs_a_disconnected_peer_is_not_silent() {
             "problems": problems, "lastedMs": 0,
         });
         let verdict: Verdict = serde_json::from_value(verdict).unwrap();
-        let fault = MeasuredFault { applied_at_ms: Some(0), ..MeasuredFault::default() };
-        silence(&measured(&verdict, Duration::ZERO, vec![fault])).is_some()
+        silence(&verdict).is_some()
     };
     assert!(!is_silent(text, json!([exit])));
     assert!(!is_silent(text, json!([])), "nor in the verdict of an earlier release");

@@ -134,7 +134,7 @@ impl Driver<'_> {
         let earlier = search.findings.clone();
         let outdated = search.see_programs(programs(&outcome));
         let run = measured(&outcome, lasted, first_start);
-        let mut trial = search.weigh_hangs(trial, &outcome.hangs, &run);
+        let mut trial = search.weigh_hangs(trial, if run.faults.is_empty() { &outcome.hangs } else { &[] });
         let (phase, why) = match &trial {
             Trial::Passed => (Phase::Passed, String::new()),
             Trial::Failed(failures) => (

@@ -9,7 +9,7 @@ use crate::{
 const KILL: &str = "{at: 4s, for: 1s, kill: [n-1]}";
 const DISK: &str = "{at: 4s, for: 1s, disk: [n-1], full: true}";
 const SHORTER: &str = "recover within 20s of the heal of `a`";
-const SUSPICIOUS: Option<(Reason, Weight)> = Some((Reason::NotRecovered, Weight::Suspicious));
+const SUSPICIOUS: Option<(Reason, Standing)> = Some((Reason::NotRecovered, Standing::Doubtful));
 
 /// A run of a chain with one block per second, whose first fault is healed after 5 s.
 #[derive(Clone, Copy)]
@@ -64,7 +64,7 @@ impl Seen<'_> {
     }
 
     /// Returns how the run counts if its verdict does not, and its follow-ups.
-    fn review(self) -> (Option<(Reason, Weight)>, Vec<Case>) {
+    fn review(self) -> (Option<(Reason, Standing)>, Vec<Case>) {
         let generator = generator("", FOUR, &[Kind::Kill]).unwrap();
         let mut case = generator.preview(None).next().unwrap().case;
         case.experiment.faults = documents("", FOUR, self.faults).1.faults;
@@ -94,7 +94,7 @@ impl Seen<'_> {
             trial: &Trial::of(&verdict),
             run: &run,
         };
-        let untested = review.untested(&tested).map(|untested| (untested.reason, untested.weight));
+        let untested = review.untested(&tested).map(|untested| (untested.reason, untested.standing));
         (untested, review.follow_ups().map(|job| job.case).collect())
     }
 }
@@ -146,25 +146,13 @@ fn a_node_that_exits_on_a_full_disk_has_to_recover_without_a_kill() {
 #[test]
 fn a_possible_replay_is_harmless_only_if_all_that_was_seen_fits_a_correct_chain() {
     let doubt = Seen { outcome: Outcome::Invalid, ..GOOD };
-    assert_eq!(doubt.review().0, Some((Reason::RunTooShort, Weight::Ordinary)));
+    assert_eq!(doubt.review().0, Some((Reason::RunTooShort, Standing::Harmless)));
     for suspect in [
         Seen { first_block_ms: 25_000, ..doubt },
         Seen { recovery: Recovery { answer_ms: Some(25_000), ..GOOD.recovery }, ..doubt },
         Seen { heights: |t| [t.min(8 + t / 3); 2], ..doubt },
         Seen { is_kind_tested: false, ..doubt },
     ] {
-        assert_eq!(suspect.review().0, Some((Reason::NodeNotWatched, Weight::Ordinary)));
-    }
-}
-
-#[test]
-fn an_unproven_follow_up_does_not_clear_the_only_run_of_a_kind() {
-    let case = Case { experiment: documents("", FOUR, DISK).1, load: None };
-    let job = Job { case, purpose: Purpose::FOLLOW_UP };
-    let mut tested = Pairs::default();
-    for weight in [Some(Weight::Suspicious), None] {
-        tested.count(&[Kind::FullDisk].into(), 1);
-        let untested = wasted_follow_up(&job, &Trial::Invalid(Reason::FaultNotProven), &tested);
-        assert_eq!(untested.map(|untested| untested.weight), weight);
+        assert_eq!(suspect.review().0, Some((Reason::NodeNotWatched, Standing::Doubtful)));
     }
 }

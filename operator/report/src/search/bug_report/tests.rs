@@ -25,7 +25,7 @@ fn search_after(runs: &[(Trial, &[Hang])]) -> Search {
     let mut search = Search::shrinking(Case { experiment: experiment.clone(), load: None });
     for (trial, hangs) in runs {
         let job = search.next(None, Limits { time: Duration::from_hours(1), jobs: 1 }).unwrap();
-        let trial = search.weigh_hangs_before_faults(trial.clone(), hangs);
+        let trial = search.weigh_hangs(trial.clone(), hangs);
         search.record(job, &trial, Duration::ZERO, testnet);
     }
     search
