@@ -11,30 +11,6 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from)
 }
 
-/// Runs each seed twice, for about 30 heights, and expects equal traces.
-#[test]
-fn every_seed_agrees() {
-    let start = Instant::now();
-    let outcomes = run_many(0..SEEDS, Consensus::Bft, None, true, threads());
-    let failed: Vec<&Outcome> = outcomes.iter().filter(|outcome| outcome.failure.is_some()).collect();
-    for outcome in failed.iter().take(5) {
-        println!("seed {}: {}", outcome.seed, outcome.failure.as_deref().unwrap_or_default());
-    }
-    let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
-    println!("{SEEDS} seeds in {:?}, {} crashes", start.elapsed(), sum(|o| o.crashes));
-    assert!(failed.is_empty(), "{} seeds failed; run `netsplit-sim 1 --from SEED`", failed.len());
-    // The faults really happen.
-    assert!(sum(|o| o.heights) >= 30 * SEEDS);
-    assert!(sum(|o| o.crashes) > SEEDS, "crashes");
-    assert!(sum(|o| o.crashes_in_boot) > SEEDS / 50, "crashes while booting");
-    assert!(sum(|o| o.snapshots) > SEEDS / 30, "snapshots");
-    assert!(sum(|o| o.forged) > 10 * SEEDS, "forgeries");
-    assert!(sum(|o| o.evidence) > SEEDS, "double votes are proven");
-    assert!(outcomes.iter().any(|o| o.max_round >= 4), "rounds");
-    let recovery = sum(|o| o.recovery) / SEEDS;
-    assert!(recovery < 3 * SECOND, "mean recovery {recovery} us");
-}
-
 /// Runs seeds until one fails, and returns the reason.
 fn caught(mutation: Mutation, within: u64) -> String {
     let failure = |seed| run(seed, Some(mutation)).failure.map(|failure| (seed, failure));
@@ -111,5 +87,29 @@ mod extended {
                 "{consensus:?}"
             );
         }
+    }
+
+    /// Runs each seed twice, for about 30 heights, and expects equal traces.
+    #[test]
+    fn every_seed_agrees() {
+        let start = Instant::now();
+        let outcomes = run_many(0..SEEDS, Consensus::Bft, None, true, threads());
+        let failed: Vec<&Outcome> = outcomes.iter().filter(|outcome| outcome.failure.is_some()).collect();
+        for outcome in failed.iter().take(5) {
+            println!("seed {}: {}", outcome.seed, outcome.failure.as_deref().unwrap_or_default());
+        }
+        let sum = |of: fn(&Outcome) -> u64| outcomes.iter().map(of).sum::<u64>();
+        println!("{SEEDS} seeds in {:?}, {} crashes", start.elapsed(), sum(|o| o.crashes));
+        assert!(failed.is_empty(), "{} seeds failed; run `netsplit-sim 1 --from SEED`", failed.len());
+        // The faults really happen.
+        assert!(sum(|o| o.heights) >= 30 * SEEDS);
+        assert!(sum(|o| o.crashes) > SEEDS, "crashes");
+        assert!(sum(|o| o.crashes_in_boot) > SEEDS / 50, "crashes while booting");
+        assert!(sum(|o| o.snapshots) > SEEDS / 30, "snapshots");
+        assert!(sum(|o| o.forged) > 10 * SEEDS, "forgeries");
+        assert!(sum(|o| o.evidence) > SEEDS, "double votes are proven");
+        assert!(outcomes.iter().any(|o| o.max_round >= 4), "rounds");
+        let recovery = sum(|o| o.recovery) / SEEDS;
+        assert!(recovery < 3 * SECOND, "mean recovery {recovery} us");
     }
 }

@@ -86,22 +86,6 @@ impl Race {
 }
 
 #[test]
-fn each_dimension_pays_for_deploy_compilation_and_start() {
-    let mut race = Race::new();
-    for Extreme { name, code } in extremes::modules() {
-        let deploy = deploy(&code, &[], None);
-        race.measure(&format!("deploy of {name}"), &deploy, Cache::Cold, MAX_FUEL);
-        let receipt = race.chain.send(&deploy);
-        assert_eq!(receipt.failure, None, "{name}");
-        let address = created(&receipt);
-        race.run(&format!("start of {name}"), &asker(&Request::Call(call_of(address, "get", None))));
-        race.chain.block.height += 1;
-        race.measure(&format!("compilation of {name}"), &call(address, "get", None), Cache::Cold, MAX_FUEL);
-    }
-    race.finish();
-}
-
-#[test]
 fn each_instruction_and_request_pays_for_its_time() {
     let mut race = Race::new();
     for Extreme { name, code } in extremes::loops().into_iter().chain(extremes::requests()) {
@@ -120,32 +104,57 @@ fn each_instruction_and_request_pays_for_its_time() {
 }
 
 #[test]
-fn generated_contracts_pay_for_their_time() {
-    let mut race = Race::new();
-    let mut deployed = 0;
-    for seed in 0..28 {
-        let deploy = deploy(&generated(seed), &[], None);
-        race.measure(&format!("deploy of seed {seed}"), &deploy, Cache::Cold, MAX_FUEL);
-        let receipt = race.chain.send(&deploy);
-        if let Some(failure) = receipt.failure {
-            println!("seed {seed}: {failure}");
-            continue;
-        }
-        deployed += 1;
-        let run = call(created(&receipt), "run", None);
-        race.measure(&format!("run of seed {seed}"), &run, Cache::Warm, FUEL);
-        race.chain.block.height += 1;
-        race.measure(&format!("compilation of seed {seed}"), &run, Cache::Cold, 2 * FUEL);
-    }
-    assert!(deployed >= 20, "only {deployed} were deployed");
-    race.finish();
-}
-
-#[test]
 fn a_call_that_cannot_pay_for_compilation_compiles_nothing() {
     let mut race = Race::new();
     let get = call(race.chain.deploy(&extremes::wide_branches(8, 3000)), "get", None);
     race.chain.block.height += 1;
     race.measure("a call with little fuel", &get, Cache::Cold, 10_000);
     race.finish();
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn generated_contracts_pay_for_their_time() {
+        let mut race = Race::new();
+        let mut deployed = 0;
+        for seed in 0..28 {
+            let deploy = deploy(&generated(seed), &[], None);
+            race.measure(&format!("deploy of seed {seed}"), &deploy, Cache::Cold, MAX_FUEL);
+            let receipt = race.chain.send(&deploy);
+            if let Some(failure) = receipt.failure {
+                println!("seed {seed}: {failure}");
+                continue;
+            }
+            deployed += 1;
+            let run = call(created(&receipt), "run", None);
+            race.measure(&format!("run of seed {seed}"), &run, Cache::Warm, FUEL);
+            race.chain.block.height += 1;
+            race.measure(&format!("compilation of seed {seed}"), &run, Cache::Cold, 2 * FUEL);
+        }
+        assert!(deployed >= 20, "only {deployed} were deployed");
+        race.finish();
+    }
+
+    #[test]
+    fn each_dimension_pays_for_deploy_compilation_and_start() {
+        let mut race = Race::new();
+        for Extreme { name, code } in extremes::modules() {
+            let deploy = deploy(&code, &[], None);
+            race.measure(&format!("deploy of {name}"), &deploy, Cache::Cold, MAX_FUEL);
+            let receipt = race.chain.send(&deploy);
+            assert_eq!(receipt.failure, None, "{name}");
+            let address = created(&receipt);
+            race.run(&format!("start of {name}"), &asker(&Request::Call(call_of(address, "get", None))));
+            race.chain.block.height += 1;
+            race.measure(
+                &format!("compilation of {name}"),
+                &call(address, "get", None),
+                Cache::Cold,
+                MAX_FUEL,
+            );
+        }
+        race.finish();
+    }
 }

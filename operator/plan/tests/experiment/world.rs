@@ -82,8 +82,8 @@ pub struct World {
     pub reports_earlier_fault: bool,
     /// A function that changes what is observed at a given time.
     pub edit: Edit,
-    /// Whether to check at every step that the state survives being persisted. Otherwise, this is checked
-    /// only where the caller dies.
+    /// Whether to check at every eighth step that the state survives being persisted, which takes much longer than
+    /// a step. Otherwise, this is checked only where the caller dies.
     pub thorough: bool,
 
     pub now: Now,
@@ -274,7 +274,7 @@ impl World {
             (self.edit)(now, &mut observed);
             let (next, actions) = step(&state, EPOCH + now, &observed);
             state = next;
-            if self.thorough || crashes(tick) {
+            if (self.thorough && tick % 8 == 0) || crashes(tick) {
                 let text = serde_json::to_string(&state).expect("a state can be written");
                 let read: State = serde_json::from_str(&text).expect("a state can be read");
                 assert_eq!(read, state, "the state survives being persisted");
