@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{LinkBook, Pair, by_name, covers, pairs};
 
-/// The number of probes that are needed to measure a link's latency.
+/// The number of probes that are needed to measure a link's latency and jitter, unless most probes are lost.
 const LATENCY_SAMPLES: usize = 25;
 /// The number of probes that are needed to measure the shares of lost, duplicated and reordered packets.
 const SHARE_SAMPLES: u64 = 60;
@@ -187,11 +187,10 @@ impl LinkBook {
         let (from, to) = pair;
         let (a, b) = (&link.from, &link.to);
         let shares = self.expected.shares(active, from, to);
-        // The latency cannot be measured where all packets are reordered.
-        if link.samples < LATENCY_SAMPLES && shares.reordered < 1.0 {
-            let samples = link.samples;
+        let (samples, needed) = (link.samples, self.latency_samples(pair, active));
+        if samples < needed {
             return Some(format!(
-                "{samples} probes arrived from {a} to {b}, but measuring the latency needs {LATENCY_SAMPLES}"
+                "{samples} probes arrived from {a} to {b}, but measuring the latency needs {needed}"
             ));
         }
         let wanted = if shares == Shares::default() { LATENCY_SAMPLES as u64 } else { SHARE_SAMPLES };
@@ -205,6 +204,16 @@ impl LinkBook {
         is_unknown.then(|| format!("too few trains of probes arrived from {a} to {b} to measure the rate"))
     }
 
+    /// Returns the number of probes that are needed to measure this link's latency. Lost and reordered probes do not
+    /// show it, so a link with many of those needs only half of what is left of [`SHARE_SAMPLES`]. A jitter cannot
+    /// be measured with so few.
+    fn latency_samples(&self, (from, to): Pair, active: &[LinkFault]) -> usize {
+        let Shares { lost, reordered, .. } = self.expected.shares(active, from, to);
+        let left = (SHARE_SAMPLES as f64 * (1.0 - lost) * (1.0 - reordered)).ceil() as usize;
+        let has_jitter = !self.expected.jitter(active, from, to).is_zero();
+        if has_jitter && left > 0 { LATENCY_SAMPLES } else { left.div_ceil(2).min(LATENCY_SAMPLES) }
+    }
+
     fn measurable_rate(&self, (from, to): Pair, active: &[LinkFault]) -> Option<u64> {
         self.expected.rate(active, from, to).filter(|rate| *rate <= FASTEST_MEASURED)
     }
@@ -212,7 +221,8 @@ impl LinkBook {
     fn off_latency(&self, (from, to): Pair, active: &[LinkFault], link: &LinkEvidence) -> Option<String> {
         let (a, b) = (&link.from, &link.to);
         let latency = self.expected.latency(active, from, to);
-        let measured = link.latency_us.filter(|_| link.samples >= LATENCY_SAMPLES)?;
+        let measured =
+            link.latency_us.filter(|_| link.samples >= self.latency_samples((from, to), active))?;
         let own = measured - link.late_us;
         let is_off =
             own.abs_diff(latency.as_micros() as i64) > expected::tolerance(latency).as_micros() as u64;

@@ -108,6 +108,21 @@ fn a_fault_is_proven_when_each_of_its_links_is_as_configured() {
 }
 
 #[test]
+fn a_link_that_loses_most_probes_is_judged_by_the_few_that_arrive() {
+    let is_proven = |jitter, ms, samples| {
+        let book = book(None);
+        let links = Links { loss: Some(netsplit_spec::Share::millionths(900_000)), jitter, ..latency(80) };
+        let fault = book.fault(&from_a_to(&["b"]), links).unwrap();
+        let link = LinkEvidence { samples, ..seen("a", "b", ms, 10) };
+        book.judge(&fault, std::slice::from_ref(&fault), &[], &evidence(vec![link])) == Proof::Proven
+    };
+    assert!(is_proven(None, 80, 3));
+    assert!(!is_proven(None, 80, 2), "half of the expected probes must arrive");
+    assert!(!is_proven(None, 40, 3), "the few still show a wrong latency");
+    assert!(!is_proven(Some(5 * MS), 80, 24), "a jitter needs all samples");
+}
+
+#[test]
 fn shares_of_probes_must_be_as_configured() {
     let percent = |percent: u32| netsplit_spec::Share::millionths(percent * 10_000);
     let odd = |links: Links| {
