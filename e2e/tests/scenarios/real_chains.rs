@@ -70,7 +70,7 @@ fn a_wrong_address_prefix_names_the_parameter() {
     let ended = lab.run(&["run", &lab.write("wrong.yaml", &spec)]);
     assert_ne!(ended.code, Some(exit::PASSED));
     for part in ["remove `chain.parameters.addressPrefix`", "expected 'wasm'"] {
-        assert!(ended.stderr.contains(part), "{ended:#?}");
+        assert!(ended.stdout.contains(part), "{ended:#?}");
     }
 }
 

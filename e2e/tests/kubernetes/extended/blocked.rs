@@ -72,7 +72,7 @@ spec: {{testnet: net, expect: [{{progress: {{}}}}]}}
     );
     let ended = lab.run(&["run", &lab.write("spec.yaml", &spec), "--timeout", "50s", "--report", "out"]);
     assert_eq!(ended.code, Some(exit::INVALID), "{ended:#?}");
-    assert!(ended.stderr.contains("restarts it. It logged:\n  error: unexpected argument"), "{ended:#?}");
+    assert!(ended.stdout.contains("restarts it. It logged:\n  error: unexpected argument"), "{ended:#?}");
     let log = std::fs::read_to_string(lab.work().join("out/node-logs/v-0.log")).unwrap();
     assert!(log.matches("unexpected argument").count() >= 3, "{log}");
 }

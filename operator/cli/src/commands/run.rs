@@ -234,7 +234,7 @@ impl<'a> Run<'a> {
         let start_timeout = start::start_timeout(self.target, testnet, self.options.timeout);
         let is_quiet = self.options.output == Output::Quiet;
         tokio::select! {
-            state = start::wait_for_first_final(launched, start_timeout, is_quiet, &mut self.first_start) => {
+            state = start::wait_for_first_final(self.target, launched, start_timeout, is_quiet, &mut self.first_start) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
                 self.print_progress(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
             }
@@ -313,7 +313,10 @@ impl<'a> Run<'a> {
             }
             Err(error) if problem::is_usage(&error) => return Err(error),
             Err(error) => {
-                say(&format!("error: {error:#}"));
+                // A verdict that is printed as text ends with the same words.
+                if matches!(self.options.output, Output::Json | Output::Quiet) {
+                    say(&format!("error: {error:#}"));
+                }
                 let reason = if self.is_up { Reason::RunBrokeOff } else { start::reason_of(&error) };
                 let why = Problem::new(reason, format!("{error:#}"));
                 self.event_log.end(Phase::Invalid, why, state.as_ref())

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures::TryStreamExt as _;
 use indicatif::ProgressBar;
-use netsplit_plan::experiment::Reason;
+use netsplit_plan::experiment::{Reason, last_error};
 use netsplit_proto::control::{Node, Testnet as State};
 use netsplit_spec::Testnet;
 
@@ -26,6 +26,8 @@ use crate::{
 /// How often the last state is looked at again. A testnet sends its state only when that changes, but a problem
 /// may have to be shown because it lasts.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
+/// How much of a log is read to find the error in its last line.
+const LAST_LINE_BYTES: u64 = 4_096;
 
 /// A node was not up at the genesis time.
 #[derive(Debug, thiserror::Error)]
@@ -73,19 +75,24 @@ fn narrow_links(testnet: &Testnet) -> String {
 
 /// Waits until every node has a final block, or a new final block if the testnet was resumed. Shows progress
 /// on standard error.
-pub async fn first_final(launched: &mut Launched, start_timeout: StartTimeout) -> Result<State> {
-    wait_for_first_final(launched, start_timeout, false, &mut FirstStart::default()).await
+pub async fn first_final(
+    target: &dyn Target,
+    launched: &mut Launched,
+    start_timeout: StartTimeout,
+) -> Result<State> {
+    wait_for_first_final(target, launched, start_timeout, false, &mut FirstStart::default()).await
 }
 
 /// Does the same as [`first_final`], but measures the start, and shows no progress if `is_quiet` is set.
 pub async fn wait_for_first_final(
+    target: &dyn Target,
     launched: &mut Launched,
     start_timeout: StartTimeout,
     is_quiet: bool,
     first_start: &mut FirstStart,
 ) -> Result<State> {
     let mut problems = StartProblems::default();
-    let started = follow_start(launched, start_timeout, is_quiet, first_start, &mut problems).await;
+    let started = follow_start(target, launched, start_timeout, is_quiet, first_start, &mut problems).await;
     if let Some(problem) = problems.withheld().filter(|_| started.is_err() && !is_quiet) {
         eprintln!("{} was waiting: {problem}", launched.name);
     }
@@ -93,6 +100,7 @@ pub async fn wait_for_first_final(
 }
 
 async fn follow_start(
+    target: &dyn Target,
     launched: &mut Launched,
     start_timeout: StartTimeout,
     is_quiet: bool,
@@ -152,9 +160,12 @@ async fn follow_start(
             spinner.finish_and_clear();
             return Ok(state);
         }
-        if let Some(exit) = state.nodes.iter().find_map(early_exit) {
+        if let Some(node) = state.nodes.iter().find(|node| stays_down(node)) {
             spinner.finish_and_clear();
-            bail!(exit);
+            // The log only adds a cause, so an error is ignored.
+            let log =
+                target.end_of_log(&launched.name, &node.name, LAST_LINE_BYTES).await.unwrap_or_default();
+            bail!(early_exit(node, &String::from_utf8_lossy(&log)));
         }
         latest = state;
     }
@@ -167,16 +178,19 @@ fn lacks_first_block(state: &State) -> bool {
         && state.nodes.iter().all(|node| node.final_height == 0)
 }
 
-/// Returns an error message if a local node has exited, because such a node stays down. A node in a pod,
-/// whose `pid` is 0 here, is restarted by Kubernetes.
-fn early_exit(node: &Node) -> Option<String> {
-    let has_ended = ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word));
-    if node.pid == 0 || !has_ended {
-        return None;
-    }
+/// Returns whether a local node has exited. A node in a pod, whose `pid` is 0 here, is restarted by Kubernetes.
+fn stays_down(node: &Node) -> bool {
+    node.pid != 0 && ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word))
+}
+
+/// Describes the exit of a node. If none of its processes has caused it, the launcher has failed before it started
+/// them, as in `init` or a patch, and has logged why.
+fn early_exit(node: &Node, log: &str) -> String {
+    let lines: Vec<String> = log.lines().map(str::to_owned).collect();
+    let cause = if node.exit.is_empty() { last_error(&lines) } else { Some(node.exit.as_str()) };
+    let cause = cause.map(|cause| format!(": {}", cause.trim_start_matches("error: "))).unwrap_or_default();
     let subject = if node.final_height == 0 { "it" } else { "every node" };
-    let cause = if node.exit.is_empty() { String::new() } else { format!(": {}", node.exit) };
-    Some(format!("{} {} before {subject} had a final block{cause}", node.name, node.state))
+    format!("{} {} before {subject} had a final block{cause}", node.name, node.state)
 }
 
 fn progress(state: &State) -> String {
@@ -231,8 +245,15 @@ mod tests {
             ..Node::default()
         };
         let said = "v-0 exited (7) before every node had a final block: process `signer` exited (7)";
-        assert_eq!(early_exit(&node).as_deref(), Some(said));
-        assert_eq!(early_exit(&Node { pid: 0, ..node.clone() }), None, "the kubelet starts it again");
-        assert_eq!(early_exit(&Node { state: "running".to_owned(), ..node }), None);
+        assert_eq!((stays_down(&node), early_exit(&node, "error: earlier")), (true, said.to_owned()));
+        assert!(!stays_down(&Node { pid: 0, ..node.clone() }), "the kubelet starts it again");
+        assert!(!stays_down(&Node { state: "running".to_owned(), ..node }));
+    }
+
+    #[test]
+    fn the_error_of_the_launcher_explains_an_exit_that_no_process_has_caused() {
+        let node = Node { name: "v-0".to_owned(), state: "exited (3)".to_owned(), ..Node::default() };
+        let said = early_exit(&node, "no key\nerror: `keygen` of `init` has failed (exit status: 7)\n");
+        assert!(said.ends_with("final block: `keygen` of `init` has failed (exit status: 7)"), "{said}");
     }
 }

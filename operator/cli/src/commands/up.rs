@@ -79,7 +79,7 @@ pub async fn bring_up(
         },
     };
     let state = tokio::select! {
-        state = start::first_final(&mut launched, start_timeout) => state,
+        state = start::first_final(target, &mut launched, start_timeout) => state,
         signal = interrupt.signalled() => Err(Interrupted(signal).into()),
     };
     let state = match state {

@@ -191,7 +191,7 @@ impl Trial<'_> {
 
     /// Waits for the start, and tries everything but the load. Returns the network if the nodes have started.
     async fn read(&mut self, launched: &mut Launched) -> Result<Option<Network>> {
-        let started = start::first_final(launched, self.start_timeout).await;
+        let started = start::first_final(self.target, launched, self.start_timeout).await;
         if let Err(error) = &started {
             self.found.problems.push(format!("{error:#}").trim().to_owned());
         }
