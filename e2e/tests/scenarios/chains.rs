@@ -158,6 +158,11 @@ fn a_missing_program_is_reported_with_a_hint() {
     }
     let doctor = lab.ok(&["doctor"]);
     assert!(doctor.contains("limited  absent; needed only for `chain: {name: cometbft}`"), "{doctor}");
+
+    fs::write(&missing, "#!/no/such/interpreter\n").unwrap();
+    fs::set_permissions(&missing, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let doctor = lab.ok(&["doctor"]);
+    assert!(doctor.contains("limited  broken; needed only for `chain: {name: cometbft}`"), "{doctor}");
 }
 
 mod extended {

@@ -10,7 +10,7 @@ use netsplit_declared::Declared;
 use netsplit_engine::changes::{self, Difference, Takes};
 use netsplit_plan::{TestnetPlan, plan_testnet};
 use netsplit_spec::{Declaration, Document, Testnet, bundled};
-use netsplit_supervisor::programs::find_and_try;
+use netsplit_supervisor::programs::{find, find_and_try};
 
 use crate::{problem::Usage, targets::DoctorEntry};
 
@@ -95,11 +95,14 @@ pub fn checks(config: &LocalConfig) -> Result<Vec<DoctorEntry>> {
             }
             // A program that the user has provided keeps its own row, which says why it does not work.
             let is_absent = !has_path_in_environment(&program) && config.program(&program.name).is_none();
+            // Unlike a user's own program, those of the bundled chains are known to do no harm with `--version`.
+            let program = Program { knows_version: true, ..program };
             let check = match find_and_try(&program, config) {
                 Ok(file) => fine(&program, file.display().to_string()),
                 Err(error) => {
+                    let state = if find(&program, config).is_ok() { "broken" } else { "absent" };
                     let detail =
-                        format!("absent; needed only for `chain: {{name: {}}}`: {error:#}", chain.name);
+                        format!("{state}; needed only for `chain: {{name: {}}}`: {error:#}", chain.name);
                     let status = if is_absent { CheckStatus::Ok } else { CheckStatus::Warn };
                     Check { status, ..fine(&program, detail) }
                 }
