@@ -55,7 +55,7 @@ Exit codes:
   0  The search found no failure.
   1  The search has at least one finding.
   2  netsplit found an error or a missing prerequisite before it started anything.
-  3  Most runs were Invalid, an experiment remained undecided, or the search was interrupted.
+  3  The search was interrupted or mostly Invalid, or left an experiment or a fault kind undecided.
 
 Examples:
   netsplit explore quickstart.yaml --for 30m --report out
@@ -67,7 +67,7 @@ Exit codes:
   0  The experiment passed five runs, so there is nothing to shrink.
   1  The experiment failed.
   2  netsplit found an error or a missing prerequisite before it started anything.
-  3  Most runs were Invalid, or the command was interrupted.
+  3  Most runs were Invalid, one of them may hide a failure, or the command was interrupted.
 
 Example:
   netsplit shrink failing.yaml --report out";
