@@ -177,10 +177,13 @@ struct OtherFaults;
 impl Collector for OtherFaults {
     fn collect(&mut self, snapshot: &Snapshot<'_>, _: &mut State, observed: &mut Observed) {
         let other = |fault: &Fault| {
+            let impaired =
+                fault.effect.process().filter(|it| it.is_partial()).into_iter().flat_map(|it| &it.nodes);
             Some(OtherFault {
                 applied_at_ms: fault.applied_at_ms.filter(|_| fault.owner != snapshot.valid.name)?,
                 healed_at_ms: fault.healed_at_ms,
                 description: fault.description.clone(),
+                impaired: impaired.filter_map(|name| Some(snapshot.session.plan.node(name)?.index)).collect(),
             })
         };
         observed.other_faults = snapshot.session.faults.watch().borrow().iter().filter_map(other).collect();

@@ -49,7 +49,7 @@ impl State {
         for text in &observed.reconnections {
             log.note(TimelineKind::Reconnect, text);
         }
-        self.note_suspensions(log.now_ms);
+        self.note_suspensions(log.now_ms, &observed.other_faults);
         for (node, suspension) in suspensions.iter_mut().enumerate() {
             suspension.stays_ended = self.history.is(node, Condition::Down);
         }

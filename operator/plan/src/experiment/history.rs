@@ -7,7 +7,7 @@ use std::{borrow::Cow, collections::BTreeSet};
 use netsplit_spec::{MAIN_PROCESS, NodeFault, NodeIndex};
 use serde::{Deserialize, Serialize};
 
-use super::{FaultState, State, limits::GAP_MS, reach, record::Record, span::Span};
+use super::{FaultState, OtherFault, State, limits::GAP_MS, reach, record::Record, span::Span};
 use crate::{Effect, SuspensionFault, expectations::Judge};
 
 /// The maximum number of periods in which a node was not watched. Any further one is merged into the last, which errs
@@ -23,7 +23,8 @@ pub(crate) enum Condition {
     Down,
     /// The node can make no block, because a fault has paused it or has stopped its own process.
     Stopped,
-    /// A fault acts only on one process or on the disk, so the node may answer without having any data.
+    /// A fault acts only on one process or on the disk, so the node may answer without having any data. Only this
+    /// condition also follows from faults outside the run.
     Impaired,
     /// A fault keeps one process down. Like a restart, that may set the node's height back.
     PartlyDown,
@@ -137,7 +138,7 @@ impl History {
 
 impl State {
     /// Updates the conditions that follow from the faults alone. Call it whenever a fault may have changed.
-    pub(super) fn note_suspensions(&mut self, now_ms: u64) {
+    pub(super) fn note_suspensions(&mut self, now_ms: u64, others: &[OtherFault]) {
         let suspended = |applies: fn(&FaultState, &SuspensionFault) -> bool| -> BTreeSet<NodeIndex> {
             let faults = self.faults.iter().filter_map(|fault| Some((fault, fault.process()?)));
             let faults = faults.filter(|(fault, process)| applies(fault, process));
@@ -151,6 +152,8 @@ impl State {
         let may_exit = suspended(|_, it| {
             matches!(it.what, NodeFault::FailingDisk | NodeFault::FullDisk | NodeFault::Join)
         });
+        let mut impaired = suspended(|_, it| it.is_partial());
+        impaired.extend(others.iter().filter(|it| it.healed_at_ms.is_none()).flat_map(|it| &it.impaired));
         for (condition, nodes) in [
             (Condition::Suspended, suspended(|_, _| true)),
             (Condition::Down, suspended(|_, it| it.ends_processes())),
@@ -161,7 +164,7 @@ impl State {
                     it.failure.is_none() && it.process.as_ref().is_none_or(|name| name == MAIN_PROCESS)
                 }),
             ),
-            (Condition::Impaired, suspended(|_, it| it.process.is_some() || it.failure.is_some())),
+            (Condition::Impaired, impaired),
             (Condition::PartlyDown, suspended(|_, it| it.ends_one_process())),
             (
                 Condition::Signalled,
@@ -197,7 +200,6 @@ impl State {
     pub fn excuses_answer(&self, node: NodeIndex, at_ms: u64) -> bool {
         let lately = Span::new(at_ms.saturating_sub(GAP_MS), at_ms);
         self.history.was(node, Condition::Impaired, lately)
-            || self.others.during(lately).is_some()
             || self.awaits_restart_after_disk_failure(node, at_ms)
     }
 }

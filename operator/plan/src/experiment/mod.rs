@@ -358,6 +358,7 @@ impl State {
             && !self.has_no_expectations()
             && !self.history.is(node, Condition::Affected)
             && !self.excuses_answer(node, self.last_step_ms)
+            && self.others.last_end_ms().is_none_or(|end_ms| end_ms + limits::GAP_MS < self.last_step_ms)
             && !self.lost_blocks.is_undecided(&self.nodes)
     }
 

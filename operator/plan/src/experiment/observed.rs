@@ -371,11 +371,14 @@ pub struct FaultObserved {
 }
 
 /// A fault that does not belong to this run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct OtherFault {
     pub description: String,
     pub applied_at_ms: u64,
     pub healed_at_ms: Option<u64>,
+    /// The fault's nodes, if it is [partial](crate::SuspensionFault::is_partial).
+    pub impaired: Vec<netsplit_spec::NodeIndex>,
 }
 
 /// How busy the observer's host was since the last step.

@@ -56,6 +56,7 @@ impl Others {
                     description: format!("restart {}", seen.name),
                     applied_at_ms: log.now_ms,
                     healed_at_ms: Some(log.now_ms + RESTART_MS),
+                    ..OtherFault::default()
                 };
                 self.see(log, 0, &[restart]);
             }
@@ -92,6 +93,7 @@ mod tests {
             description: "cut".to_owned(),
             applied_at_ms: n * 1_000,
             healed_at_ms: Some(n * 1_000 + 100),
+            ..OtherFault::default()
         };
         let mut others = Others::default();
         others.see(&mut Log::new(200_000), 0, &(0..100).map(fault).collect::<Vec<_>>());

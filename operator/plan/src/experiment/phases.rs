@@ -208,7 +208,7 @@ impl State {
         if self.faults.iter().any(|fault| fault.requested_at_ms == Some(log.now_ms)) {
             self.note_obstacles(log.now_ms);
         }
-        self.note_suspensions(log.now_ms);
+        self.note_suspensions(log.now_ms, &observed.other_faults);
         if self.phase == Phase::Running
             && self.faults.iter().all(|fault| fault.heal_requested_at_ms.is_some())
         {

@@ -56,6 +56,11 @@ impl<N> SuspensionFault<N> {
         !matches!(self.what, NodeFault::Pause | NodeFault::FailingDisk) && self.process.is_none()
     }
 
+    /// Returns whether the fault acts only on one process or on the disk, so that a node may answer without data.
+    pub fn is_partial(&self) -> bool {
+        self.process.is_some() || self.failure.is_some()
+    }
+
     /// Returns whether the fault keeps one process of each node down, while the others may run.
     pub fn ends_one_process(&self) -> bool {
         self.what != NodeFault::Pause && self.process.is_some()

@@ -1,7 +1,7 @@
 //! Tests disk faults. A slow disk does not excuse its node, but a full disk does.
 
 use crate::world::{EPOCH, World, experiment};
-use netsplit_plan::experiment::Phase;
+use netsplit_plan::experiment::{Observed, OtherFault, Phase};
 use netsplit_plan::{Base, NodeFault, preview};
 
 const EXPECT: &str = "expect: [{progress: {within: 3s}}, {recover: {within: 5s}}, {agreement: {}}]";
@@ -74,7 +74,7 @@ fn a_stall_names_the_slow_disk_that_keeps_a_node_from_answering() {
              [[validator-0, validator-1, full-0], [validator-2, validator-3, full-1]]}}]\n  \
              expect: [{{stall: {{within: 5s, after: split}}}}]"
         ));
-        let edit = |now, observed: &mut netsplit_plan::experiment::Observed| {
+        let edit = |now, observed: &mut Observed| {
             observed.nodes[1].is_mute = (6_000..19_000).contains(&now);
         };
         World { edit: Box::new(edit), ..World::default() }
@@ -131,5 +131,21 @@ fn a_node_may_be_halted_from_its_disk_failure_until_its_own_next_restart() {
         let run = World::default().run(&valid, &|_| false);
         let awaits = |at_ms: u64| run.state.excuses_answer(1, EPOCH + at_ms);
         assert_eq!([4_000, 11_000, 15_000].map(awaits), [false, is_awaited, false], "{:?}", run.verdict);
+    }
+}
+
+#[test]
+fn a_manual_fault_excuses_the_answers_of_only_the_nodes_that_it_impairs() {
+    for applied_at_ms in [EPOCH - 1, EPOCH + 1] {
+        let edit = move |now, observed: &mut Observed| {
+            let healed_at_ms = (now >= 4_000).then_some(EPOCH + 4_000);
+            let description = "pause the sidecar".to_owned();
+            observed.other_faults =
+                vec![OtherFault { description, applied_at_ms, healed_at_ms, impaired: vec![1] }];
+        };
+        let run = World { edit: Box::new(edit), ..World::default() }
+            .run(&experiment("settle: 8s\n  expect: [agreement]"), &|_| false);
+        let is_excused = |(node, at_ms): (usize, u64)| run.state.excuses_answer(node, EPOCH + at_ms);
+        assert_eq!([(1, 3_000), (2, 3_000), (1, 7_000)].map(is_excused), [true, false, false]);
     }
 }

@@ -160,7 +160,7 @@ fn a_run_that_proves_nothing_is_invalid() {
     let paused_before = Box::new(|_, observed: &mut Observed| {
         let description = "pause full-0".to_owned();
         observed.other_faults =
-            vec![OtherFault { description, applied_at_ms: EPOCH - 1, healed_at_ms: None }];
+            vec![OtherFault { description, applied_at_ms: EPOCH - 1, ..OtherFault::default() }];
     });
     ends(
         "held by an earlier fault",
@@ -480,7 +480,12 @@ fn a_fault_that_did_not_work_names_a_recent_fault_from_outside() {
         let edit = move |now, observed: &mut Observed| {
             let applied_at_ms = EPOCH + at_ms;
             let healed_at_ms = Some(applied_at_ms + 100);
-            let restart = OtherFault { description: "restart a-0".to_owned(), applied_at_ms, healed_at_ms };
+            let restart = OtherFault {
+                description: "restart a-0".to_owned(),
+                applied_at_ms,
+                healed_at_ms,
+                ..OtherFault::default()
+            };
             observed.other_faults.extend((now > at_ms + 100).then_some(restart));
         };
         let mut world = World { violated: after(12_000), edit: Box::new(edit), ..World::default() };

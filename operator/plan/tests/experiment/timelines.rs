@@ -342,8 +342,12 @@ fn stalls() {
     let by_hand = |time: Range<u64>| {
         edited(move |now, observed| {
             let healed_at_ms = Some(EPOCH + time.end).filter(|_| now >= time.end);
-            let fault =
-                OtherFault { description: "cut".to_owned(), applied_at_ms: EPOCH + time.start, healed_at_ms };
+            let fault = OtherFault {
+                description: "cut".to_owned(),
+                applied_at_ms: EPOCH + time.start,
+                healed_at_ms,
+                ..OtherFault::default()
+            };
             observed.other_faults.extend((now >= time.start).then_some(fault));
         })
     };
@@ -354,6 +358,7 @@ fn stalls() {
             description: description.to_owned(),
             applied_at_ms: EPOCH - 2,
             healed_at_ms,
+            ..OtherFault::default()
         };
         observed.other_faults = vec![fault("pause", Some(EPOCH - 1)), fault("cut", None)];
     });

@@ -267,7 +267,7 @@ impl World {
             let other = |at| netsplit_plan::experiment::OtherFault {
                 description: "pause a".to_owned(),
                 applied_at_ms: EPOCH + at,
-                healed_at_ms: None,
+                ..Default::default()
             };
             observed.other_faults.extend(self.other_fault_at.filter(|at| *at <= now).map(other));
             observed.audit = state.wants_audit().then(|| self.audit(&observed));
