@@ -119,7 +119,7 @@ pub trait Sharing: Send + Sync {
     /// Adds a file to one node and lets the other nodes fetch it. Returns `None` if `cancel` completes first.
     /// The file is removed in either case.
     ///
-    /// The download continues after its time limit, and from then on reports [`Downloaded::Overdue`] through
+    /// The download continues after its time limit, and from then on reports [`Downloaded::Late`] through
     /// `overdue`.
     async fn download(
         &self,

@@ -132,11 +132,12 @@ impl Trial<'_> {
         let mut seen = format!("{} has not answered", node.node);
         loop {
             let is_overdue = began.elapsed() > self.wanted.within;
+            let late = |goes_on| Downloaded::Late { node: node.node.clone(), detail: seen.clone(), goes_on };
             if is_overdue {
-                (self.overdue)(Downloaded::Overdue { detail: seen.clone() });
+                (self.overdue)(late(true));
             }
             let answer = match node.fetch(id).await {
-                Ok(file) if file.is_whole && is_overdue => return Err(Downloaded::Late(seen)),
+                Ok(file) if file.is_whole && is_overdue => return Err(late(false)),
                 Ok(file) if file.is_whole => return Ok(size as f64 / began.elapsed().as_secs_f64()),
                 Ok(file) => {
                     let why = file.problem.unwrap_or_else(|| format!("{} peers had pieces", file.peers));

@@ -10,13 +10,8 @@ use crate::experiment::{Downloaded, Problem, Reason, Speeds, evidence::Need, rec
 pub(super) struct Download {
     wanted: netsplit_spec::Download,
     seen: Option<Downloaded>,
-    overrun: Option<Overrun>,
-}
-
-/// The time after the limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Overrun {
-    from_ms: u64,
+    /// When `seen` was first set. For a late download, that is when its limit expired.
+    seen_at_ms: u64,
 }
 
 pub(super) fn text(wanted: netsplit_spec::Download) -> String {
@@ -30,7 +25,7 @@ pub(super) fn text(wanted: netsplit_spec::Download) -> String {
 
 impl Download {
     pub fn new(wanted: netsplit_spec::Download) -> Self {
-        Self { wanted, seen: None, overrun: None }
+        Self { wanted, seen: None, seen_at_ms: 0 }
     }
 
     /// Returns whether the download has ended, or its limit has expired.
@@ -39,35 +34,29 @@ impl Download {
     }
 
     pub fn see(&mut self, now_ms: u64, news: Option<&Downloaded>) {
-        let Some(news) = news.filter(|news| Some(*news) != self.seen.as_ref()) else { return };
         match (&mut self.seen, news) {
-            (None, _) => {
-                self.seen = Some(news.clone());
-                self.overrun = Some(Overrun { from_ms: now_ms });
-            }
+            (None, Some(news)) => (self.seen, self.seen_at_ms) = (Some(news.clone()), now_ms),
             // It stays late even if a new operator has restarted the download, and that attempt was in time.
-            (Some(Downloaded::Overdue { detail }), _) if !matches!(news, Downloaded::Overdue { .. }) => {
-                self.seen = Some(Downloaded::Late(detail.clone()));
+            (Some(Downloaded::Late { goes_on, .. }), Some(news)) => {
+                *goes_on &= matches!(news, Downloaded::Late { goes_on: true, .. });
             }
-            (Some(_), _) => {}
+            _ => {}
         }
     }
 
-    fn late(&self, record: &Record<'_>, detail: &str, goes_on: bool) -> Ruling {
-        let now_ms = record.now_ms;
-        let from_ms = self.overrun.map_or(now_ms, |overrun| overrun.from_ms);
+    fn delay(&self, record: &Record<'_>, goes_on: bool) -> Delay {
         let within_ms = self.wanted.within.as_millis() as u64;
-        let window = Span::new(from_ms.saturating_sub(within_ms), from_ms);
-        let delay = Delay::new(record, window, now_ms - from_ms).awaiting_chain(record, within_ms, goes_on);
-        let miss = Problem::new(Reason::NotDownloaded, detail).on_nodes(record.nodes.named_in(detail));
-        Ruling::late(record, delay, miss)
+        let window = Span::new(self.seen_at_ms.saturating_sub(within_ms), self.seen_at_ms);
+        Delay::new(record, window, record.now_ms - window.to_ms).awaiting_chain(record, within_ms, goes_on)
     }
 
     pub fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         Some(match self.seen.clone()? {
             Downloaded::NotBegun(why) => Ruling::invalid(Reason::FileNotAdded, why),
-            Downloaded::Overdue { detail } => self.late(record, &detail, true),
-            Downloaded::Late(detail) => self.late(record, &detail, false),
+            Downloaded::Late { node, detail, goes_on } => {
+                let miss = Problem::new(Reason::NotDownloaded, detail).on_nodes([node]);
+                Ruling::late(record, self.delay(record, goes_on), miss)
+            }
             Downloaded::Whole { speeds, alone } => match self.compare(speeds, alone) {
                 (true, detail) => match record.evidence(&[Need::Streams]) {
                     Ok(evidence) => Ruling::passed(evidence, detail, Some(speeds.took_ms)),

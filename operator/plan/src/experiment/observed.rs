@@ -246,12 +246,12 @@ pub enum Downloaded {
         speeds: Speeds,
         alone: Option<u64>,
     },
-    /// The download is still running after its limit.
-    Overdue {
+    /// This node did not have the file in time. `detail` says how much it had at the limit.
+    Late {
+        node: String,
         detail: String,
+        goes_on: bool,
     },
-    /// The download ended after its limit. The text says how much a node had at the limit.
-    Late(String),
     NotBegun(String),
 }
 

@@ -154,7 +154,9 @@ fn download_is_judged_when_it_has_ended() {
                leechers got 25.0% of it";
     assert_eq!(of(whole(1_800_000)), met);
     assert!(of(whole(1_700_000)).starts_with("Failed LeechersNotChoked"));
-    assert_eq!(of(Downloaded::Late("full-0 has half".to_owned())), "Failed NotDownloaded: full-0 has half");
+    let late =
+        Downloaded::Late { node: "full-0".to_owned(), detail: "full-0 has half".to_owned(), goes_on: false };
+    assert_eq!(of(late), "Failed NotDownloaded: full-0 has half");
     assert_eq!(of(Downloaded::NotBegun("no answer".to_owned())), "Invalid FileNotAdded: no answer");
     let unwatched =
         World { following: Box::new(|node, now| node != 4 || now < 15_000), ..ends(whole(1_800_000)) };

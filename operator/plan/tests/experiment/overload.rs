@@ -143,6 +143,10 @@ fn an_overdue_script_fails_by_its_code_and_is_not_blamed_if_it_was_starved() {
     is_excused(&with(None, 90), "the script was starved");
 }
 
+fn late(goes_on: bool) -> Downloaded {
+    Downloaded::Late { node: "full-0".to_owned(), detail: "half".to_owned(), goes_on }
+}
+
 #[test]
 fn an_overdue_download_fails_unless_it_ends_in_the_watch_or_its_nodes_are_starved() {
     let wanted = serde_json::from_str(r#"{"size": "1MB", "within": "5s"}"#).unwrap();
@@ -154,12 +158,12 @@ fn an_overdue_download_fails_unless_it_ends_in_the_watch_or_its_nodes_are_starve
         overloaded(waited_ms, move |now, seen| seen.downloaded = (now >= 10_000).then(|| news(now)))
             .run(&valid, &|_| false)
     };
-    let stuck = with(0, |_| Downloaded::Overdue { detail: "half".to_owned() }).verdict;
+    let stuck = with(0, |_| late(true)).verdict;
     assert_eq!((stuck.phase, stuck.reason_codes()), (Phase::Failed, vec![Reason::NotDownloaded]));
-    is_excused(&with(STEP, |_| Downloaded::Overdue { detail: "half".to_owned() }), "was starved");
+    is_excused(&with(STEP, |_| late(true)), "was starved");
     let late = with(0, |now| match now {
-        ..20_000 => Downloaded::Overdue { detail: "half".to_owned() },
-        _ => Downloaded::Late("half".to_owned()),
+        ..20_000 => late(true),
+        _ => late(false),
     });
     is_excused(&late, "half");
 }
