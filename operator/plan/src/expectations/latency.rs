@@ -110,65 +110,50 @@ pub(super) fn judge(record: &Record<'_>, limits: &LatencyLimits) -> Option<Rulin
     if is_missed {
         return missed(Reason::LatencyTooHigh, detail);
     }
+    if let Some(doubt) = doubt_about_load(record, &window, limits) {
+        return Some(Ruling::invalid(Reason::LoadNotSent, format!("{detail}; {doubt}")));
+    }
+    Some(Ruling::passed_with(record, &[Need::Streams], detail, None))
+}
+
+/// Returns why the measured transfers, which have met the limits, prove too little.
+fn doubt_about_load(record: &Record<'_>, window: &Window, limits: &LatencyLimits) -> Option<String> {
     // Only the node's error message says that the load is to blame. That may excuse some transfers, but not
     // most of them.
     if window.blamed_on_load > window.measured() {
-        let why = format!(
-            "{detail}; most transfers were refused, so the rest prove too little: check how the load makes them, \
-             and why the nodes refuse them"
-        );
-        return Some(Ruling::invalid(Reason::LoadNotSent, why));
+        let why = "most transfers were refused, so the rest prove too little: check how the load makes them, and why \
+                   the nodes refuse them";
+        return Some(why.to_owned());
     }
     if window.failed > window.measured() {
-        let why = format!(
-            "{detail}; most transfers failed, so the rest prove too little: check their gas and funds"
+        return Some(
+            "most transfers failed, so the rest prove too little: check their gas and funds".to_owned(),
         );
-        return Some(Ruling::invalid(Reason::LoadNotSent, why));
     }
-    for (_, share, limit) in limits.given() {
+    limits.given().find_map(|(_, share, limit)| {
+        let limit_ms = limit.as_millis() as u64;
         // The usual pause of the chain does not count as a stall, however low the limit is.
-        let stall_ms = record.usual_pause_ms() + record.block_time_ms;
-        let avoided = window.avoided((limit.as_millis() as u64).max(stall_ms));
+        let avoided = window.avoided(limit_ms.max(record.usual_pause_ms() + record.block_time_ms));
         // After the hang, a transfer would still have had to become final.
-        let spare_ms =
-            (limit.as_millis() as u64).saturating_sub(window.latency_ms(share).unwrap_or(0.0) as u64);
-        let hung = window.due_in_hangs(spare_ms);
-        let is_missed_with =
-            |slow| window.worst_latency_ms(share, slow).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0);
-        if is_missed_with(avoided) {
-            let why =
-                format!("{detail}; but {avoided} more were not sent, behind a backlog or during a stall");
-            return Some(Ruling::invalid(Reason::LoadNotSent, why));
-        }
-        if is_missed_with(avoided + hung) {
-            let why = format!(
-                "{detail}; but {hung} fell due while their node hung for more than {spare_ms} ms, which is \
-                 the margin to the limit of {}",
-                format_duration(limit)
-            );
-            return Some(Ruling::invalid(Reason::LoadNotSent, why));
-        }
-        if is_missed_with(avoided + hung + window.unusable) {
-            let why = format!("{detail}; but `send` gave no id for {} more", window.unusable);
-            return Some(Ruling::invalid(Reason::LoadNotSent, why));
-        }
-        let undated = window.undated_slower_than(limit.as_millis() as u64);
-        if is_missed_with(avoided + hung + window.unusable + undated) {
-            let why = format!(
-                "{detail}; but {undated} more were too slow, and `send` gave their ids only during the \
-                 final audit"
-            );
-            return Some(Ruling::invalid(Reason::LoadNotSent, why));
-        }
-        if is_missed_with(avoided + hung + window.unusable + undated + window.doubtful) {
-            let why = format!(
-                "{detail}; but the chain may have caused {} of these refusals, because they began after the \
-                 baseline, came from only some nodes or came without a break: check whether a node has \
-                 lost its state",
-                window.doubtful
-            );
-            return Some(Ruling::invalid(Reason::LoadNotSent, why));
-        }
-    }
-    Some(Ruling::passed_with(record, &[Need::Streams], detail, None))
+        let spare_ms = limit_ms.saturating_sub(window.latency_ms(share).unwrap_or(0.0) as u64);
+        let (hung, undated) = (window.due_in_hangs(spare_ms), window.undated_slower_than(limit_ms));
+        let (unusable, doubtful, margin) = (window.unusable, window.doubtful, format_duration(limit));
+        // Any of these transfers may have been slow. The first group with which the limit is missed is named.
+        let unmeasured = [
+            (avoided, format!("{avoided} more were not sent, behind a backlog or during a stall")),
+            (hung, format!("{hung} fell due while their node hung for more than {spare_ms} ms, which is the margin to \
+                            the limit of {margin}")),
+            (unusable, format!("`send` gave no id for {unusable} more")),
+            (undated, format!("{undated} more were too slow, and `send` gave their ids only during the final audit")),
+            (doubtful, format!("the chain may have caused {doubtful} of these refusals, because they began after the \
+                                baseline, came from only some nodes or came without a break: check whether a node has \
+                                lost its state")),
+        ];
+        let mut slow = 0;
+        unmeasured.into_iter().find_map(|(count, why)| {
+            slow += count;
+            let is_missed = window.worst_latency_ms(share, slow).is_none_or(|ms| ms > limit.as_secs_f64() * 1_000.0);
+            is_missed.then(|| format!("but {why}"))
+        })
+    })
 }

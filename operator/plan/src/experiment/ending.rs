@@ -90,6 +90,9 @@ impl State {
     /// Ends the run if two nodes have different blocks or states, or if a node has changed a final block. That also
     /// applies to a run that is already ending.
     fn end_by_conflict(&mut self, log: &mut Log) {
+        if self.ending.as_ref().is_some_and(|ending| ending.has_conflict) {
+            return;
+        }
         let record = self.record(log.now_ms, false);
         let fork = self
             .agreement
@@ -99,11 +102,7 @@ impl State {
             let states = self.validity.as_ref()?.conflict()?;
             Some(states_differ(states, &record).reworded(|text| format!("different states: {text}")))
         };
-        let conflict = fork.or_else(states).or_else(|| self.closing.mismatch.clone());
-        let Some(conflict) = conflict.filter(|_| self.ending.as_ref().is_none_or(|it| !it.has_conflict))
-        else {
-            return;
-        };
+        let Some(conflict) = fork.or_else(states).or_else(|| self.closing.mismatch.clone()) else { return };
         log.note(TimelineKind::Fork, conflict.text.as_str());
         // Miners that an overloaded host keeps apart fork just as they do in a partition.
         let depth = u64::from(self.finality.depth);
@@ -294,16 +293,12 @@ impl State {
         let awaits_listeners = self.awaits_listeners();
         let ending = self.ending.as_mut()?;
         ending.waited_ms = ending.waited_ms.saturating_add(watched_ms);
-        let mut ending = ending.clone();
-        let out: Vec<&str> = self
-            .faults
-            .iter()
-            .filter(|fault| fault.is_outstanding())
-            .map(|fault| fault.plan.id.as_str())
-            .collect();
+        let out = self.faults.iter().filter(|fault| fault.is_outstanding());
+        let out: Vec<&str> = out.map(|fault| fault.plan.id.as_str()).collect();
         if awaits_listeners || (!out.is_empty() && ending.waited_ms <= PROOF_MS) {
             return None;
         }
+        let mut ending = ending.clone();
         let is_withdrawn = |id: &str| observed.faults.iter().any(|seen| seen.id == id && seen.is_withdrawn);
         let heals = out.into_iter().filter(|id| !is_withdrawn(id)).map(|id| {
             let text = format!("the heal of `{id}` was not confirmed: the fault ends with its lease");

@@ -13,7 +13,7 @@ use super::outcome::Weight;
 use super::reason::{Problem, Reason};
 use super::record::Record;
 use super::span::Span;
-use super::{ExitStatus, Outcome, Phase, State, TimelineKind};
+use super::{ExitStatus, ExpectationResult, Outcome, Phase, State, TimelineKind};
 use crate::expectations::Judge;
 
 impl State {
@@ -224,7 +224,7 @@ impl State {
         if self.record(log.now_ms, false).catches_up() {
             return;
         }
-        self.fail_for_hangs(log);
+        self.revise(log, false, Judge::fail_for_hang);
         self.judge(log, false);
         self.begin_checks(log.now_ms);
         let decided = self.expect.iter().all(|judge| judge.waits_for_end() || judge.result.is_some());
@@ -239,7 +239,7 @@ impl State {
             if !self.can_conclude(log.now_ms) {
                 self.miss_shorter_limits(log);
             } else if !self.keeps_watching(log.now_ms) && !self.awaits_hang(log) {
-                self.fail_for_stopped_nodes(log);
+                self.revise(log, true, Judge::miss_for_stopped_nodes);
                 self.judge(log, true);
                 self.conclude(log);
             }
@@ -281,19 +281,15 @@ impl State {
     }
 
     pub(super) fn judge(&mut self, log: &mut Log, at_end: bool) {
-        self.with_judges(log.now_ms, at_end, |judge, record| {
-            if judge.judge(record) {
-                note_result(log, judge);
-            }
-        });
+        self.revise(log, at_end, Judge::judge);
     }
 
-    /// Replaces a Passed or Invalid result of `recover` that was decided before a node stopped following the
-    /// chain.
-    fn fail_for_stopped_nodes(&mut self, log: &mut Log) {
-        self.with_all_judges(log.now_ms, true, |judge, record| {
-            if judge.miss_for_stopped_nodes(record) {
-                note_result(log, judge);
+    /// Applies `rule` to every expectation, and notes each result that it has decided or replaced.
+    fn revise(&mut self, log: &mut Log, at_end: bool, rule: impl Fn(&mut Judge, &Record<'_>) -> bool) {
+        self.with_all_judges(log.now_ms, at_end, |judge, record| {
+            if rule(judge, record) {
+                let ExpectationResult { text, outcome, detail, .. } = judge.result();
+                log.note(TimelineKind::Expectation, format!("{text}: {outcome}, {detail}"));
             }
         });
     }
@@ -302,14 +298,6 @@ impl State {
         self.expect
             .iter()
             .any(|judge| judge.result.as_ref().is_some_and(|result| result.outcome == Outcome::Failed))
-    }
-
-    fn fail_for_hangs(&mut self, log: &mut Log) {
-        self.with_all_judges(log.now_ms, false, |judge, record| {
-            if judge.fail_for_hang(record) {
-                note_result(log, judge);
-            }
-        });
     }
 
     /// Returns whether a run that could end now has to wait, because a silent node may turn out to hang.
@@ -336,14 +324,11 @@ impl State {
     /// up by the end.
     fn miss_shorter_limits(&mut self, log: &mut Log) {
         let longest_ms = self.longest_limit_ms();
-        self.with_all_judges(log.now_ms, true, |judge, record| {
-            if judge.limit_for_nodes_ms().is_some_and(|limit_ms| limit_ms < longest_ms)
+        self.revise(log, true, |judge, record| {
+            judge.limit_for_nodes_ms().is_some_and(|limit_ms| limit_ms < longest_ms)
                 && judge.result().outcome == Outcome::Passed
                 && !judge.keeps_watching(record)
                 && judge.miss_for_stopped_nodes(record)
-            {
-                note_result(log, judge);
-            }
         });
     }
 
@@ -415,9 +400,4 @@ impl State {
             final_audit: &self.closing,
         }
     }
-}
-
-fn note_result(log: &mut Log, judge: &Judge) {
-    let result = judge.result();
-    log.note(TimelineKind::Expectation, format!("{}: {}, {}", result.text, result.outcome, result.detail));
 }
