@@ -1,30 +1,18 @@
 //! Measures whether nodes are able to work, while a run watches a silent node or a miss on an overloaded host.
 
-use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use netsplit_backend::{Backend, BackendError, CpuWait};
-use netsplit_observe::NodeView;
-use netsplit_plan::{
-    PlannedNode,
-    experiment::{self, Observed, State},
-};
-use tokio::{
-    sync::mpsc,
-    task::JoinSet,
-    time::{sleep, timeout},
-};
+use netsplit_backend::{Backend, CpuWait};
+use netsplit_plan::experiment::{self, Observed, State};
+use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
-    unix_ms,
+    probe::{Probe, probe},
 };
 
-/// No node listens on this port, so its kernel refuses the connection. A node that hangs may accept none on its own
-/// port, once the backlog is full.
-const CLOSED_PORT: u16 = 9;
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The accumulated wait of each node, by node name.
@@ -34,13 +22,6 @@ struct Sample {
     totals: Totals,
     /// The probe of each node, in the order of the plan's nodes.
     probes: Vec<Probe>,
-}
-
-/// What has been found out about a node that is mute.
-#[derive(Default)]
-struct Probe {
-    is_reachable: bool,
-    has_answered: bool,
 }
 
 #[derive(Default)]
@@ -80,36 +61,6 @@ pub(crate) fn growth(before: Option<&CpuWait>, now: Option<&CpuWait>) -> Option<
 pub(crate) async fn sample(backend: &dyn Backend) -> Option<Totals> {
     let totals = backend.cpu_waits().await;
     totals.inspect_err(|error| tracing::warn!(%error, "cannot measure whether nodes are starved")).ok()
-}
-
-/// Returns whether the node's kernel answers on the path that netsplit's calls take.
-async fn is_reachable(session: &Session, node: &PlannedNode) -> bool {
-    let answers =
-        async |port: u16| match timeout(CONNECT_WITHIN, session.backend.connect(&node.name, port)).await {
-            Ok(Ok(_)) => true,
-            Ok(Err(BackendError::Connect { source, .. })) => source.kind() == ErrorKind::ConnectionRefused,
-            Ok(Err(_)) | Err(_) => false,
-        };
-    // A network policy may drop the packets for any port but the node's own.
-    answers(CLOSED_PORT).await || answers(session.chain.ports(node.index).api).await
-}
-
-/// Probes a node if it is mute. `call` is the request that the node has yet to answer, which stays open across samples.
-async fn probe(
-    session: &Arc<Session>,
-    node: &PlannedNode,
-    view: &NodeView,
-    call: &mut JoinSet<bool>,
-) -> Probe {
-    if !view.is_mute(unix_ms()) {
-        return Probe::default();
-    }
-    let has_answered = matches!(call.try_join_next(), Some(Ok(true)));
-    if call.is_empty() {
-        let client = Arc::clone(&session.clients[node.index]);
-        call.spawn(async move { client.answers().await });
-    }
-    Probe { is_reachable: is_reachable(session, node).await, has_answered }
 }
 
 fn start(session: Arc<Session>) -> mpsc::Receiver<Sample> {

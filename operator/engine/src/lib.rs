@@ -61,6 +61,7 @@ pub mod log_text;
 mod memory;
 mod obstacle;
 pub mod outcome;
+mod probe;
 mod reconnect;
 mod record;
 mod recording;
