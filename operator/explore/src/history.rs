@@ -19,7 +19,7 @@ use self::review::Review;
 use crate::{
     Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
     coverage::Tried,
-    policy::Standing,
+    policy::{Backlog, Standing},
     trial::{is_only_late, silence},
 };
 
@@ -98,7 +98,7 @@ pub struct History {
     pub storms: VecDeque<Storm>,
     pub unproven: BTreeMap<Kind, Unproven>,
     pub(crate) tried: Tried,
-    /// The experiments that [`Self::learn`] has asked for, until the search takes them.
+    /// The follow-ups that an earlier release has stored here. They are moved to the backlog when they are read.
     #[serde(default, skip_serializing)]
     pub(crate) follow_ups: Vec<Job>,
 }
@@ -116,7 +116,8 @@ impl History {
         self.unproven.get(&kind).is_some_and(|unproven| unproven.dropped)
     }
 
-    /// Learns from a generated experiment. `tested` counts the judged runs so far.
+    /// Learns from a generated experiment, and adds its follow-ups to the backlog. `tested` counts the judged runs
+    /// so far.
     pub(crate) fn learn(
         &mut self,
         generator: &Generator,
@@ -124,6 +125,7 @@ impl History {
         trial: &Trial,
         run: &Measured<'_>,
         tested: &Pairs,
+        backlog: &mut Backlog,
     ) -> Option<Untested> {
         let Purpose::Explore { style, kinds } = &job.purpose else { return None };
         if trial.is_judged() || is_only_late(run.verdict) {
@@ -131,11 +133,11 @@ impl History {
         }
         let untested = silent_node(trial, run)
             .or_else(|| wasted_follow_up(job, trial))
-            .or_else(|| self.unprovable(generator, job, trial, run, tested));
+            .or_else(|| self.unprovable(generator, job, trial, run, tested, backlog));
         let review = Review { generator, pace: &self.pace, job, trial, run };
         let untested = untested.or_else(|| review.untested(tested));
         if untested.is_none() {
-            self.follow_ups.extend(review.follow_ups());
+            backlog.extend(review.follow_ups());
         }
         if *style == Style::Storm {
             let counted = untested.as_ref().map(|untested| Trial::Invalid(untested.reason.clone()));
@@ -201,6 +203,7 @@ impl History {
         trial: &Trial,
         run: &Measured<'_>,
         tested: &Pairs,
+        backlog: &mut Backlog,
     ) -> Option<Untested> {
         let Trial::Invalid(reason) = trial else { return None };
         let why = &run.verdict.problem(reason)?.text;
@@ -213,7 +216,7 @@ impl History {
                 standing: Standing::Doubtful,
             });
         }
-        self.follow_ups.extend(unprovable::follow_up(job, kind, reason, run));
+        backlog.extend(unprovable::follow_up(job, kind, reason, run));
         let is_optional = generator.can_do_without_unprovable_kinds();
         let unproven = self.unproven.entry(kind).or_default();
         unproven.runs += 1;

@@ -98,10 +98,15 @@ struct Open {
 }
 
 impl Backlog {
-    /// Adds an experiment that has to run because an earlier one has left something open, or one that `is_running`.
-    /// Users are most likely to interrupt a run in which a node hangs.
-    pub fn add(&mut self, job: Job, is_running: bool) {
-        self.waiting.push(Open { job, hiding: None, is_first_try: true, is_running });
+    /// Adds experiments that have to run because an earlier one has left something open.
+    pub fn extend(&mut self, jobs: impl IntoIterator<Item = Job>) {
+        let open = |job| Open { job, hiding: None, is_first_try: true, is_running: false };
+        self.waiting.extend(jobs.into_iter().map(open));
+    }
+
+    /// Adds a new experiment. Users are most likely to interrupt a run in which a node hangs.
+    pub fn add_running(&mut self, job: Job) {
+        self.waiting.push(Open { job, hiding: None, is_first_try: true, is_running: true });
     }
 
     pub fn add_unresolved(&mut self, reason: String, count: u32) {
@@ -200,7 +205,7 @@ mod tests {
         let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
         for (tries, is_undecided) in cases {
             let mut backlog = Backlog::default();
-            backlog.add(Job { case: case.clone(), purpose: Purpose::FOLLOW_UP }, false);
+            backlog.extend([Job { case: case.clone(), purpose: Purpose::FOLLOW_UP }]);
             for (n, standing) in tries.iter().enumerate() {
                 backlog = serde_json::from_value(serde_json::to_value(&backlog).unwrap()).unwrap();
                 let job = backlog.begin(Duration::MAX).unwrap();

@@ -238,10 +238,7 @@ impl Search {
         run: &Measured<'_>,
         testnet: &Testnet,
     ) -> (Vec<Event>, Option<String>) {
-        let untested = self.history.learn(generator, &job, trial, run, &self.pairs);
-        for follow_up in std::mem::take(&mut self.history.follow_ups) {
-            self.backlog.add(follow_up, false);
-        }
+        let untested = self.history.learn(generator, &job, trial, run, &self.pairs, &mut self.backlog);
         let Some(Untested { reason, why, standing }) = untested else {
             return (self.record(job, trial, run.lasted, testnet), None);
         };
@@ -398,7 +395,7 @@ impl Search {
         self.history.tried.add(&drawn);
         let job =
             Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } };
-        self.backlog.add(job.clone(), true);
+        self.backlog.add_running(job.clone());
         Some(job)
     }
 

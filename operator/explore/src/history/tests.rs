@@ -225,11 +225,12 @@ fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
     let job = Job { case: Case { experiment, load: None }, purpose };
     let verdict = unless_intercepting(&job.case, &[Reason::FaultNotProven, Reason::ExitExcused]);
     let run = measured(&verdict, Duration::ZERO, faults);
-    let mut history = History::default();
+    let (mut history, mut backlog) = (History::default(), Backlog::default());
     let generator = generator("", FOUR, &[]).unwrap();
-    let untested = history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default());
+    let untested =
+        history.learn(&generator, &job, &Trial::of(&verdict), &run, &Pairs::default(), &mut backlog);
     assert_eq!(untested.unwrap().standing, Standing::Unsuitable);
-    let [next] = &history.follow_ups[..] else { panic!("{history:?}") };
+    let [Some(next), None] = [(); 2].map(|()| backlog.begin(Duration::MAX)) else { panic!("{backlog:?}") };
     assert_eq!(
         (&next.case.experiment.faults[..], &next.purpose),
         (&job.case.experiment.faults[..2], &job.purpose)

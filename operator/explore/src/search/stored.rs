@@ -21,9 +21,7 @@ impl Serialize for Search {
 impl<'de> Deserialize<'de> for Search {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut search = Self::deserialize(deserializer)?;
-        for job in std::mem::take(&mut search.history.follow_ups) {
-            search.backlog.add(job, false);
-        }
+        search.backlog.extend(std::mem::take(&mut search.history.follow_ups));
         let Silences { experiments, is_confirmed } = std::mem::take(&mut search.silences);
         search
             .backlog
