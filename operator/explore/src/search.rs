@@ -176,8 +176,9 @@ impl Search {
     /// cleared.
     pub fn undecided(&self) -> BTreeMap<String, u32> {
         let mut counts = self.backlog.undecided();
-        // A proven hang explains the silences.
-        if self.found().any(|one| one.failure.symptom.reason == Reason::NodeHung && !one.is_outdated) {
+        // The silences came after faults, so only a proven hang after a fault explains them.
+        let explains = |it: &Failure| it.symptom.reason == Reason::NodeHung && !it.is_hang();
+        if self.found().any(|one| explains(&one.failure) && !one.is_outdated) {
             counts.remove(&Reason::NodeHung.to_string());
         }
         if self.hangs.undecided() > 0 {
