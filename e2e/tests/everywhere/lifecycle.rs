@@ -99,6 +99,26 @@ impl Lifecycle<'_> {
         self.place.nothing_left();
     }
 
+    pub fn a_node_that_hangs_after_a_restart_fails_recover(&self) {
+        let lab = self.place.lab();
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
+        let all = [
+            document("Chain", "life", &self.chain(&format!("{now} hangs"))),
+            document("Testnet", "life", &testnet()),
+            experiment(
+                &json!([{ "at": "1s", "for": "2s", "kill": ["b"] }]),
+                &json!([{ "recover": { "within": "5s" } }]),
+            ),
+        ];
+        let (_, outcome) = lab.experiment(&lab.write("hang.yaml", &all.concat()));
+        let report: Value = serde_json::from_str(&lab.report("report.json")).expect("the report is JSON");
+        let (verdict, words) = (&report["verdict"], outcome.words());
+        let seen =
+            json!([verdict["phase"], verdict["problems"][0]["reason"], verdict["problems"][0]["nodes"]]);
+        assert_eq!(seen, json!(["Failed", "NodeHung", ["b-0"]]), "{words}");
+        self.place.nothing_left();
+    }
+
     pub fn peers_are_connected_again_after_a_heal_and_after_restarts(&self) {
         let lab = self.place.lab();
         let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();

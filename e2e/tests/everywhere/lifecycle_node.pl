@@ -1,9 +1,9 @@
-# A mock node that makes one block a second after its genesis: lifecycle_node.pl NODE GENESIS_TIME [late]
+# A mock node that makes one block a second after its genesis: lifecycle_node.pl NODE GENESIS_TIME [late|hangs]
 # It takes a new identity at each start, and logs the calls of hooks.
-my ($node, $genesis_time, $is_late) = @ARGV;
+my ($node, $genesis_time, $defect) = @ARGV;
 $| = 1;
 $SIG{PIPE} = 'IGNORE';
-sleep if $is_late;
+sleep if $defect eq 'late';
 open(my $starts, '>>', 'data/starts') or die $!;
 syswrite($starts, '.') or die $!;
 my $identity = "$node-start-" . -s $starts;
@@ -14,6 +14,7 @@ setsockopt($server, $sol_socket, $so_reuseaddr, 1) or die $!;
 bind($server, pack('S n x12', $af_inet, 26601)) or die $!;
 listen($server, 64) or die $!;
 print "genesis $genesis_time\n";
+sleep if $defect eq 'hangs' && -s $starts > 1;
 $/ = "\r\n\r\n";
 while (accept(my $client, $server)) {
     my ($call) = <$client> =~ m{^GET /(\S*)};

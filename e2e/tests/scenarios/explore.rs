@@ -86,22 +86,6 @@ mod extended {
         assert_silent(&outcome, "n-2");
     }
 
-    #[test]
-    fn a_node_that_hangs_after_a_restart_fails_recover() {
-        let lab = Lab::new();
-        let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: crash}\n\
-                          spec: {testnet: flawed, faults: [{at: 1s, for: 1s, kill: [n-2]}], expect: [recover: {within: 5s}]}\n";
-        lab.write("crash.yaml", &(torn(&lab).edited("[--defect=torn]}", "[--defect=frozen]}") + experiment));
-        let ended = lab.start(&["run", "crash.yaml", "--json"]).wait(LIMIT);
-        let outcome: Value = serde_json::from_str(&ended.stdout).unwrap();
-        let problem = &outcome["verdict"]["problems"][0];
-        assert_eq!(
-            json!([ended.code, problem["reason"], problem["nodes"]]),
-            json!([exit::FAILED, "NodeHung", ["n-2"]]),
-            "{ended:#?}"
-        );
-    }
-
     fn assert_silent(outcome: &Value, node: &str) {
         let [hang] = outcome["hangs"].as_array().unwrap().as_slice() else { panic!("{outcome:#}") };
         assert_eq!(json!([hang["node"], hang["silent"], hang["starved"]]), json!([node, true, false]));

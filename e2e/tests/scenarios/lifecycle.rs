@@ -15,3 +15,12 @@ fn a_node_that_is_late_for_the_genesis_makes_the_run_invalid() {
 fn peers_are_connected_again_after_a_heal_and_after_restarts() {
     on(&Here::new()).peers_are_connected_again_after_a_heal_and_after_restarts();
 }
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn a_node_that_hangs_after_a_restart_fails_recover() {
+        on(&Here::new()).a_node_that_hangs_after_a_restart_fails_recover();
+    }
+}

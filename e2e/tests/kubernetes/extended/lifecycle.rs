@@ -43,3 +43,8 @@ fn a_node_that_is_late_for_the_genesis_makes_the_run_invalid() {
 fn peers_are_connected_again_after_a_heal_and_after_restarts() {
     run("reconnect", |scenarios, _| scenarios.peers_are_connected_again_after_a_heal_and_after_restarts());
 }
+
+#[test]
+fn a_node_that_hangs_after_a_restart_fails_recover() {
+    run("hang", |scenarios, _| scenarios.a_node_that_hangs_after_a_restart_fails_recover());
+}
