@@ -110,44 +110,6 @@ fn commands_run_in_a_nodes_network(lab: &Lab) {
     assert_eq!(ended.code, Some(7), "{ended:#?}");
 }
 
-/// Two testnets do not affect each other. When they run as root, this machine can reach both, so they must
-/// have different addresses.
-#[test]
-fn two_testnets_stand_side_by_side() {
-    let lab = Lab::new();
-    for name in ["left", "right"] {
-        let file = lab.write(&format!("{name}.yaml"), &Testnet::new(name).yaml());
-        lab.ok(&["up", "-f", &file, "--detach"]);
-    }
-    let ended = lab.run(&["heal"]);
-    assert!(ended.code != Some(0) && ended.stderr.contains("-t NAME"), "which one is meant? {ended:#?}");
-
-    let before = (lab.status("left"), lab.status("right"));
-    let addresses = [&before.0.nodes[0].address, &before.1.nodes[0].address];
-    if nix::unistd::geteuid().is_root() {
-        assert_ne!(addresses[0], addresses[1]);
-        for address in addresses {
-            let api = format!("{address}:26601").parse().unwrap();
-            TcpStream::connect_timeout(&api, PATIENCE).unwrap_or_else(|error| panic!("{api}: {error}"));
-        }
-    }
-    lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3", "-t", "left"]);
-    let (left, right) = (lab.status("left").top(), lab.status("right").top());
-    lab.above("right", right + 5, PATIENCE);
-    assert!(lab.status("left").top() <= left + 1, "the left one is split");
-    assert!(lab.status("right").faults.is_empty(), "the right one is not");
-
-    let file = lab.write("left.yaml", &Testnet::new("left").yaml());
-    let ended = lab.run(&["up", "-f", &file, "--detach"]);
-    assert!(ended.code != Some(0) && ended.stderr.contains("runs already"), "{ended:#?}");
-
-    lab.ok(&["down", "-t", "left"]);
-    assert!(lab.try_status("left").is_none());
-    lab.above("right", lab.status("right").top(), PATIENCE);
-    lab.ok(&["down", "--all"]);
-    lab.assert_nothing_left();
-}
-
 /// A testnet in the foreground is taken down on Ctrl-C, and also if its command ends in any other way.
 #[test]
 fn a_testnet_in_the_foreground_ends_with_its_command() {
@@ -165,4 +127,46 @@ fn a_testnet_in_the_foreground_ends_with_its_command() {
     up.signal(Signal::SIGKILL);
     assert_eq!(up.wait(PATIENCE).code, None);
     lab.wait_until_empty(PATIENCE);
+}
+
+mod extended {
+    use super::*;
+
+    /// Two testnets do not affect each other. When they run as root, this machine can reach both, so they must
+    /// have different addresses.
+    #[test]
+    fn two_testnets_stand_side_by_side() {
+        let lab = Lab::new();
+        for name in ["left", "right"] {
+            let file = lab.write(&format!("{name}.yaml"), &Testnet::new(name).yaml());
+            lab.ok(&["up", "-f", &file, "--detach"]);
+        }
+        let ended = lab.run(&["heal"]);
+        assert!(ended.code != Some(0) && ended.stderr.contains("-t NAME"), "which one is meant? {ended:#?}");
+
+        let before = (lab.status("left"), lab.status("right"));
+        let addresses = [&before.0.nodes[0].address, &before.1.nodes[0].address];
+        if nix::unistd::geteuid().is_root() {
+            assert_ne!(addresses[0], addresses[1]);
+            for address in addresses {
+                let api = format!("{address}:26601").parse().unwrap();
+                TcpStream::connect_timeout(&api, PATIENCE).unwrap_or_else(|error| panic!("{api}: {error}"));
+            }
+        }
+        lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3", "-t", "left"]);
+        let (left, right) = (lab.status("left").top(), lab.status("right").top());
+        lab.above("right", right + 5, PATIENCE);
+        assert!(lab.status("left").top() <= left + 1, "the left one is split");
+        assert!(lab.status("right").faults.is_empty(), "the right one is not");
+
+        let file = lab.write("left.yaml", &Testnet::new("left").yaml());
+        let ended = lab.run(&["up", "-f", &file, "--detach"]);
+        assert!(ended.code != Some(0) && ended.stderr.contains("runs already"), "{ended:#?}");
+
+        lab.ok(&["down", "-t", "left"]);
+        assert!(lab.try_status("left").is_none());
+        lab.above("right", lab.status("right").top(), PATIENCE);
+        lab.ok(&["down", "--all"]);
+        lab.assert_nothing_left();
+    }
 }

@@ -5,73 +5,6 @@ use std::collections::BTreeMap;
 use netsplit_e2e::{Experiment, Kind, Lab, PATIENCE, Testnet, exit, kill, until};
 use nix::sys::signal::Signal;
 
-/// After any of netsplit's processes gets SIGKILL during a partition, no process is left, and the next `up`
-/// works like the first.
-#[test]
-fn killing_any_process_leaves_nothing_behind() {
-    let orders: [&[Kind]; 4] = [
-        &[Kind::Supervisor],
-        &[Kind::Sandbox],
-        &[Kind::Agent, Kind::Sandbox, Kind::Supervisor],
-        &[Kind::Supervisor, Kind::Sandbox, Kind::Agent, Kind::Node],
-    ];
-    let lab = Lab::new();
-    let file = lab.write("killed.yaml", &Testnet::new("killed").yaml());
-    for order in orders {
-        let printed = lab.ok(&["up", "-f", &file, "--detach"]);
-        assert!(printed.contains("first block final"), "before {order:?}: {printed}");
-        lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
-        let all = lab.processes();
-        assert_eq!(all.len(), 8, "supervisor, sandbox, agent, sweeper, four nodes: {all:#?}");
-        for kind in order {
-            for process in all.iter().filter(|process| process.kind == *kind) {
-                kill(process.pid, Signal::SIGKILL);
-            }
-        }
-        until(&format!("the nodes' end after SIGKILL of {order:?}"), PATIENCE, || {
-            lab.processes().iter().all(|process| process.kind == Kind::Supervisor)
-        });
-        // A supervisor whose network is gone stays for a while, to report why.
-        until("the supervisor has ended, or reports the failure and no running node", PATIENCE, || {
-            lab.try_status("killed").is_none_or(|status| {
-                status.state == "failed" && status.nodes.iter().all(|node| node.state != "running")
-            })
-        });
-    }
-    lab.ok(&["up", "-f", &file, "--detach"]);
-    lab.above("killed", lab.status("killed").top() + 2, PATIENCE);
-    lab.ok(&["down"]);
-    lab.assert_nothing_left();
-}
-
-/// The kernel keeps the cuts when the agent is killed, and the next agent measures them. The run may be
-/// Invalid, since the first agent's measurements are lost, but never Failed.
-#[test]
-fn a_killed_link_agent_neither_ends_the_cut_nor_blames_the_chain() {
-    let lab = Lab::new();
-    let file = lab.write("agent.yaml", &Testnet::new("agent").yaml());
-    lab.ok(&["up", "-f", &file, "--detach"]);
-    lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
-    let height = lab.status("agent").top();
-    let first = lab.processes_of(Kind::Agent)[0].pid;
-    kill(first, Signal::SIGKILL);
-    until("another agent", PATIENCE, || lab.processes_of(Kind::Agent).iter().any(|agent| agent.pid != first));
-    // The load lasts seconds: had the cut ended with its agent, its transfers would become final.
-    assert_eq!(lab.run(&["load", "--rate", "20/s", "--for", "2s"]).code, Some(1), "nothing becomes final");
-    let after = lab.status("agent").top();
-    assert!(after <= height + 1, "the cut ended with its agent: {height} -> {after}");
-    lab.ok(&["heal"]);
-    lab.above("agent", after, PATIENCE);
-
-    let experiment = Experiment::halves("agent").expect_all();
-    let file = lab.write("experiment.yaml", &experiment.yaml());
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", PATIENCE);
-    kill(lab.processes_of(Kind::Agent)[0].pid, Signal::SIGKILL);
-    let (code, outcome) = run.verdict();
-    assert!(code == exit::PASSED || code == exit::INVALID, "{code}: {}", outcome.words());
-}
-
 /// `netsplit restart` restarts a node either after a graceful shutdown or, with `--kill`, after a crash.
 #[test]
 fn restart_keeps_a_nodes_identity_and_data() {
@@ -131,5 +64,78 @@ mod extended {
             let id = ids.entry(node.final_height).or_insert(&node.final_id);
             assert_eq!(*id, node.final_id, "two blocks at height {}: {:?}", node.final_height, outcome.nodes);
         }
+    }
+
+    /// The kernel keeps the cuts when the agent is killed, and the next agent measures them. The run may be
+    /// Invalid, since the first agent's measurements are lost, but never Failed.
+    #[test]
+    fn a_killed_link_agent_neither_ends_the_cut_nor_blames_the_chain() {
+        let lab = Lab::new();
+        let file = lab.write("agent.yaml", &Testnet::new("agent").yaml());
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
+        let height = lab.status("agent").top();
+        let first = lab.processes_of(Kind::Agent)[0].pid;
+        kill(first, Signal::SIGKILL);
+        until("another agent", PATIENCE, || {
+            lab.processes_of(Kind::Agent).iter().any(|agent| agent.pid != first)
+        });
+        // The load lasts seconds: had the cut ended with its agent, its transfers would become final.
+        assert_eq!(
+            lab.run(&["load", "--rate", "20/s", "--for", "2s"]).code,
+            Some(1),
+            "nothing becomes final"
+        );
+        let after = lab.status("agent").top();
+        assert!(after <= height + 1, "the cut ended with its agent: {height} -> {after}");
+        lab.ok(&["heal"]);
+        lab.above("agent", after, PATIENCE);
+
+        let experiment = Experiment::halves("agent").expect_all();
+        let file = lab.write("experiment.yaml", &experiment.yaml());
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("fault-proven", PATIENCE);
+        kill(lab.processes_of(Kind::Agent)[0].pid, Signal::SIGKILL);
+        let (code, outcome) = run.verdict();
+        assert!(code == exit::PASSED || code == exit::INVALID, "{code}: {}", outcome.words());
+    }
+
+    /// After any of netsplit's processes gets SIGKILL during a partition, no process is left, and the next `up`
+    /// works like the first.
+    #[test]
+    fn killing_any_process_leaves_nothing_behind() {
+        let orders: [&[Kind]; 4] = [
+            &[Kind::Supervisor],
+            &[Kind::Sandbox],
+            &[Kind::Agent, Kind::Sandbox, Kind::Supervisor],
+            &[Kind::Supervisor, Kind::Sandbox, Kind::Agent, Kind::Node],
+        ];
+        let lab = Lab::new();
+        let file = lab.write("killed.yaml", &Testnet::new("killed").yaml());
+        for order in orders {
+            let printed = lab.ok(&["up", "-f", &file, "--detach"]);
+            assert!(printed.contains("first block final"), "before {order:?}: {printed}");
+            lab.ok(&["split", "validator-0,validator-1", "validator-2,validator-3"]);
+            let all = lab.processes();
+            assert_eq!(all.len(), 8, "supervisor, sandbox, agent, sweeper, four nodes: {all:#?}");
+            for kind in order {
+                for process in all.iter().filter(|process| process.kind == *kind) {
+                    kill(process.pid, Signal::SIGKILL);
+                }
+            }
+            until(&format!("the nodes' end after SIGKILL of {order:?}"), PATIENCE, || {
+                lab.processes().iter().all(|process| process.kind == Kind::Supervisor)
+            });
+            // A supervisor whose network is gone stays for a while, to report why.
+            until("the supervisor has ended, or reports the failure and no running node", PATIENCE, || {
+                lab.try_status("killed").is_none_or(|status| {
+                    status.state == "failed" && status.nodes.iter().all(|node| node.state != "running")
+                })
+            });
+        }
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        lab.above("killed", lab.status("killed").top() + 2, PATIENCE);
+        lab.ok(&["down"]);
+        lab.assert_nothing_left();
     }
 }

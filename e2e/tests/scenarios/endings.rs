@@ -133,20 +133,6 @@ fn ctrl_c_aborts_a_run_that_waits_for_another_command() {
     lab.assert_nothing_left();
 }
 
-/// The run's output is closed, as by `| head -1`.
-#[test]
-fn a_run_outlives_the_reader_of_its_output() {
-    let lab = Lab::new();
-    let experiment = Experiment { lasts: 1, ..Experiment::halves("unread") };
-    let file = lab.write("unread.yaml", &experiment.with(&Testnet::new("unread")));
-    let (reader, writer) = std::io::pipe().unwrap();
-    drop(reader);
-    let ended = lab.netsplit(&["run", &file, "--report", "report"]).stdout(writer).output().unwrap();
-    assert_eq!(ended.status.code(), Some(exit::PASSED), "{ended:?}");
-    assert_eq!(report(&lab)["faults"][0]["proven"], true);
-    lab.assert_nothing_left();
-}
-
 /// The chain was never tested, so the run is not Failed.
 #[test]
 fn nodes_that_exit_at_once_make_the_run_invalid_and_their_logs_are_reported() {
@@ -191,4 +177,22 @@ fn files_that_root_makes_in_a_home_belong_to_its_owner() {
     assert_eq!(ended.status.code(), Some(exit::USAGE), "there is no netsplit-node: {ended:?}");
     let made = home.join(".local/state/netsplit").metadata().expect("it was made");
     assert_eq!(made.uid(), home.metadata().unwrap().uid());
+}
+
+mod extended {
+    use super::*;
+
+    /// The run's output is closed, as by `| head -1`.
+    #[test]
+    fn a_run_outlives_the_reader_of_its_output() {
+        let lab = Lab::new();
+        let experiment = Experiment { lasts: 1, ..Experiment::halves("unread") };
+        let file = lab.write("unread.yaml", &experiment.with(&Testnet::new("unread")));
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+        let ended = lab.netsplit(&["run", &file, "--report", "report"]).stdout(writer).output().unwrap();
+        assert_eq!(ended.status.code(), Some(exit::PASSED), "{ended:?}");
+        assert_eq!(report(&lab)["faults"][0]["proven"], true);
+        lab.assert_nothing_left();
+    }
 }

@@ -75,99 +75,6 @@ fn a_testnet_without_slow_links_measures_only_what_a_fault_changes() {
     });
 }
 
-/// The latencies come from a user's file next to the YAML, and the faults select nodes by region, by role and
-/// at random.
-#[test]
-fn a_users_own_matrix_and_faults_by_region() {
-    let lab = Lab::new();
-    let testnet = Testnet { links: "matrix: own.csv", full: 1, ..Testnet::new("own") };
-    let yaml = testnet.yaml();
-    let yaml =
-        yaml.edited("count: 4", "count: 4, regions: [lab, sea]").edited("count: 1", "count: 1, region: sea");
-    let file = lab.write("own.yaml", &yaml);
-    let ended = lab.run(&["up", "-f", &file, "--detach"]);
-    assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");
-    assert!(ended.stderr.contains("spec.links.matrix: cannot read `own.csv`"), "{ended:#?}");
-    lab.write("own.csv", "from,to,latency,loss\nlab,sea,30ms,\nsea,lab,70,1\n");
-    let ended = lab.run(&["up", "-f", &file, "--detach"]);
-    for problem in
-        ["own.csv:3: Testnet/own: spec.links.matrix: latency: `70` has no unit", "loss: `1` is not a share"]
-    {
-        assert!(ended.stderr.contains(problem), "{ended:#?}");
-    }
-    lab.write("own.csv", "from,to,latency\nlab,sea,200ms\nsea,lab,400ms\n");
-    lab.ok(&["up", "-f", &file, "--detach"]);
-    // A running testnet does not need the file.
-    fs::remove_file(lab.work().join("own.csv")).unwrap();
-    let of = |from: &str, to: &str| {
-        let links = lab.links("own");
-        links.into_iter().find(|link| link.from == from && link.to == to).unwrap()
-    };
-    until("links between regions are measured", PATIENCE, || {
-        lab.links("own").iter().all(|link| link.as_asked != Some(false))
-            && of("validator-0", "validator-1").as_asked == Some(true)
-            && of("validator-1", "validator-0").as_asked == Some(true)
-    });
-    assert_about(&of("validator-0", "validator-1"), 200.0);
-    assert_about(&of("validator-1", "validator-0"), 400.0);
-    assert!(of("validator-0", "validator-2").measured.is_none(), "both are in the lab");
-    assert_connects_within(&lab, "own", "validator-0", "validator-1", 597.0..780.0);
-
-    let printed = lab.ok(&["link", "region:sea", "role:full", "--latency", "200ms", "--one-way"]);
-    assert!(printed.contains("full-0,validator-1,validator-3 -> full-0: latency 200ms"), "{printed}");
-    let printed = lab.ok(&["cut", "region:lab/random:1", "full"]);
-    assert!(printed.contains("2 directed links cut, proven"), "{printed}");
-    lab.ok(&["heal", "region:lab/random:1", "full"]);
-    let ended = lab.run(&["cut", "region:see", "full"]);
-    assert!(ended.stderr.contains("unknown region `see`, did you mean `sea`?"), "{ended:#?}");
-    lab.ok(&["down"]);
-    lab.assert_nothing_left();
-}
-
-/// A ramp is proven only at its end.
-#[test]
-fn a_ramp_is_proven_at_its_end() {
-    let lab = Lab::new();
-    let mut experiment = Experiment { lasts: 11, ..Experiment::halves("ramp") }
-        .expect("progress: {within: 1m}")
-        .expect("agreement: {}");
-    experiment.fault =
-        "ramp: {over: 4s}\n      link: {from: [validator-0], to: [validator-1], latency: 400ms}".to_owned();
-    let file = lab.write("ramp.yaml", &experiment.with(&Testnet::new("ramp")));
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("split applied", PATIENCE);
-    let between = |link: &Link| {
-        let measured = link.measured.as_ref().and_then(|measured| measured.latency_ms);
-        measured.is_some_and(|ms| ms > 50.0 && ms < 350.0)
-    };
-    until("the ramp has begun", PATIENCE, || lab.links("ramp").iter().any(between));
-    let (code, outcome) = run.verdict();
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
-    let evidence = &outcome.faults[0].evidence;
-    let least = evidence.strip_prefix("2 links measured: ").and_then(|rest| rest.split(' ').next());
-    assert!(least.and_then(|ms| ms.parse().ok()).is_some_and(|ms| is_about(ms, 400.0)), "{evidence}");
-    lab.assert_nothing_left();
-}
-
-/// While the agents hang, their queueing rules expire, so the links are fast instead of slow as configured.
-#[test]
-fn slow_links_without_a_running_agent_make_the_run_invalid() {
-    let lab = Lab::new();
-    let mut experiment = Experiment { lasts: 10, ..Experiment::halves("hang") }.expect("agreement: {}");
-    experiment.fault = "link: {from: [validator-0], to: [validator-1], latency: 200ms}".to_owned();
-    let file = lab.write("hang.yaml", &experiment.with(&Testnet::new("hang")));
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("fault-proven", PATIENCE);
-    lab.while_agents_hang(|| run.wait_for("verdict", PATIENCE));
-    let (code, outcome) = run.verdict();
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    // Each new agent is stopped too. Which cause is found first depends on whether the agent could report
-    // before that.
-    let causes = ["fault `split` was applied, but not proven", "the link agent was restarted"];
-    assert!(causes.iter().any(|cause| outcome.words().contains(cause)), "{}", outcome.words());
-    lab.assert_nothing_left();
-}
-
 /// Returns whether a measured delay is acceptable. It may be off by a twentieth, and a busy machine may add a
 /// fifth.
 fn is_about(measured_ms: f64, configured_ms: f64) -> bool {
@@ -191,4 +98,104 @@ pub fn assert_connects_within(lab: &Lab, testnet: &str, from: &str, to: &str, wa
     let mut all: Vec<f64> = std::iter::repeat_with(once).take(3).collect();
     all.sort_by(f64::total_cmp);
     assert!(wanted.contains(&all[0]), "{from} connects to {to} in {all:?} ms, not {wanted:?}");
+}
+
+mod extended {
+    use super::*;
+
+    /// The latencies come from a user's file next to the YAML, and the faults select nodes by region, by role and
+    /// at random.
+    #[test]
+    fn a_users_own_matrix_and_faults_by_region() {
+        let lab = Lab::new();
+        let testnet = Testnet { links: "matrix: own.csv", full: 1, ..Testnet::new("own") };
+        let yaml = testnet.yaml();
+        let yaml = yaml
+            .edited("count: 4", "count: 4, regions: [lab, sea]")
+            .edited("count: 1", "count: 1, region: sea");
+        let file = lab.write("own.yaml", &yaml);
+        let ended = lab.run(&["up", "-f", &file, "--detach"]);
+        assert_eq!(ended.code, Some(exit::USAGE), "{ended:#?}");
+        assert!(ended.stderr.contains("spec.links.matrix: cannot read `own.csv`"), "{ended:#?}");
+        lab.write("own.csv", "from,to,latency,loss\nlab,sea,30ms,\nsea,lab,70,1\n");
+        let ended = lab.run(&["up", "-f", &file, "--detach"]);
+        for problem in [
+            "own.csv:3: Testnet/own: spec.links.matrix: latency: `70` has no unit",
+            "loss: `1` is not a share",
+        ] {
+            assert!(ended.stderr.contains(problem), "{ended:#?}");
+        }
+        lab.write("own.csv", "from,to,latency\nlab,sea,200ms\nsea,lab,400ms\n");
+        lab.ok(&["up", "-f", &file, "--detach"]);
+        // A running testnet does not need the file.
+        fs::remove_file(lab.work().join("own.csv")).unwrap();
+        let of = |from: &str, to: &str| {
+            let links = lab.links("own");
+            links.into_iter().find(|link| link.from == from && link.to == to).unwrap()
+        };
+        until("links between regions are measured", PATIENCE, || {
+            lab.links("own").iter().all(|link| link.as_asked != Some(false))
+                && of("validator-0", "validator-1").as_asked == Some(true)
+                && of("validator-1", "validator-0").as_asked == Some(true)
+        });
+        assert_about(&of("validator-0", "validator-1"), 200.0);
+        assert_about(&of("validator-1", "validator-0"), 400.0);
+        assert!(of("validator-0", "validator-2").measured.is_none(), "both are in the lab");
+        assert_connects_within(&lab, "own", "validator-0", "validator-1", 597.0..780.0);
+
+        let printed = lab.ok(&["link", "region:sea", "role:full", "--latency", "200ms", "--one-way"]);
+        assert!(printed.contains("full-0,validator-1,validator-3 -> full-0: latency 200ms"), "{printed}");
+        let printed = lab.ok(&["cut", "region:lab/random:1", "full"]);
+        assert!(printed.contains("2 directed links cut, proven"), "{printed}");
+        lab.ok(&["heal", "region:lab/random:1", "full"]);
+        let ended = lab.run(&["cut", "region:see", "full"]);
+        assert!(ended.stderr.contains("unknown region `see`, did you mean `sea`?"), "{ended:#?}");
+        lab.ok(&["down"]);
+        lab.assert_nothing_left();
+    }
+
+    /// While the agents hang, their queueing rules expire, so the links are fast instead of slow as configured.
+    #[test]
+    fn slow_links_without_a_running_agent_make_the_run_invalid() {
+        let lab = Lab::new();
+        let mut experiment = Experiment { lasts: 10, ..Experiment::halves("hang") }.expect("agreement: {}");
+        experiment.fault = "link: {from: [validator-0], to: [validator-1], latency: 200ms}".to_owned();
+        let file = lab.write("hang.yaml", &experiment.with(&Testnet::new("hang")));
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("fault-proven", PATIENCE);
+        lab.while_agents_hang(|| run.wait_for("verdict", PATIENCE));
+        let (code, outcome) = run.verdict();
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
+        // Each new agent is stopped too. Which cause is found first depends on whether the agent could report
+        // before that.
+        let causes = ["fault `split` was applied, but not proven", "the link agent was restarted"];
+        assert!(causes.iter().any(|cause| outcome.words().contains(cause)), "{}", outcome.words());
+        lab.assert_nothing_left();
+    }
+
+    /// A ramp is proven only at its end.
+    #[test]
+    fn a_ramp_is_proven_at_its_end() {
+        let lab = Lab::new();
+        let mut experiment = Experiment { lasts: 11, ..Experiment::halves("ramp") }
+            .expect("progress: {within: 1m}")
+            .expect("agreement: {}");
+        experiment.fault =
+            "ramp: {over: 4s}\n      link: {from: [validator-0], to: [validator-1], latency: 400ms}"
+                .to_owned();
+        let file = lab.write("ramp.yaml", &experiment.with(&Testnet::new("ramp")));
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("split applied", PATIENCE);
+        let between = |link: &Link| {
+            let measured = link.measured.as_ref().and_then(|measured| measured.latency_ms);
+            measured.is_some_and(|ms| ms > 50.0 && ms < 350.0)
+        };
+        until("the ramp has begun", PATIENCE, || lab.links("ramp").iter().any(between));
+        let (code, outcome) = run.verdict();
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::PASSED, "Passed"), "{}", outcome.words());
+        let evidence = &outcome.faults[0].evidence;
+        let least = evidence.strip_prefix("2 links measured: ").and_then(|rest| rest.split(' ').next());
+        assert!(least.and_then(|ms| ms.parse().ok()).is_some_and(|ms| is_about(ms, 400.0)), "{evidence}");
+        lab.assert_nothing_left();
+    }
 }

@@ -55,54 +55,6 @@ fn a_paused_node_that_is_resumed_from_outside_makes_the_run_invalid() {
     lab.assert_nothing_left();
 }
 
-/// A hung supervisor renews no lease: the faults of its nodes expire without it.
-#[test]
-fn nodes_run_again_when_the_supervisor_hangs() {
-    let here = Here::new();
-    let lab = here.lab();
-    let faults = [
-        "{name: hang, at: 2s, for: 60s, pause: [validator-0]}",
-        "{name: crash, at: 2s, for: 60s, kill: [validator-1]}",
-    ];
-    let file = lab.write("hung.yaml", &experiment("hung", &faults, &["agreement: {}"]));
-    let mut run = lab.start(&["run", &file, "--json"]);
-    run.wait_for("hang proven", PATIENCE);
-    run.wait_for("crash proven", PATIENCE);
-    let supervisor = lab.processes_of(Kind::Supervisor)[0].pid;
-    kill(supervisor, Signal::SIGSTOP);
-    until("the nodes run again", LEASE_OVER, || {
-        ["validator-0", "validator-1"].iter().all(|node| is_stopped(&here, "hung", node) == Some(false))
-    });
-    kill(supervisor, Signal::SIGCONT);
-    let (code, outcome) = run.verdict();
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    assert!(outcome.words().contains("its lease ended"), "{}", outcome.words());
-    lab.assert_nothing_left();
-}
-
-/// A stopped process only reacts to SIGKILL and SIGCONT.
-#[test]
-fn killing_everything_leaves_no_paused_node() {
-    let here = Here::new();
-    let lab = here.lab();
-    for kind in [Kind::Supervisor, Kind::Sandbox] {
-        let faults = ["{name: hang, at: 2s, for: 60s, pause: [validator-0]}"];
-        let file = lab.write("gone.yaml", &experiment("gone", &faults, &["agreement: {}"]));
-        let mut run = lab.start(&["run", &file, "--json"]);
-        run.wait_for("hang proven", PATIENCE);
-        let paused = until_some("the paused node", PATIENCE, || here.find_process("gone", "validator-0"));
-        for process in lab.processes_of(kind) {
-            kill(process.pid, Signal::SIGKILL);
-        }
-        until("the paused node is gone", PATIENCE, || {
-            lab.processes().iter().all(|process| process.pid != paused)
-        });
-        drop(run);
-        lab.run(&["down", "-t", "gone"]);
-        lab.wait_until_empty(PATIENCE);
-    }
-}
-
 /// A manual restart earlier in the run does not count as an exit.
 #[test]
 fn a_node_that_exits_without_a_fault_fails_the_run() {
@@ -120,4 +72,56 @@ fn a_node_that_exits_without_a_fault_fails_the_run() {
     assert_eq!(code, exit::FAILED, "{words}");
     assert!(words.contains("validator-3 exited during the run") && words.contains("killed (9)"), "{words}");
     assert!(!words.contains("validator-2 exited"), "{words}");
+}
+
+mod extended {
+    use super::*;
+
+    /// A stopped process only reacts to SIGKILL and SIGCONT.
+    #[test]
+    fn killing_everything_leaves_no_paused_node() {
+        let here = Here::new();
+        let lab = here.lab();
+        for kind in [Kind::Supervisor, Kind::Sandbox] {
+            let faults = ["{name: hang, at: 2s, for: 60s, pause: [validator-0]}"];
+            let file = lab.write("gone.yaml", &experiment("gone", &faults, &["agreement: {}"]));
+            let mut run = lab.start(&["run", &file, "--json"]);
+            run.wait_for("hang proven", PATIENCE);
+            let paused = until_some("the paused node", PATIENCE, || here.find_process("gone", "validator-0"));
+            for process in lab.processes_of(kind) {
+                kill(process.pid, Signal::SIGKILL);
+            }
+            until("the paused node is gone", PATIENCE, || {
+                lab.processes().iter().all(|process| process.pid != paused)
+            });
+            drop(run);
+            lab.run(&["down", "-t", "gone"]);
+            lab.wait_until_empty(PATIENCE);
+        }
+    }
+
+    /// A hung supervisor renews no lease: the faults of its nodes expire without it.
+    #[test]
+    fn nodes_run_again_when_the_supervisor_hangs() {
+        let here = Here::new();
+        let lab = here.lab();
+        let faults = [
+            "{name: hang, at: 2s, for: 60s, pause: [validator-0]}",
+            "{name: crash, at: 2s, for: 60s, kill: [validator-1]}",
+        ];
+        let file = lab.write("hung.yaml", &experiment("hung", &faults, &["agreement: {}"]));
+        let mut run = lab.start(&["run", &file, "--json"]);
+        run.wait_for("hang proven", PATIENCE);
+        run.wait_for("crash proven", PATIENCE);
+        let supervisor = lab.processes_of(Kind::Supervisor)[0].pid;
+        kill(supervisor, Signal::SIGSTOP);
+        until("the nodes run again", LEASE_OVER, || {
+            ["validator-0", "validator-1"].iter().all(|node| is_stopped(&here, "hung", node) == Some(false))
+        });
+        kill(supervisor, Signal::SIGCONT);
+        let (code, outcome) = run.verdict();
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
+        assert!(outcome.words().contains("its lease ended"), "{}", outcome.words());
+        lab.assert_nothing_left();
+    }
 }

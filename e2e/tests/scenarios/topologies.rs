@@ -12,12 +12,6 @@ fn a_ring_splits_and_heals() {
     topologies::a_ring_splits_and_heals(&Here::new());
 }
 
-/// One side keeps the hub; the leaves on the other are alone.
-#[test]
-fn a_star_splits_and_heals() {
-    topologies::splits_and_heals(&Here::new(), "star", 6);
-}
-
 mod extended {
     use super::*;
 
@@ -47,5 +41,11 @@ mod extended {
                 .iter()
                 .all(|node| node.name == "super-0" || node.final_height > height + 2)
         });
+    }
+
+    /// One side keeps the hub; the leaves on the other are alone.
+    #[test]
+    fn a_star_splits_and_heals() {
+        topologies::splits_and_heals(&Here::new(), "star", 6);
     }
 }

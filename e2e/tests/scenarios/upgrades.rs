@@ -110,26 +110,6 @@ fn an_upgrade_is_proven_stays_goes_back_and_fails_for_a_version_that_cannot_star
 }
 
 #[test]
-fn what_the_old_version_does_late_in_its_shutdown_is_its_own() {
-    let lab = Lab::new();
-    let node = format!("{} \"$@\"", programs().join("netsplit-node").display());
-    let shutdown = "sleep 2.5; echo migrated; [ $NETSPLIT_NODE != v-1 ] || kill -ABRT $$";
-    script(&lab, "old", &format!("ulimit -c 0; trap '{shutdown}' TERM\n{node}"));
-    script(&lab, "new", &format!("exec {node}"));
-    lab.ok(&["up", "-f", &lab.write("mixed.yaml", TESTNET), "--detach"]);
-    for (node, expect, wanted) in [
-        ("v-0", "{log: {seen: migrated, within: 1s, after: up, of: [v-0]}}", "v-0 logged no such line"),
-        ("v-1", "agreement", "v-1 crashed in its shutdown"),
-    ] {
-        let fault = format!("{{name: up, at: 0, upgrade: [{node}], to: {{program: ./new}}}}");
-        let (code, outcome) = lab.experiment(&experiment(&lab, &fault, expect));
-        assert!(code != exit::PASSED && outcome.words().contains(wanted), "{}", outcome.words());
-    }
-    lab.ok(&["down"]);
-    lab.assert_nothing_left();
-}
-
-#[test]
 fn a_sidecar_that_crashes_fails_the_run() {
     let lab = Lab::new();
     script(&lab, "old", &format!("exec {} \"$@\"", programs().join("netsplit-node").display()));
@@ -158,6 +138,7 @@ fn a_sidecar_is_upgraded_and_restarted_alone() {
 }
 
 mod extended {
+    use super::*;
     #[test]
     fn nodes_are_upgraded_at_their_halt_whether_they_exit_or_not() {
         crate::everywhere::halts::nodes_are_upgraded_at_their_halt_whether_they_exit_or_not(
@@ -165,5 +146,25 @@ mod extended {
             "perl",
             "unused",
         );
+    }
+
+    #[test]
+    fn what_the_old_version_does_late_in_its_shutdown_is_its_own() {
+        let lab = Lab::new();
+        let node = format!("{} \"$@\"", programs().join("netsplit-node").display());
+        let shutdown = "sleep 2.5; echo migrated; [ $NETSPLIT_NODE != v-1 ] || kill -ABRT $$";
+        script(&lab, "old", &format!("ulimit -c 0; trap '{shutdown}' TERM\n{node}"));
+        script(&lab, "new", &format!("exec {node}"));
+        lab.ok(&["up", "-f", &lab.write("mixed.yaml", TESTNET), "--detach"]);
+        for (node, expect, wanted) in [
+            ("v-0", "{log: {seen: migrated, within: 1s, after: up, of: [v-0]}}", "v-0 logged no such line"),
+            ("v-1", "agreement", "v-1 crashed in its shutdown"),
+        ] {
+            let fault = format!("{{name: up, at: 0, upgrade: [{node}], to: {{program: ./new}}}}");
+            let (code, outcome) = lab.experiment(&experiment(&lab, &fault, expect));
+            assert!(code != exit::PASSED && outcome.words().contains(wanted), "{}", outcome.words());
+        }
+        lab.ok(&["down"]);
+        lab.assert_nothing_left();
     }
 }

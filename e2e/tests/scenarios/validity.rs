@@ -6,27 +6,6 @@ use netsplit_core::{decode, encode, ledger::Account};
 use netsplit_e2e::{Edit as _, Experiment, Lab, PATIENCE, Testnet, exit};
 use netsplit_store::{Batch, Column, RocksStore, Store as _};
 
-/// The damage shows only when a block touches one of the damaged accounts.
-#[test]
-fn a_node_whose_balances_were_damaged_misses_validity() {
-    let lab = Lab::new();
-    let testnet = lab.write("testnet.yaml", &Testnet { full: 1, ..Testnet::new("damaged") }.yaml());
-    lab.ok(&["up", "-f", &testnet, "--detach"]);
-    lab.ok(&["kill", "full-0"]);
-    add_to_each_balance(&lab.state().join("damaged/nodes/full-0/data/db"));
-    lab.ok(&["heal"]);
-
-    let fault = "cut: {from: [validator-0], to: [validator-1]}".to_owned();
-    let experiment = Experiment { fault, lasts: 60, ..Experiment::halves("damaged") }.expect("validity: {}");
-    let mut run = lab.start(&["run", &lab.write("validity.yaml", &experiment.yaml()), "--json"]);
-    run.wait_for("every node finalizes blocks", PATIENCE);
-    lab.ok(&["load", "--rate", "20/s", "--for", "1s"]);
-    let (code, outcome) = run.verdict();
-    let words = outcome.words();
-    assert_eq!(code, exit::FAILED, "{words}");
-    assert!(words.contains("different states: after height ") && words.contains(" of full-0 is "), "{words}");
-}
-
 #[test]
 fn a_node_that_stopped_at_another_state_before_the_run_misses_validity() {
     let lab = Lab::new();
@@ -60,4 +39,33 @@ fn implementations_are_compared_and_a_failure_names_them() {
         "perl",
         "unused",
     );
+}
+
+mod extended {
+    use super::*;
+
+    /// The damage shows only when a block touches one of the damaged accounts.
+    #[test]
+    fn a_node_whose_balances_were_damaged_misses_validity() {
+        let lab = Lab::new();
+        let testnet = lab.write("testnet.yaml", &Testnet { full: 1, ..Testnet::new("damaged") }.yaml());
+        lab.ok(&["up", "-f", &testnet, "--detach"]);
+        lab.ok(&["kill", "full-0"]);
+        add_to_each_balance(&lab.state().join("damaged/nodes/full-0/data/db"));
+        lab.ok(&["heal"]);
+
+        let fault = "cut: {from: [validator-0], to: [validator-1]}".to_owned();
+        let experiment =
+            Experiment { fault, lasts: 60, ..Experiment::halves("damaged") }.expect("validity: {}");
+        let mut run = lab.start(&["run", &lab.write("validity.yaml", &experiment.yaml()), "--json"]);
+        run.wait_for("every node finalizes blocks", PATIENCE);
+        lab.ok(&["load", "--rate", "20/s", "--for", "1s"]);
+        let (code, outcome) = run.verdict();
+        let words = outcome.words();
+        assert_eq!(code, exit::FAILED, "{words}");
+        assert!(
+            words.contains("different states: after height ") && words.contains(" of full-0 is "),
+            "{words}"
+        );
+    }
 }

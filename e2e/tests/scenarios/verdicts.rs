@@ -32,17 +32,6 @@ fn the_example_passes_and_leaves_nothing() {
     lab.assert_nothing_left();
 }
 
-#[test]
-fn only_a_missed_expectation_fails() {
-    let here = Here::new();
-    by_hand::is_brought_up_once(&here);
-    verdicts::a_split_brain_passes(&here);
-    verdicts::a_stall_that_does_not_happen_fails(&here);
-    verdicts::a_chain_that_does_not_recover_fails(&here);
-    three_of_four_go_on(here.lab());
-    by_hand::is_taken_down(&here);
-}
-
 /// A split into two pairs of validators, whose disks are too slow to finalize a block right after the heal.
 const MISSES: &str = "
 apiVersion: netsplit.dev/v1alpha1
@@ -77,37 +66,6 @@ fn three_of_four_go_on(lab: &Lab) {
     let file = lab.write("progress.yaml", &experiment.yaml());
     let (code, outcome) = lab.experiment(&file);
     assert_eq!(code, exit::PASSED, "three of four have the votes: {}", outcome.words());
-}
-
-/// Faults name nodes but act on addresses. When two nodes swap addresses, a fault hits the wrong one, and
-/// measurements by address do not show it. The nodes' keys do.
-#[test]
-fn two_nodes_with_swapped_addresses_make_the_run_invalid() {
-    let lab = Lab::new();
-    let testnet = lab.write("places.yaml", &Testnet { full: 2, ..Testnet::new("places") }.yaml());
-    lab.ok(&["up", "-f", &testnet, "--detach"]);
-    let key = |node: &str| lab.state().join("places/nodes").join(node).join("node.key");
-    let aside = lab.work().join("node.key");
-    for (from, to) in [(key("full-0"), aside.clone()), (key("full-1"), key("full-0")), (aside, key("full-1"))]
-    {
-        fs::rename(&from, &to).unwrap_or_else(|error| panic!("{}: {error}", from.display()));
-    }
-    for node in ["full-0", "full-1"] {
-        lab.ok(&["restart", node]);
-    }
-    let mut experiment = Experiment::halves("places").expect("progress: {within: 1m}");
-    (experiment.fault, experiment.lasts) = ("cut: {from: [full-0], to: [validator-0]}".to_owned(), 8);
-    let file = lab.write("experiment.yaml", &experiment.yaml());
-    fs::remove_file(lab.work().join("places.yaml")).unwrap();
-    let preview = lab.ok(&["run", &file, "--dry-run"]);
-    assert!(preview.contains("on places, 6 nodes"), "a dry run takes the testnet that runs: {preview}");
-    let (code, outcome) = lab.experiment(&file);
-    assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
-    assert!(
-        outcome.words().contains("full-1 is answering at full-0's address (public key mismatch)"),
-        "{}",
-        outcome.words()
-    );
 }
 
 /// The agent applies and measures the fault. While it and each new agent hang, the fault cannot be proven.
@@ -220,5 +178,48 @@ mod extended {
         let outcomes: Vec<&str> =
             outcome.verdict.expectations.iter().map(|one| one.outcome.as_str()).collect();
         assert_eq!((code, outcomes), (exit::FAILED, vec!["Failed"; 5]), "{}", outcome.words());
+    }
+
+    #[test]
+    fn only_a_missed_expectation_fails() {
+        let here = Here::new();
+        by_hand::is_brought_up_once(&here);
+        verdicts::a_split_brain_passes(&here);
+        verdicts::a_stall_that_does_not_happen_fails(&here);
+        verdicts::a_chain_that_does_not_recover_fails(&here);
+        three_of_four_go_on(here.lab());
+        by_hand::is_taken_down(&here);
+    }
+
+    /// Faults name nodes but act on addresses. When two nodes swap addresses, a fault hits the wrong one, and
+    /// measurements by address do not show it. The nodes' keys do.
+    #[test]
+    fn two_nodes_with_swapped_addresses_make_the_run_invalid() {
+        let lab = Lab::new();
+        let testnet = lab.write("places.yaml", &Testnet { full: 2, ..Testnet::new("places") }.yaml());
+        lab.ok(&["up", "-f", &testnet, "--detach"]);
+        let key = |node: &str| lab.state().join("places/nodes").join(node).join("node.key");
+        let aside = lab.work().join("node.key");
+        for (from, to) in
+            [(key("full-0"), aside.clone()), (key("full-1"), key("full-0")), (aside, key("full-1"))]
+        {
+            fs::rename(&from, &to).unwrap_or_else(|error| panic!("{}: {error}", from.display()));
+        }
+        for node in ["full-0", "full-1"] {
+            lab.ok(&["restart", node]);
+        }
+        let mut experiment = Experiment::halves("places").expect("progress: {within: 1m}");
+        (experiment.fault, experiment.lasts) = ("cut: {from: [full-0], to: [validator-0]}".to_owned(), 8);
+        let file = lab.write("experiment.yaml", &experiment.yaml());
+        fs::remove_file(lab.work().join("places.yaml")).unwrap();
+        let preview = lab.ok(&["run", &file, "--dry-run"]);
+        assert!(preview.contains("on places, 6 nodes"), "a dry run takes the testnet that runs: {preview}");
+        let (code, outcome) = lab.experiment(&file);
+        assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
+        assert!(
+            outcome.words().contains("full-1 is answering at full-0's address (public key mismatch)"),
+            "{}",
+            outcome.words()
+        );
     }
 }

@@ -39,34 +39,6 @@ fn drop_cache(chain: &mut Chain) -> usize {
 }
 
 #[test]
-fn no_compiled_module_is_larger_than_the_cache_counts() {
-    let _alone = alone();
-    let generated = (0..14).map(|seed| Extreme::new("generated", generated(seed)));
-    let counter = Extreme::new("counter", include_bytes!("../../../contracts/wasm/counter.wasm").to_vec());
-    let mut too_large = Vec::new();
-    let written = extremes::modules().into_iter().chain(extremes::loops()).chain([counter]);
-    for Extreme { name, code } in written.chain(generated) {
-        let mut chain = Chain::new(Revision::NEWEST);
-        let arguments = if name == "counter" { vec![Value::Number(0)] } else { Vec::new() };
-        if let Some(failure) = chain.send(&deploy(&code, &arguments, None)).failure {
-            if name != "generated" {
-                too_large.push(format!("{name}: {failure}"));
-            }
-            continue;
-        }
-        let cost = chain.state.get(&encode(&(b'C', Hash::of(Domain::Code, &code)))).unwrap().unwrap();
-        let [_, _, counted]: [u64; 3] = decode("cost", &cost).unwrap();
-        let taken = drop_cache(&mut chain);
-        let line = format!("{taken} bytes are taken and {counted} counted: {name}");
-        println!("{line}");
-        if taken as u64 > counted {
-            too_large.push(line);
-        }
-    }
-    assert!(too_large.is_empty(), "{too_large:#?}");
-}
-
-#[test]
 fn the_cache_is_bounded_in_bytes_under_all_rules() {
     let _alone = alone();
     let code = extremes::wide_branches(8, 3000);
@@ -161,5 +133,38 @@ fn a_lack_of_memory_is_the_fault_of_the_node() {
                 assert_eq!(chain.perform(&chain.vm, &run, 1_000_000).unwrap().receipt, right, "{name}");
             }
         }
+    }
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn no_compiled_module_is_larger_than_the_cache_counts() {
+        let _alone = alone();
+        let generated = (0..14).map(|seed| Extreme::new("generated", generated(seed)));
+        let counter =
+            Extreme::new("counter", include_bytes!("../../../contracts/wasm/counter.wasm").to_vec());
+        let mut too_large = Vec::new();
+        let written = extremes::modules().into_iter().chain(extremes::loops()).chain([counter]);
+        for Extreme { name, code } in written.chain(generated) {
+            let mut chain = Chain::new(Revision::NEWEST);
+            let arguments = if name == "counter" { vec![Value::Number(0)] } else { Vec::new() };
+            if let Some(failure) = chain.send(&deploy(&code, &arguments, None)).failure {
+                if name != "generated" {
+                    too_large.push(format!("{name}: {failure}"));
+                }
+                continue;
+            }
+            let cost = chain.state.get(&encode(&(b'C', Hash::of(Domain::Code, &code)))).unwrap().unwrap();
+            let [_, _, counted]: [u64; 3] = decode("cost", &cost).unwrap();
+            let taken = drop_cache(&mut chain);
+            let line = format!("{taken} bytes are taken and {counted} counted: {name}");
+            println!("{line}");
+            if taken as u64 > counted {
+                too_large.push(line);
+            }
+        }
+        assert!(too_large.is_empty(), "{too_large:#?}");
     }
 }

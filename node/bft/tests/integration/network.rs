@@ -87,22 +87,6 @@ fn large_blocks_travel_in_parts() {
     ring.agree();
 }
 
-/// One node is away for 600 blocks, and then fetches them ahead. The network costs nothing here, so this
-/// measures the engine. It handles hundreds of blocks a second, far more than the chain produces.
-#[test]
-fn an_absent_node_catches_up_fast() {
-    let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, |config, _| config.block_time = 100 * MS), 5 * MS);
-    net.connect(|i, j| i != 3 && j != 3);
-    net.run_until(400_000 * MS, |net| net.heights()[0] >= 600);
-    assert_eq!(net.heights()[3], 0);
-    net.connect(|_, _| true);
-    let (healed, start) = (net.now, Instant::now());
-    net.run_until(healed + 1500 * MS, |net| net.heights()[3] >= 600);
-    println!("600 blocks in {:?} of virtual and {:?} of real time", net.now - healed, start.elapsed());
-    net.agree();
-    assert!(net.blamed.is_empty());
-}
-
 /// A block takes three messages one after the other: 6 s.
 #[test]
 fn links_of_two_seconds_still_decide_blocks() {
@@ -221,4 +205,24 @@ fn an_invalid_block_costs_a_round() {
     net.run_until(2_000 * MS, |net| net.heights().iter().all(|height| *height >= 1));
     assert!(net.engines.iter().flatten().all(|engine| engine.app().id(1) != id));
     assert!(net.blamed.is_empty(), "relaying an invalid proposal is not a fault");
+}
+
+mod extended {
+    use super::*;
+
+    /// One node is away for 600 blocks, and then fetches them ahead. The network costs nothing here, so this
+    /// measures the engine. It handles hundreds of blocks a second, far more than the chain produces.
+    #[test]
+    fn an_absent_node_catches_up_fast() {
+        let mut net = Net::mesh(engines(&[1, 1, 1, 1], 0, |config, _| config.block_time = 100 * MS), 5 * MS);
+        net.connect(|i, j| i != 3 && j != 3);
+        net.run_until(400_000 * MS, |net| net.heights()[0] >= 600);
+        assert_eq!(net.heights()[3], 0);
+        net.connect(|_, _| true);
+        let (healed, start) = (net.now, Instant::now());
+        net.run_until(healed + 1500 * MS, |net| net.heights()[3] >= 600);
+        println!("600 blocks in {:?} of virtual and {:?} of real time", net.now - healed, start.elapsed());
+        net.agree();
+        assert!(net.blamed.is_empty());
+    }
 }

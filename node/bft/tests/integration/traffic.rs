@@ -113,21 +113,6 @@ fn blocks_over_spare_path(takes_all_votes: bool, after: Duration, is_silent: boo
 }
 
 #[test]
-fn followers_become_a_path_as_soon_as_full_nodes_that_take_all_votes() {
-    // The later cuts fall into the next round.
-    for after_ms in [0, 480, 488] {
-        for is_silent in [true, false] {
-            let took = |takes_all_votes| {
-                blocks_over_spare_path(takes_all_votes, Duration::from_millis(after_ms), is_silent)
-            };
-            let followers = took(false);
-            let takers = took(true);
-            assert!(followers < takers + SECOND / 5, "{after_ms} ms, {is_silent}: {followers:?}, {takers:?}");
-        }
-    }
-}
-
-#[test]
 fn votes_leave_relays_that_become_slow_for_a_longer_path() {
     let mut net = settled_relays();
     net.slow.extend([4, 5].map(|relay| (relay, Duration::from_millis(300))));
@@ -196,4 +181,26 @@ fn a_decision_without_a_quorum_for_its_block_is_refused() {
     let decision = Decision { commit, outline: Some(Outline::of(block, |_| false)) };
     net.input(10, Input::Received { from: peer(9), message: Message::Decision(decision.into()) });
     assert_eq!((net.heights()[10], &net.blamed[..]), (12, &[(10, peer(9))][..]));
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn followers_become_a_path_as_soon_as_full_nodes_that_take_all_votes() {
+        // The later cuts fall into the next round.
+        for after_ms in [0, 480, 488] {
+            for is_silent in [true, false] {
+                let took = |takes_all_votes| {
+                    blocks_over_spare_path(takes_all_votes, Duration::from_millis(after_ms), is_silent)
+                };
+                let followers = took(false);
+                let takers = took(true);
+                assert!(
+                    followers < takers + SECOND / 5,
+                    "{after_ms} ms, {is_silent}: {followers:?}, {takers:?}"
+                );
+            }
+        }
+    }
 }

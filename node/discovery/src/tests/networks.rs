@@ -12,25 +12,6 @@ fn settled(nodes: usize, seed: u64) -> World {
 }
 
 #[test]
-fn either_exchange_finds_the_network_from_one_seed_and_then_rests() {
-    for (seed, gossip) in SEEDS.flat_map(|seed| [(seed, true), (seed, false)]) {
-        let mut world =
-            World::of((0..50).map(|node| Config { gossip, find_node: !gossip, ..config(node, seed) }));
-        world.run(2_000);
-        assert_eq!(world.island(0), 50, "{seed} {gossip}");
-        assert!(gossip || world.nodes[0].peers.len() <= 16, "the seed is spared");
-        world.run(28_000);
-        for node in 0..50 {
-            assert_eq!(world.outbound(node).len(), 4, "{seed} {gossip} {node}");
-            assert!(world.nodes[node].peers.len() <= 16);
-        }
-        let before = world.sessions.clone();
-        world.run(30_000);
-        assert_eq!(world.sessions, before);
-    }
-}
-
-#[test]
 fn without_an_exchange_only_the_seed_is_known() {
     let mut world =
         World::of((0..6).map(|node| Config { gossip: false, find_node: false, ..config(node, 0) }));
@@ -57,21 +38,6 @@ fn without_the_seed_a_node_returns_to_its_anchors_from_a_new_address() {
                 address
             );
         }
-    }
-}
-
-#[test]
-fn sides_with_full_slots_join_again_within_a_second() {
-    for seed in SEEDS {
-        let mut world = settled(40, seed);
-        world.is_stalled = true;
-        world.split(|node| node % 2);
-        world.run(25_000);
-        assert_eq!((world.island(0), world.island(1)), (20, 20));
-        world.split(|_| 0);
-        world.run(1_000);
-        let bridges = world.sessions.iter().filter(|(a, b)| a % 2 != b % 2).count();
-        assert!(bridges >= 20, "{seed}: {bridges}");
     }
 }
 
@@ -125,5 +91,43 @@ fn a_node_among_ten_times_as_many_idle_netgroups_finds_a_peer_that_serves() {
             world.outbound(33).iter().any(|peer| *peer < 3)
         });
         assert!(is_served, "seed {seed}");
+    }
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn either_exchange_finds_the_network_from_one_seed_and_then_rests() {
+        for (seed, gossip) in SEEDS.flat_map(|seed| [(seed, true), (seed, false)]) {
+            let mut world =
+                World::of((0..50).map(|node| Config { gossip, find_node: !gossip, ..config(node, seed) }));
+            world.run(2_000);
+            assert_eq!(world.island(0), 50, "{seed} {gossip}");
+            assert!(gossip || world.nodes[0].peers.len() <= 16, "the seed is spared");
+            world.run(28_000);
+            for node in 0..50 {
+                assert_eq!(world.outbound(node).len(), 4, "{seed} {gossip} {node}");
+                assert!(world.nodes[node].peers.len() <= 16);
+            }
+            let before = world.sessions.clone();
+            world.run(30_000);
+            assert_eq!(world.sessions, before);
+        }
+    }
+
+    #[test]
+    fn sides_with_full_slots_join_again_within_a_second() {
+        for seed in SEEDS {
+            let mut world = settled(40, seed);
+            world.is_stalled = true;
+            world.split(|node| node % 2);
+            world.run(25_000);
+            assert_eq!((world.island(0), world.island(1)), (20, 20));
+            world.split(|_| 0);
+            world.run(1_000);
+            let bridges = world.sessions.iter().filter(|(a, b)| a % 2 != b % 2).count();
+            assert!(bridges >= 20, "{seed}: {bridges}");
+        }
     }
 }

@@ -147,22 +147,6 @@ fn intermediate_nodes_relay_a_file_of_any_size_and_then_delete_their_copies() {
 }
 
 #[test]
-fn peers_upload_while_they_download_and_leechers_get_little() {
-    let alone = World::new(8, 8, 240 * PIECE).download(1..8);
-    let mut world = World::new(11, 11, 240 * PIECE);
-    world.cheat = |node, body| {
-        if let (8.., Body::Piece { piece, .. }) = (node, &*body) {
-            *body = Body::Decline(*piece);
-        }
-    };
-    (8..11).for_each(|leecher| drop(world.fetch(leecher)));
-    let with_leechers = world.download(1..8);
-    let leeched = (8..11).map(|leecher| world.fetch(leecher).bytes / PIECE_BYTES).sum::<u64>() / 3;
-    println!("{alone} s alone, {with_leechers} s beside leechers, which have {leeched} of 240 pieces");
-    assert!((5.8..8.0).contains(&alone) && alone / with_leechers > 0.9 && (10..72).contains(&leeched));
-}
-
-#[test]
 fn a_peer_that_sends_wrong_bytes_or_a_wrong_size_is_blamed_and_a_silent_peer_is_skipped() {
     let mut world = World::new(6, 6, 20 * PIECE);
     world.cheat = |node, body| match (node, &mut *body) {
@@ -251,4 +235,24 @@ fn the_only_copy_outlives_damage_to_its_hashes() {
     world.on_disk(0, "tree").set_len(0).unwrap();
     world.nodes[0] = world.open(0, Vec::new());
     world.download(0..1);
+}
+
+mod extended {
+    use super::*;
+
+    #[test]
+    fn peers_upload_while_they_download_and_leechers_get_little() {
+        let alone = World::new(8, 8, 240 * PIECE).download(1..8);
+        let mut world = World::new(11, 11, 240 * PIECE);
+        world.cheat = |node, body| {
+            if let (8.., Body::Piece { piece, .. }) = (node, &*body) {
+                *body = Body::Decline(*piece);
+            }
+        };
+        (8..11).for_each(|leecher| drop(world.fetch(leecher)));
+        let with_leechers = world.download(1..8);
+        let leeched = (8..11).map(|leecher| world.fetch(leecher).bytes / PIECE_BYTES).sum::<u64>() / 3;
+        println!("{alone} s alone, {with_leechers} s beside leechers, which have {leeched} of 240 pieces");
+        assert!((5.8..8.0).contains(&alone) && alone / with_leechers > 0.9 && (10..72).contains(&leeched));
+    }
 }

@@ -122,28 +122,32 @@ fn the_commands_of_each_page_work_in_an_empty_folder() {
     assert!(typed > 80, "only {typed} commands were found");
 }
 
-#[test]
-fn each_example_is_listed_by_the_program_and_works_alone() {
-    let list = Folder::new().ok(["examples"]);
-    for source in
-        files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
-    {
-        let name = source.file_name().unwrap().to_str().unwrap();
-        assert!(list.contains(&format!("\n{name} ")), "`netsplit examples` does not list {name}");
-        let folder = Folder::new();
-        folder.ok(["examples", name]);
-        if source.extension().is_some_and(|extension| extension == "yaml") {
-            folder.ok(["validate", name]);
-            let text = fs::read_to_string(folder.path().join(name)).unwrap();
-            let commands = text.lines().filter_map(|line| line.strip_prefix("#   "));
-            for line in commands.filter(|line| line.contains(name)) {
-                assert!(type_in(&folder, line), "{name}: {line}");
+mod extended {
+    use super::*;
+
+    #[test]
+    fn each_example_is_listed_by_the_program_and_works_alone() {
+        let list = Folder::new().ok(["examples"]);
+        for source in
+            files("examples", &["yaml", "sh", "py"]).into_iter().chain(files("contracts/wasm", &["wasm"]))
+        {
+            let name = source.file_name().unwrap().to_str().unwrap();
+            assert!(list.contains(&format!("\n{name} ")), "`netsplit examples` does not list {name}");
+            let folder = Folder::new();
+            folder.ok(["examples", name]);
+            if source.extension().is_some_and(|extension| extension == "yaml") {
+                folder.ok(["validate", name]);
+                let text = fs::read_to_string(folder.path().join(name)).unwrap();
+                let commands = text.lines().filter_map(|line| line.strip_prefix("#   "));
+                for line in commands.filter(|line| line.contains(name)) {
+                    assert!(type_in(&folder, line), "{name}: {line}");
+                }
+            } else {
+                assert!(
+                    fs::read(folder.path().join(name)).unwrap() == fs::read(&source).unwrap(),
+                    "{name} differs"
+                );
             }
-        } else {
-            assert!(
-                fs::read(folder.path().join(name)).unwrap() == fs::read(&source).unwrap(),
-                "{name} differs"
-            );
         }
     }
 }

@@ -23,21 +23,6 @@ fn some_world(kind: usize) -> World {
 
 const WORLDS: usize = 10;
 
-/// The test restarts the caller once at each step of the run.
-#[test]
-fn a_restart_at_any_step_changes_no_outcome() {
-    for kind in 0..WORLDS {
-        let expected = split_brain(&mut some_world(kind));
-        let last = expected.ended_at / STEP;
-        for crash in 1..=last {
-            let mut world = World { thorough: false, ..some_world(kind) };
-            let run = world.run(&split_brain_experiment(), &|tick| tick == crash);
-            same(&expected, &run, &format!("world {kind}, crash at step {crash}"));
-            assert_eq!(world.is_cut(), !world.heals, "world {kind}, crash at step {crash}");
-        }
-    }
-}
-
 /// An operator that takes over a run has as much time to observe that a fault is applied, proven or healed as
 /// the previous operator had left.
 #[test]
@@ -153,6 +138,25 @@ fn wild(script: &[(u64, usize, u64, u8)]) {
                     }
                     Action::Note(_) => {}
                 }
+            }
+        }
+    }
+}
+
+mod extended {
+    use super::*;
+
+    /// The test restarts the caller once at each step of the run.
+    #[test]
+    fn a_restart_at_any_step_changes_no_outcome() {
+        for kind in 0..WORLDS {
+            let expected = split_brain(&mut some_world(kind));
+            let last = expected.ended_at / STEP;
+            for crash in 1..=last {
+                let mut world = World { thorough: false, ..some_world(kind) };
+                let run = world.run(&split_brain_experiment(), &|tick| tick == crash);
+                same(&expected, &run, &format!("world {kind}, crash at step {crash}"));
+                assert_eq!(world.is_cut(), !world.heals, "world {kind}, crash at step {crash}");
             }
         }
     }
