@@ -117,7 +117,9 @@ cluster-up: setup-cluster images ## start a Kubernetes cluster on this machine, 
 cluster-down: ## remove that cluster and all of its data
 	@e2e/cluster/cluster.sh down
 
-check: fmt-check lint doc walls deny typos links chart scripts workflows ## run all static checks, without running any test
+# The tools are installed first, because they share one Python environment. `doc` comes last, as it waits for `lint`.
+check: setup $(addprefix $(TOOLS)/bin/,cargo-deny typos lychee ruff mypy) ## run all static checks, without running any test
+	@$(MAKE) --no-print-directory --jobs=2 fmt-check lint scripts walls deny typos links chart workflows doc
 
 fmt: ## format the code
 	$(CARGO) fmt --all
