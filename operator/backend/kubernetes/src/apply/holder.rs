@@ -233,13 +233,11 @@ pub async fn recorded_rules(
     testnet: &OwnerReference,
 ) -> Result<Option<u32>, BackendError> {
     let marked = ListParams::default().labels(&format!("{APP_LABEL}={APP},{TESTNET_LABEL}={}", testnet.name));
-    let mut found = MetadataApi::new::<ConfigMap>(client, namespace).list(marked.clone()).await?;
-    found.extend(MetadataApi::new::<PersistentVolumeClaim>(client, namespace).list(marked).await?);
-    let belongs_to_testnet = |meta: &&ObjectMeta| {
-        meta.deletion_timestamp.is_none()
-            && matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored)
-    };
-    let Some(meta) = found.iter().find(belongs_to_testnet) else { return Ok(None) };
+    let files = MetadataApi::new::<ConfigMap>(client, namespace).list(marked.clone()).await?;
+    // A set that is deleted with `--cascade=orphan` releases its claims before it goes, so it has to be listed first.
+    let sets = MetadataApi::new::<StatefulSet>(client, namespace).list(marked.clone()).await?;
+    let claims = MetadataApi::new::<PersistentVolumeClaim>(client, namespace).list(marked).await?;
+    let Some(meta) = record_of_rules(&files, &sets, &claims, testnet) else { return Ok(None) };
     let label = meta.labels.as_ref().and_then(|labels| labels.get(RULES_LABEL)).map_or("1", String::as_str);
     label.parse().map(Some).map_err(|_| {
         let name = meta.name.as_deref().unwrap_or_default();
@@ -247,6 +245,21 @@ pub async fn recorded_rules(
             "the label {RULES_LABEL} of {name} is `{label}`, which is not a number"
         ))
     })
+}
+
+/// Returns the first of the shared files and claims that belongs to the testnet, and is not being deleted.
+fn record_of_rules<'a>(
+    files: &'a [ObjectMeta],
+    sets: &[ObjectMeta],
+    claims: &'a [ObjectMeta],
+    testnet: &OwnerReference,
+) -> Option<&'a ObjectMeta> {
+    let is_own = |meta: &&ObjectMeta| matches!(holder(meta, testnet), Holder::Ours(_) | Holder::Restored);
+    let sets = sets.iter().filter(is_own).filter_map(|set| set.uid.clone()).collect();
+    let claims = claims
+        .iter()
+        .filter(|claim| matches!(holder_of_created(claim, &testnet.name, &sets), Holder::Ours(_)));
+    files.iter().filter(is_own).chain(claims).find(|meta| meta.deletion_timestamp.is_none())
 }
 
 #[cfg(test)]

@@ -65,6 +65,16 @@ fn pods_and_claims_are_ours_if_their_set_exists() {
     assert_eq!(created(&[], json!({})), Holder::Other(None));
 }
 
+#[test]
+fn a_claim_records_the_rules_while_a_restored_set_owns_it() {
+    let claims = [meta(&[owner("StatefulSet", "db-v", "1")], &marks(), "kubectl")];
+    let counts = |owners: &[Value]| {
+        record_of_rules(&[], &[meta(owners, &marks(), "kubectl")], &claims, &testnet()).is_some()
+    };
+    assert!(counts(&[]));
+    assert!(!counts(&[owner("Testnet", "db", "old")]), "the volume of an earlier testnet will be deleted");
+}
+
 /// Returns a mock API server that has this Service, or none, and records all writes.
 fn server(found: Option<Value>) -> (Api<Service>, Arc<Mutex<Vec<Value>>>) {
     let written: Arc<Mutex<Vec<Value>>> = Arc::default();
