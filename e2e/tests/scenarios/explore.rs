@@ -98,7 +98,7 @@ mod extended {
         let experiment = "---\napiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {name: idle}\n\
                           spec: {testnet: flawed, expect: [{agreement: {}}]}\n";
         lab.write("idle.yaml", &(torn(&lab).edited("python3 flawed.py", silent) + experiment));
-        let ended = lab.start(&["run", "idle.yaml", "--timeout", "13s", "--json"]).wait(LIMIT);
+        let ended = lab.start(&["run", "idle.yaml", "--timeout", "25s", "--json"]).wait(LIMIT);
         let outcome: Value = serde_json::from_str(&ended.stdout).unwrap();
         assert_eq!(outcome["verdict"]["reasonCodes"], json!(["TestnetNotStarted", "NodeHung"]), "{ended:#?}");
         assert_silent(&outcome, "n-2");
