@@ -99,8 +99,9 @@ demo-build: toolchain setup
 demo: demo-build ## launch a testnet, split it, heal it, print the verdict, write a report
 	@scripts/demo.sh $(DEV_BIN) $(TARGET)/demo-report
 
-demo-kubernetes: demo-build setup-cluster ## run the demo on a local Kubernetes cluster (needs root; NETSPLIT_CLUSTER_VERSION=1.29 selects a version)
-	@scripts/demo-kubernetes.sh $(DEV_BIN)
+# Six pods, their agents and the operator need more than two slow cores unless they are optimized.
+demo-kubernetes: build setup-cluster ## run the demo on a local Kubernetes cluster (needs root; NETSPLIT_CLUSTER_VERSION=1.29 selects a version)
+	@scripts/demo-kubernetes.sh $(BIN)
 
 images: build ## build the container images as OCI archives in target/release/images (needs no registry or Docker)
 	@e2e/cluster/images.sh $(BIN) $(IMAGES)

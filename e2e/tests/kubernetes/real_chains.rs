@@ -1,4 +1,5 @@
-//! Runs the bundled chains `cosmos` and `ethereum` with real programs in pods.
+//! Runs the bundled chains `cosmos` and `ethereum` with real programs in pods, and the quick start, which also
+//! needs the optimized build of netsplit.
 
 use std::{
     env::consts::ARCH,
@@ -8,10 +9,25 @@ use std::{
 
 use netsplit_e2e::{Claim, exit, geth, lodestar, wasmd};
 
-use crate::{everywhere::Place as _, namespaced::Namespaced};
+use crate::{
+    everywhere::Place as _,
+    installed::{Installed, QUICKSTART, SPLIT_BRAIN},
+    namespaced::Namespaced,
+};
 
 const GUIDE: &str = include_str!("../../../docs/guides/cosmos.md");
 const RUN_LIMIT: Duration = Duration::from_mins(7);
+
+/// This applies the same files that `netsplit run` uses, with their original links and limits.
+#[test]
+fn the_quickstart_passes_as_it_is_written() {
+    let here = Installed::shared("quickstart");
+    here.namespace.apply(QUICKSTART);
+    here.wait_for("testnet/quickstart", "condition=Ready");
+    here.namespace.apply(SPLIT_BRAIN);
+    let (phase, status) = here.verdict("split-brain");
+    assert_eq!(phase, "Passed", "{status}");
+}
 
 /// The images have no shell, and the names that the examples use, so the examples run unchanged.
 #[test]

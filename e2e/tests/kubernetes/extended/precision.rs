@@ -8,7 +8,7 @@ use std::{ops::Range, process::Command, time::Duration};
 
 use netsplit_e2e::{Cluster, Lab, Link, until, with_generous_limits};
 
-use crate::installed::{Installed, PATIENCE, QUICKSTART, SPLIT_BRAIN, checked_output};
+use crate::installed::{Installed, PATIENCE, checked_output};
 
 const EXAMPLE: &str = include_str!("../../../../examples/far-apart.yaml");
 /// The limit of a single step, far above what it takes on an idle machine.
@@ -68,17 +68,6 @@ fn links_between_pods_are_as_configured() {
     // The report's matrix of links is built from these snapshots.
     let status = here.get("experiment/far-apart", ".status.outcome");
     assert!(status.contains("before the first fault") && status.contains("while drift lasted"), "{status}");
-}
-
-/// This applies the same files that `netsplit run` uses, with their original links and limits.
-#[test]
-fn the_quickstart_passes_as_it_is_written() {
-    let here = Installed::shared("quickstart");
-    here.namespace.apply(QUICKSTART);
-    here.wait_for("testnet/quickstart", "condition=Ready");
-    here.namespace.apply(SPLIT_BRAIN);
-    let (phase, status) = here.verdict("split-brain");
-    assert_eq!(phase, "Passed", "{status}");
 }
 
 /// Asserts that a link's latency is within 1 ms or 5 % of `ms`.
