@@ -194,7 +194,7 @@ pub struct State {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
     #[default]
-    V2,
+    V3,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
