@@ -8,7 +8,7 @@ use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
 use netsplit_controller::{
-    NODES_NOT_LISTENING,
+    NO_FIRST_BLOCK, NODES_NOT_LISTENING,
     plain::{MADE_BY, UNTIL_HEALED},
 };
 use netsplit_engine::{family, faults::USER};
@@ -43,16 +43,17 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
     } else {
         phase_word(status.phase.as_deref())
     };
+    // The problem is not the condition's message if the operator has refused a newer spec.
+    let is_problem = |reason: &str| {
+        status.conditions.iter().any(|it| it.reason == reason && status.problem.as_ref() == Some(&it.message))
+    };
     let mut state = State {
         protocol: 1,
         name: name.clone(),
         state: phase.to_owned(),
         problem: status.problem.clone().unwrap_or_default(),
-        // The problem is not the condition's message if the operator has refused a newer spec.
-        is_connection_refused: status
-            .conditions
-            .iter()
-            .any(|it| it.reason == NODES_NOT_LISTENING && status.problem.as_ref() == Some(&it.message)),
+        is_connection_refused: is_problem(NODES_NOT_LISTENING),
+        lacks_first_block: is_problem(NO_FIRST_BLOCK),
         experiment: status.experiment.clone().unwrap_or_default(),
         started_ms: object.metadata.creation_timestamp.as_ref().map_or(0, |time| unix_ms(time.0)),
         links: status.links.as_ref().filter(|links| links.measured > 0).map(|links| LinkCounts {

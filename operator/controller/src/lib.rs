@@ -56,6 +56,8 @@ use self::{
 /// The reason of a Testnet's `Ready` condition while a node refuses connections, as every node does
 /// while it starts.
 pub const NODES_NOT_LISTENING: &str = "NodesNotListening";
+/// The reason of a testnet that is not ready because a node shows later blocks, but not block 1.
+pub const NO_FIRST_BLOCK: &str = "NoFirstBlock";
 
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]

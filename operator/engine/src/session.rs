@@ -230,7 +230,7 @@ impl Session {
         self.extras.hooks.as_ref()?;
         if self.awaits_genesis() {
             let text = self.startup.lock().obstacle()?;
-            return Some(Obstacle { text, is_connection_refused: false });
+            return Some(Obstacle { text, ..Obstacle::default() });
         }
         let views = self.views();
         let waiting: Vec<&NodeView> = views.iter().filter(|view| view.final_height == 0).collect();

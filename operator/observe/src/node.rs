@@ -275,7 +275,7 @@ impl Node {
         if !matches!(error, ClientError::Unreachable { .. }) {
             view.refused_at_ms = Some(crate::now_ms());
         }
-        if matches!(error, ClientError::Unusable { .. }) {
+        if error.is_unusable() {
             view.unusable = Some(Complaint::of(error));
         }
     }

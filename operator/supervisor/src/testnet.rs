@@ -365,6 +365,7 @@ impl Testnet {
             name: self.dir.name.clone(),
             state: state.phase.as_str().to_owned(),
             is_connection_refused: obstacle.as_ref().is_some_and(|obstacle| obstacle.is_connection_refused),
+            lacks_first_block: obstacle.as_ref().is_some_and(|obstacle| obstacle.lacks_first_block),
             problem: obstacle.map_or_else(|| state.problem.clone(), |obstacle| obstacle.text),
             nodes: plan.nodes.iter().enumerate().map(node).collect(),
             faults,

@@ -78,9 +78,6 @@ pub trait ChainClient: Send + Sync {
     }
 }
 
-/// The words by which the problem of a starting testnet says that a node's chain begins above height 1.
-pub const NO_FIRST_BLOCK: &str = "the node has no block 1";
-
 /// A 32-byte hash that identifies a block or a transaction.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub [u8; 32]);
@@ -260,6 +257,13 @@ pub enum ClientError {
     /// An expression of a declared chain cannot use the answer.
     #[error("the answer of node `{node}` cannot be used for {call}: {what}")]
     Unusable { node: String, call: &'static str, what: String },
+    /// A node of a declared chain shows later blocks, but not block 1.
+    #[error(
+        "the answer of node `{node}` cannot be used for {call}: the node has no block 1, although it has later ones. \
+         netsplit reads a chain from height 1: let the genesis begin there, or subtract the offset in the Chain's \
+         `height` and add it in `block` ({cause})"
+    )]
+    NoFirstBlock { node: String, call: &'static str, cause: String },
     /// The answer breaks the API's own rules.
     #[error("node `{node}` gave a malformed answer to {call}: {what}")]
     Malformed { node: String, call: &'static str, what: String },
@@ -272,9 +276,15 @@ impl ClientError {
             Self::Unreachable { call, .. }
             | Self::Refused { call, .. }
             | Self::Unusable { call, .. }
+            | Self::NoFirstBlock { call, .. }
             | Self::Malformed { call, .. } => call,
             Self::Pruned { .. } => "block",
         }
+    }
+
+    /// Returns whether the node has answered, but a declared chain cannot be read from that answer.
+    pub fn is_unusable(&self) -> bool {
+        matches!(self, Self::Unusable { .. } | Self::NoFirstBlock { .. })
     }
 
     /// Returns the error and its causes as one line.

@@ -88,6 +88,8 @@ pub struct Complaint {
     pub is_unusable: bool,
     /// See [`ClientError::is_connection_refused`].
     pub is_connection_refused: bool,
+    /// Whether the error is [`ClientError::NoFirstBlock`].
+    pub lacks_first_block: bool,
 }
 
 impl Complaint {
@@ -95,8 +97,9 @@ impl Complaint {
         Self {
             at_ms: unix_ms(),
             text: error.with_causes(),
-            is_unusable: matches!(error, ClientError::Unusable { .. }),
+            is_unusable: error.is_unusable(),
             is_connection_refused: error.is_connection_refused(),
+            lacks_first_block: matches!(error, ClientError::NoFirstBlock { .. }),
         }
     }
 }

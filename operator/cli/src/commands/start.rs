@@ -174,8 +174,7 @@ async fn follow_start(
 /// Returns whether the chain begins above height 1. If any node has shown a block, the others may still fetch
 /// the first one.
 fn lacks_first_block(state: &State) -> bool {
-    state.problem.contains(netsplit_chain_api::NO_FIRST_BLOCK)
-        && state.nodes.iter().all(|node| node.final_height == 0)
+    state.lacks_first_block && state.nodes.iter().all(|node| node.final_height == 0)
 }
 
 /// Returns whether a local node has exited. A node in a pod, whose `pid` is 0 here, is restarted by Kubernetes.

@@ -9,16 +9,17 @@ use netsplit_spec::{
 };
 
 use super::{facts::Facts, nodes::Nodes, validate::PAUSED};
-use crate::{NODES_NOT_LISTENING, by_hand::LOAD_MADE_WAY, context::condition};
+use crate::{NO_FIRST_BLOCK, NODES_NOT_LISTENING, by_hand::LOAD_MADE_WAY, context::condition};
 
 const LINKS_SUPPORTED: &str = "LinksSupported";
 /// The reasons of `LinksSupported` that are based on reports from link agents.
 const BY_AGENTS: [&str; 3] = ["AgentUnable", "ShapingUnsupported", "LinkAgents"];
 /// The reasons for not being ready that the cluster may resolve by itself, for example by adding a machine or
 /// provisioning a volume. All other reasons need a user's intervention.
-pub const TRANSIENT_REASONS: [&str; 7] = [
+pub const TRANSIENT_REASONS: [&str; 8] = [
     "NodesNotReady",
     NODES_NOT_LISTENING,
+    NO_FIRST_BLOCK,
     "Unschedulable",
     "VolumePending",
     "PodMissing",

@@ -61,6 +61,7 @@ mod tests {
                 text: at.to_string(),
                 is_unusable: true,
                 is_connection_refused: false,
+                lacks_first_block: false,
             };
             errors.report(Some(newest), now * 1_000, &mut conditions, None);
             let shown = conditions.iter().find(|condition| condition.status == false.into());

@@ -32,7 +32,7 @@ use super::{
     refusal::{self, Refusal},
     validate::Valid,
 };
-use crate::NODES_NOT_LISTENING;
+use crate::{NO_FIRST_BLOCK, NODES_NOT_LISTENING};
 use crate::{
     by_hand::LOAD_MADE_WAY,
     context::{Context, Written, write_status},
@@ -293,11 +293,17 @@ async fn look(
         .or_else(|| lost.map(as_trouble("PodsUnknown")))
         .or_else(|| {
             let obstacle = session.obstacle()?;
-            let reason = if obstacle.is_connection_refused { NODES_NOT_LISTENING } else { "NodesNotReady" };
+            let reason = if obstacle.is_connection_refused {
+                NODES_NOT_LISTENING
+            } else if obstacle.lacks_first_block {
+                NO_FIRST_BLOCK
+            } else {
+                "NodesNotReady"
+            };
             Some(Trouble { reason, message: obstacle.text })
         });
     let late = session.late_for_genesis().map(|why| match &blocked {
-        Some(cause) if !matches!(cause.reason, "NodesNotReady" | NODES_NOT_LISTENING) => {
+        Some(cause) if !matches!(cause.reason, "NodesNotReady" | NODES_NOT_LISTENING | NO_FIRST_BLOCK) => {
             format!("{why}; {}", cause.message)
         }
         _ => why,

@@ -188,6 +188,7 @@ pub(super) fn give_up(counters: &mut Counters, error: &ClientError, waited: Dura
             }
         }
         ClientError::Unusable { node, .. }
+        | ClientError::NoFirstBlock { node, .. }
         | ClientError::Malformed { node, .. }
         | ClientError::Pruned { node, .. } => {
             counters.refuse(RefusalKind::Other);

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use minijinja::Value;
 use netsplit_chain_api::{
-    BlockSeen, BlocksQuery, ClientError, Complaint, ConsensusState, Id, MinedBlock, NO_FIRST_BLOCK, StartAt,
+    BlockSeen, BlocksQuery, ClientError, Complaint, ConsensusState, Id, MinedBlock, StartAt,
 };
 use netsplit_plan::experiment::BlockResults;
 
@@ -176,11 +176,8 @@ impl Node {
             ClientError::Unusable { call, what, .. } => (call, what),
             _ => return None,
         };
-        let what = format!(
-            "{NO_FIRST_BLOCK}, although it has later ones. netsplit reads a chain from height 1: let the genesis \
-             begin there, or subtract the offset in the Chain's `height` and add it in `block` ({cause})"
-        );
-        matches!(call, "block.get" | "block.id").then(|| self.inconsistent(call, what))
+        let node = self.name().to_owned();
+        matches!(call, "block.get" | "block.id").then_some(ClientError::NoFirstBlock { node, call, cause })
     }
 
     /// Returns the indexes of the failed transactions in a block that has `count` transactions.

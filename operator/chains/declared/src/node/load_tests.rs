@@ -5,8 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use futures::StreamExt as _;
 use netsplit_chain_api::{
-    BlocksQuery, ChainClient as _, ClientError, Connector, NO_FIRST_BLOCK, Network, NodeState, RefusalKind,
-    StartAt,
+    BlocksQuery, ChainClient as _, ClientError, Connector, Network, NodeState, RefusalKind, StartAt,
     load::{AccountState, Admission, SequencedNode as _},
 };
 use netsplit_spec::Document;
@@ -194,7 +193,7 @@ async fn a_chain_that_begins_later_is_told_from_a_wrong_expression() {
         let node = Arc::new(node(&spec, json!({ "height": 9, "ids": [] })));
         let error =
             Client::of_final_blocks(node).blocks(QUERY).await.unwrap().next().await.unwrap().unwrap_err();
-        assert_eq!(error.to_string().contains(NO_FIRST_BLOCK), begins_later, "{error}");
+        assert_eq!(matches!(error, ClientError::NoFirstBlock { .. }), begins_later, "{error}");
     }
 }
 
