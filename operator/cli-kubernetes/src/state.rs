@@ -8,7 +8,7 @@ use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use netsplit_backend::NodeState;
 use netsplit_backend_kubernetes::{pod_address, pod_restarts, pod_state};
 use netsplit_controller::{
-    NO_FIRST_BLOCK, NODES_NOT_LISTENING,
+    NO_FIRST_BLOCK, NODES_NOT_LISTENING, SETUP_RUNNING,
     plain::{MADE_BY, UNTIL_HEALED},
 };
 use netsplit_engine::{family, faults::USER};
@@ -54,6 +54,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         problem: status.problem.clone().unwrap_or_default(),
         is_connection_refused: is_problem(NODES_NOT_LISTENING),
         lacks_first_block: is_problem(NO_FIRST_BLOCK),
+        is_in_setup: is_problem(SETUP_RUNNING),
         experiment: status.experiment.clone().unwrap_or_default(),
         started_ms: object.metadata.creation_timestamp.as_ref().map_or(0, |time| unix_ms(time.0)),
         links: status.links.as_ref().filter(|links| links.measured > 0).map(|links| LinkCounts {

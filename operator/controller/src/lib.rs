@@ -58,6 +58,8 @@ use self::{
 pub const NODES_NOT_LISTENING: &str = "NodesNotListening";
 /// The reason of a testnet that is not ready because a node shows later blocks, but not block 1.
 pub const NO_FIRST_BLOCK: &str = "NoFirstBlock";
+/// The reason of a testnet that is not ready because its Chain's `setup` is running.
+pub const SETUP_RUNNING: &str = "SetupRunning";
 
 /// How the operator is run; the chart gives all of it.
 #[derive(Clone, Debug, Args)]

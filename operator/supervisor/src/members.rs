@@ -1,7 +1,10 @@
 //! The nodes of a testnet, with the session and the monitor that observe them. `scale` replaces all of these,
 //! but keeps the backend.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{AtomicBool, Ordering},
+};
 
 use anyhow::Result;
 use netsplit_backend::{Backend, NodePlace};
@@ -24,6 +27,8 @@ pub struct Members {
     pub monitor: Arc<Monitor>,
     pub places: Vec<NodePlace>,
     pub forwards: OnceLock<Vec<Forwards>>,
+    /// Whether the nodes' files are being made, which includes the Chain's `setup`.
+    pub is_in_setup: AtomicBool,
 }
 
 /// The loopback addresses that lead to one node.
@@ -50,14 +55,17 @@ impl Members {
             session,
             places,
             forwards: OnceLock::new(),
+            is_in_setup: AtomicBool::new(false),
         }))
     }
 
     pub async fn start_nodes(&self, dir: &TestnetDir, cache: Option<&CeremonyCache>) -> Result<()> {
         let Session { spec, plan, chain, backend, .. } = &*self.session;
         let config = LocalConfig::new(dir.root.clone())?;
-        let artifacts =
-            launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config, cache).await?;
+        self.is_in_setup.store(true, Ordering::Relaxed);
+        let artifacts = launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config, cache).await;
+        self.is_in_setup.store(false, Ordering::Relaxed);
+        let artifacts = artifacts?;
         // Set up the links before the nodes send their first packet.
         self.session.faults.begin().await?;
         backend.start(artifacts).await?;

@@ -375,6 +375,7 @@ impl Testnet {
             links,
             genesis_time: plan.genesis.as_ref().map_or(0, |genesis| genesis.time),
             is_late_for_genesis: members.session.late_for_genesis().is_some(),
+            is_in_setup: members.is_in_setup.load(std::sync::atomic::Ordering::Relaxed),
             hangs,
             resumed_height: self.resumed.get().copied().unwrap_or_default(),
         }

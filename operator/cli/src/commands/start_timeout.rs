@@ -8,6 +8,9 @@ use tokio::time::Instant;
 
 use crate::units;
 
+/// How much a Chain's `setup` may add to the default limit. Its pod may wait for an image for ever.
+const SETUP_LIMIT: Duration = Duration::from_mins(15);
+
 #[derive(Clone, Copy, Debug)]
 pub struct StartTimeout {
     pub limit: Duration,
@@ -22,7 +25,13 @@ impl StartTimeout {
     }
 
     pub fn begin(self, now: Instant) -> Deadline {
-        Deadline { start_timeout: self, at: now + self.limit, head: 0, has_failed_call: false }
+        Deadline {
+            start_timeout: self,
+            at: now + self.limit,
+            head: 0,
+            has_failed_call: false,
+            is_in_setup: false,
+        }
     }
 }
 
@@ -39,11 +48,18 @@ pub struct Deadline {
     head: u64,
     /// Whether a call of the Chain has failed since that head. The blocks may then be final, but unreadable.
     has_failed_call: bool,
+    is_in_setup: bool,
 }
 
 impl Deadline {
-    /// Moves the deadline until the genesis, and while the head advances and no node has a new final block yet.
+    /// Moves the deadline until the end of `setup` and until the genesis, and while the head advances and no node has
+    /// a new final block yet.
     pub fn update(&mut self, state: &State, now: Instant) {
+        let was_in_setup = std::mem::replace(&mut self.is_in_setup, state.is_in_setup);
+        if self.start_timeout.follows_head && was_in_setup != state.is_in_setup {
+            let setup = if state.is_in_setup { SETUP_LIMIT } else { Duration::ZERO };
+            self.at = now + setup + self.start_timeout.limit;
+        }
         let head = state.nodes.iter().map(|node| node.height).max().unwrap_or(0);
         let awaits_first_step = state.nodes.iter().all(|node| node.final_height <= state.resumed_height);
         // If the head is further ahead than this, finality is stuck rather than waiting for the end of an
@@ -93,6 +109,21 @@ mod tests {
             deadline.update(&state, start + Duration::from_secs(second));
         }
         assert_eq!(deadline.at, start + LIMIT);
+    }
+
+    #[test]
+    fn only_the_default_limit_counts_from_the_end_of_the_ceremony() {
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        for (given, expected) in [(None, [961, 961, 160, 160]), (Some(units::Duration(LIMIT)), [60; 4])] {
+            let mut deadline = StartTimeout::new(given, LIMIT).begin(start);
+            let deadlines =
+                [(1, true), (50, true), (100, false), (110, false)].map(|(second, is_in_setup)| {
+                    deadline.update(&State { is_in_setup, ..State::default() }, at(second));
+                    deadline.at
+                });
+            assert_eq!(deadlines, expected.map(at));
+        }
     }
 
     #[test]

@@ -153,7 +153,7 @@ impl Ceremony<'_> {
 
     fn running(&self) -> Refusal {
         let why = format!("`setup` is running in pod {}", self.setup.pod_name());
-        Refusal::temporary("SetupRunning", why, CHECK_RUNNING)
+        Refusal::temporary(crate::SETUP_RUNNING, why, CHECK_RUNNING)
     }
 
     fn failed(&self, why: &str) -> Refusal {
