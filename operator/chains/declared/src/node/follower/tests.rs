@@ -14,7 +14,7 @@ use crate::{
 };
 
 const BLOCK_MS: u64 = 200;
-const SPEC: &str = r"
+pub(crate) const SPEC: &str = r"
 apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: slow}
@@ -83,7 +83,7 @@ pub(crate) fn node_of(spec: &str, rpc: Arc<dyn Rpc>) -> Arc<Node> {
     Arc::new(node_behind(spec, no_port).with_rpc(Some(rpc)))
 }
 
-fn node_behind(spec: &str, connector: Connector) -> Node {
+pub(crate) fn node_behind(spec: &str, connector: Connector) -> Node {
     let Some(Document::Testnet(testnet)) = netsplit_spec::parse(spec, "slow.yaml").unwrap().pop() else {
         unreachable!("the last document is the testnet")
     };
