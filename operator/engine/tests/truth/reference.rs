@@ -113,6 +113,10 @@ impl Reference {
             Expect::Converge(fault) => delays::converge(past, fault),
             Expect::HonestPeer(node) => delays::honest_peer(past, node),
             Expect::Stall(fault) => stall::stall(past, fault),
+            // The finding about the load makes such a run Invalid.
+            Expect::Latency | Expect::Throughput(_) if load::is_refused_from_start(past) => {
+                Finding::default()
+            }
             Expect::Latency => load::latency(past),
             Expect::Throughput(at_least) => load::throughput(past, at_least),
         };

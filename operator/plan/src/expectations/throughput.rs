@@ -68,7 +68,7 @@ pub(super) fn judge(record: &Record<'_>, at_least: u32) -> Option<Ruling> {
     if !record.at_end {
         return None;
     }
-    let window = match record.load.window() {
+    let window = match record.load_window() {
         Ok(window) => window,
         Err(missing) => return Some(Ruling::invalid_because(missing)),
     };

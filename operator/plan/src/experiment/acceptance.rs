@@ -4,8 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    load::Window,
     observed::Accepted,
     reason::{Problem, Reason},
+    record::Record,
 };
 
 /// A load that has worked before counts as failing after this many failures without a success.
@@ -39,7 +41,24 @@ impl Acceptance {
         };
     }
 
+    /// Returns a problem if the load has had only errors since it started. A chain that works until the end of the
+    /// baseline is more likely to get unsuitable transactions than to be broken.
+    pub fn refused_from_start(&self) -> Option<Problem> {
+        let Self::Awaited(Accepted { count: 0, most_frequent_error: Some(error), .. }) = self else {
+            return None;
+        };
+        let text = format!(
+            "no node accepted a transaction of the load since it started: check the Chain's `send`, or the parameters \
+             `fee`, `gas` and `denom` of its `transfers`; most frequent error: {error}"
+        );
+        Some(Problem::new(Reason::LoadNotSent, text))
+    }
+
     pub fn missing_evidence(&self) -> Option<Problem> {
+        self.refused_from_start().or_else(|| self.missing_in_run())
+    }
+
+    fn missing_in_run(&self) -> Option<Problem> {
         let Self::Awaited(accepted) = self else { return None };
         if accepted.is_failing() {
             let text = format!(
@@ -54,6 +73,13 @@ impl Acceptance {
         let text =
             format!("no node accepted a transaction of the load during the run{}", error.unwrap_or_default());
         Some(Problem::new(Reason::LoadNotSent, text))
+    }
+}
+
+impl Record<'_> {
+    /// Returns the results of the load, if they say something about the chain.
+    pub fn load_window(&self) -> Result<Window, Problem> {
+        self.acceptance.refused_from_start().map_or_else(|| self.load.window(), Err)
     }
 }
 

@@ -23,6 +23,13 @@ pub fn acceptance(past: &Past<'_>) -> Finding {
     Finding::default().require(Demand::NoPass, has_none).may_be_invalid(&[Reason::LoadNotSent], has_none)
 }
 
+/// Returns whether the nodes have refused every transfer. Such a load is unsuitable, and says nothing about the
+/// chain.
+pub fn is_refused_from_start(past: &Past<'_>) -> bool {
+    let transfers = &past.history.transfers;
+    !transfers.is_empty() && transfers.iter().all(|transfer| transfer.fate.error().is_some())
+}
+
 pub fn latency(past: &Past<'_>) -> Finding {
     let transfers = &past.history.transfers;
     // The run measures from the end of its baseline, at least until it has settled, and perhaps until its end.
