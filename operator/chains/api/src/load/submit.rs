@@ -8,8 +8,9 @@ use crate::client::{ChainClient, ClientError, Id};
 /// The phrases with which common nodes refuse a duplicate. This list and the next contain whole phrases,
 /// because a single word would also match an answer that quotes the transaction or names another problem.
 /// That would hide the refusals that the chain itself causes.
-const DUPLICATE: [&str; 8] = [
+const DUPLICATE: [&str; 9] = [
     "already known",
+    "already seen",
     "already imported",
     "already in mempool",
     "already in the mempool",
@@ -132,6 +133,7 @@ mod tests {
         for (answer, kind) in [
             ("txn-already-in-mempool", RefusalKind::Duplicate),
             ("tx already exists in cache", RefusalKind::Duplicate),
+            ("tx already seen", RefusalKind::Duplicate),
             ("account sequence mismatch, expected 3", RefusalKind::StaleNonce),
             (r#"mempool is full: {"nonce": 7}"#, RefusalKind::Other),
             ("cannot read the nonce: database is closed", RefusalKind::Other),
