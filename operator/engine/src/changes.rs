@@ -156,6 +156,14 @@ fn fields(testnet: &Testnet) -> BTreeMap<String, Value> {
         let digest = chain.map(|chain| format!(" {}", chain.digest())).unwrap_or_default();
         fields.insert(field, format!("{}{digest}", named.as_str()).into());
     }
+    for group in testnet.nodes.iter().filter(|group| testnet.own_chain(group).is_none()) {
+        for (name, value) in group.chain.iter().flat_map(netsplit_spec::Chain::parameters) {
+            let value = serde_json::json!(value);
+            if fields.get(&format!("chain.parameters.{name}")) != Some(&value) {
+                fields.insert(format!("nodes.{}.chain.parameters.{name}", group.name), value);
+            }
+        }
+    }
     fields.insert("faults".to_owned(), testnet.faults.into());
     let accounts = testnet.load.map_or(Load::DEFAULT_ACCOUNTS, |load| load.accounts);
     fields.insert("load.accounts".to_owned(), accounts.into());

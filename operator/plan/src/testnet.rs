@@ -1,10 +1,10 @@
 //! Turns a testnet's spec into the plan of its nodes.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use netsplit_spec::{
-    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, Retention, Role, Software,
-    Testnet, Timeouts, Topology, units,
+    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, ParameterValue, Retention,
+    Role, Software, Testnet, Timeouts, Topology, units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -78,6 +78,9 @@ pub struct PlannedNode {
     /// The declaration of `chain`. See [`TestnetPlan::declaration_of`].
     #[serde(skip)]
     pub declaration: Option<Arc<Declaration>>,
+    /// The value of each parameter of its Chain.
+    #[serde(skip)]
+    pub parameters: Arc<BTreeMap<String, ParameterValue>>,
     /// What its group adds to the chain's command and files.
     #[serde(skip)]
     pub software: Arc<Software>,
@@ -201,13 +204,13 @@ impl TestnetPlan {
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
     let others: Vec<_> = testnet.group_declarations.iter().map(|chain| testnet.completed(chain)).collect();
     let members = testnet.nodes.iter().flat_map(|group| {
-        let software = Arc::new(group.software.clone());
-        (0..group.count).map(move |ordinal| (group, ordinal, Arc::clone(&software)))
+        let shared = (Arc::new(group.software.clone()), Arc::new(testnet.parameters_of(group)));
+        (0..group.count).map(move |ordinal| (group, ordinal, shared.clone()))
     });
     let nodes = members
         .zip(netsplit_spec::neighbours(testnet))
         .enumerate()
-        .map(|(index, ((group, ordinal, software), peers))| PlannedNode {
+        .map(|(index, ((group, ordinal, (software, parameters)), peers))| PlannedNode {
             name: format!("{}-{ordinal}", group.name),
             group: group.name.clone(),
             role: group.role,
@@ -216,6 +219,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             hash_rate: testnet.hash_rate_of(group),
             chain: testnet.own_chain(group).cloned(),
             declaration: others.iter().find(|it| it.name == testnet.chain_of(group).as_str()).cloned(),
+            parameters,
             software,
             ordinal,
             region: group.region(ordinal).map(str::to_owned),

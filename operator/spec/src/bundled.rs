@@ -92,8 +92,7 @@ impl Testnet {
             if let Some(kept) = existing.chain_copies().find(|kept| kept.name == own.name)
                 && kept.is_earlier_bundled()
                 && find(&own.name).is_some_and(|bundled| bundled.declaration().digest() == own.digest())
-                && let Some((_, named)) = self.chain_fields().find(|(_, named)| named.as_str() == kept.name)
-                && named.parameters().keys().all(|name| kept.parameters.contains_key(name))
+                && self.set_parameters(&kept.name).all(|name| kept.parameters.contains_key(name))
             {
                 *own = Arc::new(Declaration { folder: own.folder.clone(), ..Declaration::clone(kept) });
             }
@@ -102,5 +101,11 @@ impl Testnet {
             *own = copy;
         }
         self.or_rules(existing.rules)
+    }
+
+    /// Returns the parameters of this Chain that the testnet or one of its groups sets.
+    fn set_parameters<'a>(&'a self, chain: &'a str) -> impl Iterator<Item = &'a String> {
+        let all = self.nodes.iter().filter_map(|group| group.chain.as_ref()).chain([&self.chain]);
+        all.filter(move |named| named.as_str() == chain).flat_map(|named| named.parameters().keys())
     }
 }

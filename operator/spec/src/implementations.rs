@@ -1,6 +1,6 @@
 //! Several implementations of one chain in a testnet: a group can name its own Chain.
 //!
-//! A Chain is identified by its name, so all nodes that run it have the same parameters.
+//! A Chain is identified by its name. The groups that run it may give it different parameters.
 
 use std::sync::Arc;
 

@@ -35,6 +35,7 @@ mod experiment;
 mod fault_id;
 mod files;
 mod form;
+mod genesis;
 mod implementations;
 mod interpose;
 pub mod lifecycle;

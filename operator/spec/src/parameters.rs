@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::form::{Written, words};
+use crate::declaration::MAX_ITEMS;
+use crate::form::{HasForm as _, Written, list, words};
 use crate::read::declaration::source;
-use crate::{Chain, Declaration};
+use crate::{Chain, Declaration, NodeGroup, Role, Testnet};
 
 /// A value that a testnet can set without copying the Chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
@@ -26,6 +27,10 @@ pub struct Parameter {
     /// without a testnet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub example: Option<ParameterValue>,
+    /// The only values that a testnet may set. By default, it may set any value of the type.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = list("values", MAX_ITEMS, ParameterValue::form), or = Vec::new())]
+    pub values: Vec<ParameterValue>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,5 +76,25 @@ impl Declaration {
     pub fn example_parameters(&self) -> BTreeMap<&str, &ParameterValue> {
         let required = self.parameters.iter().filter(|(_, it)| it.default.is_none());
         required.filter_map(|(name, it)| Some((name.as_str(), it.example.as_ref()?))).collect()
+    }
+}
+
+impl Testnet {
+    /// Returns the value of each parameter for the nodes of a group. A group that runs the Testnet's Chain inherits the
+    /// values that it does not set.
+    pub fn parameters_of(&self, group: &NodeGroup) -> BTreeMap<String, ParameterValue> {
+        let Some(chain) = self.declaration_of(group) else { return BTreeMap::new() };
+        let inherited = chain.parameters_for(self.chain_of(group));
+        let mut values: BTreeMap<_, _> =
+            inherited.into_iter().map(|(name, value)| (name.to_owned(), value.clone())).collect();
+        values.extend(group.chain.iter().flat_map(|own| own.parameters().clone()));
+        values
+    }
+
+    /// Returns the group whose parameters apply wherever this Chain has no particular node, as in most of `setup`.
+    /// That is its first group of validators, which also provides the program for those steps.
+    pub fn leading_group(&self, chain: &str) -> Option<&NodeGroup> {
+        let groups = self.nodes.iter().filter(|group| self.chain_of(group).as_str() == chain);
+        groups.min_by_key(|group| (group.count == 0, group.role != Role::Validator))
     }
 }

@@ -294,9 +294,10 @@ pub struct NodeGroup {
     #[serde(default = "one")]
     #[field(form = between(0, 200), or = 1)]
     pub count: u32,
-    /// The Chain that the group runs, as `{name: NAME}` with optional `parameters`, if it is another
-    /// implementation than `spec.chain`.
+    /// The group's own values for the Chain's parameters, as `{parameters: {KEY: VALUE}}`. Add `name` if the group
+    /// runs another implementation than `spec.chain`, and it then inherits no values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = read::chain_of_group())]
     pub chain: Option<Chain>,
     /// The regions of the group's nodes (see [`Self::region`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

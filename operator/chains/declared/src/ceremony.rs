@@ -10,7 +10,7 @@ use netsplit_plan::{PlannedNode, TestnetPlan};
 use netsplit_spec::{Bech32Step, Declaration, Setup, SetupStep, StepFolders};
 
 use crate::{
-    Declared,
+    Declared, Shared,
     images::optional_text,
     language::Templates,
     launch::environment,
@@ -32,7 +32,7 @@ pub(crate) fn render(
     hosts_fit(plan, hosts)?;
     let renderer = Renderer {
         chain,
-        image: declared.0.image(templates)?,
+        shared: &declared.0,
         setup,
         plan,
         templates,
@@ -65,8 +65,7 @@ pub(crate) fn render(
 
 struct Renderer<'a> {
     chain: &'a Declaration,
-    /// The Chain's `image`, rendered.
-    image: Option<String>,
+    shared: &'a Shared,
     setup: &'a Setup,
     plan: &'a TestnetPlan,
     templates: &'a Templates<'a>,
@@ -135,7 +134,10 @@ impl Renderer<'_> {
                     words,
                     environment: environment(variables, templates, &scope)?,
                     template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
-                    image: optional("image", step.image.as_deref())?.or_else(|| self.default_image(node)),
+                    image: match optional("image", step.image.as_deref())? {
+                        None => self.default_image(node)?,
+                        own => own,
+                    },
                     hint: optional("hint", step.hint.as_deref())?,
                 })
             }
@@ -172,10 +174,14 @@ impl Renderer<'_> {
     }
 
     /// Returns the first validator's image, or that of the node if the Chain has opted in.
-    fn default_image(&self, node: Option<&PlannedNode>) -> Option<String> {
+    fn default_image(&self, node: Option<&PlannedNode>) -> Result<Option<String>, ArtifactsError> {
         let first = self.plan.validators().chain(&self.plan.nodes).find(|node| node.chain.is_none());
-        let owner = node.filter(|node| self.setup.use_group_program && node.chain.is_none()).or(first)?;
-        owner.software.image.as_ref().or(self.image.as_ref()).cloned()
+        match node.filter(|node| self.setup.use_group_program && node.chain.is_none()).or(first) {
+            Some(owner) if owner.software.image.is_none() => {
+                self.shared.image(self.templates, Some(owner.index))
+            }
+            owner => Ok(owner.and_then(|owner| owner.software.image.clone())),
+        }
     }
 
     /// Replaces the chain's program by that of the node's group, if the Chain has opted in.

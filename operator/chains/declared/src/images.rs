@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 
 use netsplit_chain_api::{ArtifactsError, Pods, launch::PodImage};
 
-use crate::{Declared, Shared, language::Templates, variables::Scope};
+use crate::{
+    Declared, Shared,
+    language::Templates,
+    variables::{PARAMETERS, Scope},
+};
 
 /// Renders an optional template. An empty result counts as omitted.
 pub(crate) fn optional_text(
@@ -18,16 +22,26 @@ pub(crate) fn optional_text(
 }
 
 impl Shared {
-    /// Renders the Chain's `image`, which is the same for all its nodes.
-    pub(crate) fn image(&self, templates: &Templates<'_>) -> Result<Option<String>, ArtifactsError> {
-        optional_text("image", self.declaration.image.as_deref(), templates, &self.variables.scope(None, &[]))
+    /// Renders the Chain's `image`. It depends on a node only through that node's parameters.
+    pub(crate) fn image(
+        &self,
+        templates: &Templates<'_>,
+        node: Option<usize>,
+    ) -> Result<Option<String>, ArtifactsError> {
+        let own = node.map(|node| (PARAMETERS, self.variables.parameters(node)));
+        optional_text(
+            "image",
+            self.declaration.image.as_deref(),
+            templates,
+            &self.variables.scope(None, own.as_slice()),
+        )
     }
 
-    /// Returns the image of a group, which may name its `own`.
-    fn pod_image(&self, own: Option<&String>) -> Result<PodImage, String> {
+    /// Returns the image of a node's group, which may name its `own`.
+    fn pod_image(&self, node: Option<usize>, own: Option<&String>) -> Result<PodImage, String> {
         let chain = &self.declaration;
         let name = &chain.name;
-        let rendered = self.image(&Templates::new(chain)).map_err(|error| error.to_string())?;
+        let rendered = self.image(&Templates::new(chain), node).map_err(|error| error.to_string())?;
         let image = own.cloned().or(rendered).ok_or_else(|| match &chain.image {
             Some(template) => format!(
                 "spec.chain: pods need an image, but `{template}` in the Chain `{name}` is empty: set the parameters that it reads"
@@ -47,11 +61,14 @@ impl Declared {
         for node in nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
             groups.insert(
                 node.group.clone(),
-                self.chain_of(node.index).pod_image(node.software.image.as_ref())?,
+                self.chain_of(node.index).pod_image(Some(node.index), node.software.image.as_ref())?,
             );
         }
         // If every group has its own image, any of them can serve as the default.
         let any = nodes.iter().find_map(|node| node.software.image.as_ref());
-        Ok(Pods::OwnImage { default: self.0.pod_image(None).or_else(|_| self.0.pod_image(any))?, groups })
+        Ok(Pods::OwnImage {
+            default: self.0.pod_image(None, None).or_else(|_| self.0.pod_image(None, any))?,
+            groups,
+        })
     }
 }

@@ -19,7 +19,7 @@ use crate::{
     language::Templates,
     patches::{self, After},
     tls::Certificate,
-    variables::{Scope, Variables},
+    variables::{PARAMETERS, Scope, Variables},
 };
 
 impl Launch for Declared {
@@ -118,8 +118,9 @@ impl Declared {
         let chain = &self.0.declaration;
         let plan = &self.0.plan;
         let hosts = sample_hosts(plan);
-        for shared in self.chains() {
-            shared.image(&Templates::validating(&shared.declaration))?;
+        for group in plan.nodes.chunk_by(|one, next| one.group == next.group) {
+            let shared = self.chain_of(group[0].index);
+            shared.image(&Templates::validating(&shared.declaration), Some(group[0].index))?;
         }
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
         ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
@@ -160,7 +161,8 @@ impl Declared {
         let without_node = variables.scope(None, &[]);
         for (path, file) in &chain.files {
             let template = file.template.as_deref().unwrap_or_default();
-            if templates.is_common(&format!("files.{path}"), template, &without_node)? {
+            let differs = variables.has_group_parameters() && template.contains(PARAMETERS);
+            if !differs && templates.is_common(&format!("files.{path}"), template, &without_node)? {
                 common.insert(path, render_file(templates, path, file, &without_node)?);
             }
         }
@@ -202,11 +204,14 @@ impl Declared {
 
 fn refuse_unread_parameters(plan: &TestnetPlan) -> Result<(), ArtifactsError> {
     let unread = plan.nodes.iter().find_map(|node| {
-        let mut parameters = plan.chain_of(node).parameters().iter();
-        Some((node, parameters.find(|(_, value)| matches!(value, ParameterValue::Unread { .. }))?.0))
+        Some((
+            node,
+            node.parameters.iter().find(|(_, value)| matches!(value, ParameterValue::Unread { .. }))?,
+        ))
     });
-    let Some((node, name)) = unread else { return Ok(()) };
-    let owner = if node.chain.is_some() { format!("group `{}`: ", node.group) } else { "spec.".to_owned() };
+    let Some((node, (name, value))) = unread else { return Ok(()) };
+    let is_inherited = node.chain.is_none() && plan.chain.parameters().get(name) == Some(value);
+    let owner = if is_inherited { "spec.".to_owned() } else { format!("group `{}`: ", node.group) };
     Err(ArtifactsError::Declared {
         place: format!("Testnet/{}: {owner}chain.parameters.{name}", plan.name),
         problem: "`from` works only if the `netsplit` command reads the file: write the value itself"

@@ -6,12 +6,13 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Value, value::Object};
 use netsplit_chain_api::NodeHost;
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Declaration, ParameterValue};
+use netsplit_spec::{Declaration, ParameterValue, Role};
 
 use crate::{keys, language::worker::Data};
 
 type Map = BTreeMap<String, Value>;
 
+pub(crate) const PARAMETERS: &str = "parameters";
 /// The names that every template and expression may use.
 pub(crate) const GLOBALS: [&str; 10] = [
     "testnet",
@@ -23,7 +24,7 @@ pub(crate) const GLOBALS: [&str; 10] = [
     "blockSeconds",
     "timeouts",
     "farthestMs",
-    "parameters",
+    PARAMETERS,
 ];
 
 #[derive(Clone, Debug, Default)]
@@ -37,12 +38,18 @@ pub(crate) struct Source {
     globals: Vec<(String, Data)>,
     nodes: Vec<NodeSource>,
     validators: Vec<usize>,
+    /// The different values of `parameters` among the nodes. One of them may contain a whole genesis.
+    parameters: Vec<Data>,
+    /// The nodes that run the Chain to which these variables belong, in ascending order.
+    members: Vec<usize>,
 }
 
 #[derive(Clone, Debug, BorshSerialize, BorshDeserialize)]
 struct NodeSource {
     fields: Vec<(String, Data)>,
     peers: Vec<usize>,
+    /// An index into [`Source::parameters`].
+    parameters: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,13 +64,19 @@ impl From<Source> for Variables {
         let map = |pairs: &[(String, Data)]| -> Map {
             pairs.iter().map(|(name, value)| (name.clone(), value.0.clone())).collect()
         };
+        let fields_of = |node: &NodeSource| {
+            let mut fields = map(&node.fields);
+            fields
+                .entry(PARAMETERS.to_owned())
+                .or_insert_with(|| source.parameters[node.parameters].0.clone());
+            fields
+        };
         // A neighbour does not list its own neighbours, because values cannot form a cycle.
-        let peers: Vec<Value> =
-            source.nodes.iter().map(|node| Value::from_object(map(&node.fields))).collect();
+        let peers: Vec<Value> = source.nodes.iter().map(|node| Value::from_object(fields_of(node))).collect();
         let with_peers = |(index, node): (usize, &NodeSource)| {
             let of = |peer: &usize| peers[*peer].clone();
             let earlier = node.peers.iter().filter(|peer| **peer < index);
-            let mut fields = map(&node.fields);
+            let mut fields = fields_of(node);
             fields.insert("dials".to_owned(), earlier.map(of).collect::<Vec<_>>().into());
             fields.insert("neighbours".to_owned(), node.peers.iter().map(of).collect::<Vec<_>>().into());
             Value::from_object(fields)
@@ -80,19 +93,25 @@ impl From<Source> for Variables {
 impl Variables {
     /// Builds the variables of a testnet. `hosts` has one entry per node.
     pub fn of(chain: &Declaration, plan: &TestnetPlan, hosts: Option<&[NodeHost]>) -> Self {
-        let node = |node: &PlannedNode| {
+        let mut sets: Vec<&Arc<BTreeMap<String, ParameterValue>>> = Vec::new();
+        let mut nodes = Vec::new();
+        for node in &plan.nodes {
+            let parameters = sets.iter().position(|set| **set == node.parameters).unwrap_or_else(|| {
+                sets.push(&node.parameters);
+                sets.len() - 1
+            });
             let fields = fields(chain, plan, node, hosts.map(|hosts| &hosts[node.index]));
             let fields = fields.into_iter().map(|(name, value)| (name, Data(value))).collect();
-            NodeSource { fields, peers: node.peers.clone() }
-        };
+            nodes.push(NodeSource { fields, peers: node.peers.clone(), parameters });
+        }
         let millis = |time: Duration| time.as_millis() as u64;
         let timeouts = [
             ("proposeMs", plan.timeouts.propose),
             ("prevoteMs", plan.timeouts.prevote),
             ("precommitMs", plan.timeouts.precommit),
         ];
-        let named = plan.nodes_of(chain).next().map_or(&plan.chain, |node| plan.chain_of(node));
-        let parameters = chain.parameters_for(named);
+        // This is the first node of `Testnet::leading_group`.
+        let leading = plan.nodes_of(chain).min_by_key(|node| node.role != Role::Validator);
         let globals: [(&str, Value); GLOBALS.len() - 2] = [
             ("testnet", plan.name.as_str().into()),
             ("seed", plan.seed.into()),
@@ -102,8 +121,8 @@ impl Variables {
             ("timeouts", Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis))))),
             ("farthestMs", millis(plan.farthest()).into()),
             (
-                "parameters",
-                Value::from_pairs(parameters.into_iter().map(|(name, value)| (name, parameter(value)))),
+                PARAMETERS,
+                leading.map_or_else(|| parameters(&BTreeMap::new()), |node| parameters(&node.parameters)),
             ),
         ];
         // This is not among `GLOBALS`, because only a Chain with `start` has it.
@@ -111,16 +130,21 @@ impl Variables {
         let globals = globals.into_iter().chain(genesis);
         Self::from(Source {
             globals: globals.map(|(name, value)| (name.to_owned(), Data(value))).collect(),
-            nodes: plan.nodes.iter().map(node).collect(),
+            nodes,
             validators: plan.validators().map(|node| node.index).collect(),
+            parameters: sets.into_iter().map(|set| Data(parameters(set))).collect(),
+            members: plan.nodes_of(chain).map(|node| node.index).collect(),
         })
     }
 
-    /// Returns these variables with the `ports` and `parameters` of another Chain's variables.
+    /// Returns these variables with the `ports`, `parameters` and members of another Chain's variables.
     pub fn for_chain(&self, other: &Self) -> Self {
         let mut variables = self.clone();
+        if self.0.source.members != other.0.source.members {
+            Arc::make_mut(&mut variables.0).source.members.clone_from(&other.0.source.members);
+        }
         for (n, (name, value)) in other.0.source.globals.iter().enumerate() {
-            if ["ports", "parameters"].contains(&name.as_str()) && self.0.globals[name] != value.0 {
+            if ["ports", PARAMETERS].contains(&name.as_str()) && self.0.globals[name] != value.0 {
                 let linked = Arc::make_mut(&mut variables.0);
                 linked.globals.insert(name.clone(), value.0.clone());
                 linked.source.globals[n].1 = value.clone();
@@ -146,12 +170,36 @@ impl Variables {
         self.0.nodes[index].clone()
     }
 
+    /// Returns the value of `parameters` for a node. A node of another Chain has other parameters, so it gets the
+    /// global value.
+    pub fn parameters(&self, node: usize) -> Value {
+        let source = &self.0.source;
+        if source.members.binary_search(&node).is_ok() {
+            source.parameters[source.nodes[node].parameters].0.clone()
+        } else {
+            self.0.globals[PARAMETERS].clone()
+        }
+    }
+
+    /// Returns whether the Chain's nodes have different parameters.
+    pub fn has_group_parameters(&self) -> bool {
+        let source = &self.0.source;
+        source
+            .members
+            .windows(2)
+            .any(|pair| source.nodes[pair[0]].parameters != source.nodes[pair[1]].parameters)
+    }
+
     /// Returns the scope of one evaluation. It contains the global variables, `further`, and `node` if a node
     /// is given.
     pub fn scope(&self, node: Option<usize>, further: &[(&'static str, Value)]) -> Scope {
         let own = further.iter().map(|(name, value)| (Cow::Borrowed(*name), value.clone())).collect();
         Scope { variables: self.clone(), node, own }
     }
+}
+
+fn parameters(values: &BTreeMap<String, ParameterValue>) -> Value {
+    Value::from_pairs(values.iter().map(|(name, value)| (name.as_str(), parameter(value))))
 }
 
 fn parameter(value: &ParameterValue) -> Value {
@@ -207,6 +255,9 @@ impl Object for Scope {
         let name = key.as_str()?;
         if name == "node" {
             return self.node.map(|index| self.variables.node(index));
+        }
+        if let Some(node) = self.node.filter(|_| name == PARAMETERS) {
+            return Some(self.variables.parameters(node));
         }
         let own = self.own.iter().find(|(one, _)| *one == name).map(|(_, value)| value);
         own.or_else(|| self.variables.0.globals.get(name)).cloned()

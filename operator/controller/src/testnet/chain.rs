@@ -2,10 +2,10 @@
 //! once and the testnet keeps a copy, so that editing or deleting the Chain later does not affect a running
 //! testnet.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use kube::Api;
-use netsplit_spec::{Chain, Declaration, Testnet, bundled, crd};
+use netsplit_spec::{Chain, Testnet, bundled, crd};
 
 use super::{
     Error,
@@ -63,25 +63,25 @@ pub async fn resolve(
 
 /// Describes an edit that would give existing nodes another Chain, or other parameters.
 fn forbidden_change(before: &Testnet, after: &Testnet) -> Option<String> {
-    let compare = |owner: &str, old: &Chain, new: &Chain, copy: Option<Arc<Declaration>>| {
+    let compare = |owner: &str, old: &Chain, new: &Chain, parameters_differ: bool| {
         let (field, why) = if old.as_str() != new.as_str() {
             ("chain", "the nodes store the data of another chain")
-        } else if copy.is_some_and(|chain| chain.parameters_for(old) != chain.parameters_for(new)) {
+        } else if parameters_differ {
             ("chain.parameters", "the chain's genesis may depend on them")
         } else {
             return None;
         };
         Some(format!("{owner}.{field}: cannot be changed, since {why}: make another testnet"))
     };
-    compare("spec", &before.chain, &after.chain, before.declared()).or_else(|| {
+    let differ = before
+        .declared()
+        .is_some_and(|chain| chain.parameters_for(&before.chain) != chain.parameters_for(&after.chain));
+    compare("spec", &before.chain, &after.chain, differ).or_else(|| {
         after.nodes.iter().enumerate().find_map(|(n, new)| {
             let old = before.nodes.iter().find(|old| old.name == new.name)?;
-            compare(
-                &format!("spec.nodes[{n}]"),
-                before.chain_of(old),
-                after.chain_of(new),
-                before.declaration_of(old),
-            )
+            // Only `before` has the copies of its Chains, and its own parameters are known to be the same.
+            let differ = before.parameters_of(old) != before.parameters_of(new);
+            compare(&format!("spec.nodes[{n}]"), before.chain_of(old), after.chain_of(new), differ)
         })
     })
 }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::declaration::FinalityRule;
 use crate::report::Report;
-use crate::{Chain, Declaration, Testnet};
+use crate::{Declaration, Testnet, genesis};
 
 /// The fields that a group's Chain must omit or repeat. [`Testnet::completed`] fills them in.
 const DECIDED: [&str; 7] = ["quorum", "staked", "finalityBlocks", "start", "setup", "prepare", "transfers"];
@@ -12,7 +12,7 @@ const DECIDED: [&str; 7] = ["quorum", "staked", "finalityBlocks", "start", "setu
 const UNIFORM: [&str; 3] = ["votingPower", "block.results", "block.misbehaviour"];
 
 pub(super) fn check(report: &mut Report, testnet: &Testnet) {
-    let mut checked = vec![(&testnet.chain, testnet.declared())];
+    let mut checked = Vec::from_iter(testnet.declared());
     for (n, group) in testnet.nodes.iter().enumerate() {
         let Some(named) = group.chain.as_ref().filter(|_| report.was_read("spec.chain")) else { continue };
         let path = format!("spec.nodes[{n}].chain");
@@ -24,18 +24,11 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
         }
         let Some((first, own)) = testnet.declared().zip(testnet.declaration_of(group)) else { continue };
         let name = &own.name;
-        if let Some((earlier, _)) = checked.iter().find(|(earlier, _)| earlier.as_str() == name) {
-            if own.parameters_for(earlier) != own.parameters_for(named) {
-                let message = format!(
-                    "the testnet already uses the Chain `{name}` with other parameters: repeat them, or copy the \
-                     Chain under another name"
-                );
-                report.problem(&path, message);
-            }
+        if checked.iter().any(|earlier| earlier.name == *name) {
             continue;
         }
-        let mut problems = contradictions(&testnet.chain, &first, named, &own);
-        for other in checked.iter().filter_map(|(_, other)| other.as_ref()) {
+        let mut problems = contradictions(testnet, &first, &own);
+        for other in &checked {
             for (key, kind) in &own.keys {
                 if other.keys.get(key).is_some_and(|theirs| theirs != kind) {
                     problems
@@ -50,7 +43,7 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
                 format!("`{name}` contradicts the Testnet's Chain `{}`: {problems}", first.name),
             );
         }
-        checked.push((named, Some(own)));
+        checked.push(own);
     }
     let mut running = testnet.nodes.iter().filter(|group| group.count > 0).peekable();
     if running.peek().is_some() && running.all(|group| testnet.own_chain(group).is_some()) {
@@ -58,16 +51,12 @@ pub(super) fn check(report: &mut Report, testnet: &Testnet) {
     }
 }
 
-fn contradictions(
-    of_testnet: &Chain,
-    first: &Declaration,
-    of_group: &Chain,
-    own: &Declaration,
-) -> Vec<String> {
+fn contradictions(testnet: &Testnet, first: &Declaration, own: &Declaration) -> Vec<String> {
     // A folder that is not UTF-8 cannot be written as JSON.
     let [theirs, ours] = [first, own].map(|chain| json!(Declaration { folder: None, ..chain.clone() }));
-    let their_values = first.parameters_for(of_testnet);
-    let mut differing = own.parameters_for(of_group);
+    let [their_values, mut differing] = [first, own].map(|chain| {
+        testnet.leading_group(&chain.name).map(|group| testnet.parameters_of(group)).unwrap_or_default()
+    });
     differing.retain(|name, value| their_values.get(name) != Some(&*value));
     let name = &own.name;
     let mut problems = Vec::new();
@@ -77,15 +66,13 @@ fn contradictions(
         problems.push(format!("`finality` differs: write `finality: {}` in `{name}`", theirs["finality"]));
     }
     for field in DECIDED.into_iter().filter(|field| !ours[field].is_null()) {
-        let text = ours[field].to_string();
         if theirs[field].is_null() {
             problems.push(format!(
                 "only `{name}` has `{field}`: remove it, or make `{name}` the Testnet's Chain"
             ));
         } else if theirs[field] != ours[field] {
             problems.push(format!("`{field}` differs: remove it from `{name}`"));
-        } else if let Some(parameter) = differing.keys().find(|it| text.contains(&format!("parameters.{it}")))
-        {
+        } else if let Some(parameter) = differing.keys().find(|it| genesis::reads(&ours[field], it)) {
             problems.push(format!(
                 "`{field}` uses the parameter `{parameter}`, which differs: give both one value"
             ));

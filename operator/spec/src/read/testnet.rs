@@ -16,6 +16,8 @@ use crate::testnet::{Chain, NodeGroup, Role, Testnet};
 use crate::tree::{Node, Value};
 use crate::units::clip;
 
+const NO_PARAMETERS: &str = "the built-in chain has no parameters: remove them";
+
 /// A testnet with valid values in place of unreadable ones, so that the rest can still be checked.
 pub(crate) struct Draft {
     pub testnet: Testnet,
@@ -42,6 +44,7 @@ pub(crate) fn read(
         let path = "spec.links.matrix";
         tables.read(report, report.line(path).unwrap_or_default(), path, name);
     }
+    name_group_chains(report, &mut testnet);
     for (n, group) in testnet.nodes.iter_mut().enumerate() {
         super::declaration::fill(
             report,
@@ -63,6 +66,24 @@ pub(crate) fn read(
     let nodes_known =
         report.was_read("spec.nodes") && (0..testnet.nodes.len()).flat_map(is_known).all(|is| is);
     Draft { testnet, nodes_known }
+}
+
+/// Gives the name of the Testnet's Chain to each group that only sets parameters.
+fn name_group_chains(report: &mut Report, testnet: &mut Testnet) {
+    for (n, group) in testnet.nodes.iter_mut().enumerate() {
+        let Some(Chain::WithParameters { name, parameters }) = &mut group.chain else { continue };
+        if !name.is_empty() {
+            continue;
+        }
+        if testnet.chain.is_declared() && !parameters.is_empty() {
+            testnet.chain.as_str().clone_into(name);
+            continue;
+        }
+        if !parameters.is_empty() && report.was_read("spec.chain") {
+            report.problem(&format!("spec.nodes[{n}].chain.parameters"), NO_PARAMETERS);
+        }
+        group.chain = None;
+    }
 }
 
 /// Replaces each `{from: FILE}` among the parameters by the text of that file.
@@ -97,13 +118,25 @@ fn default_to_miners(groups: &mut [NodeGroup], spec: Option<&Node>) {
 
 impl HasForm for Chain {
     fn form() -> Form<Self> {
-        // A structural schema has no type for a value that is either text or a map.
-        Form::new(chain, || json!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^netsplit$" }))
+        Form::new(
+            |report: &mut Report, node: &Node, path: &str| chain(report, node, path, false),
+            chain_schema,
+        )
     }
 }
 
+/// The form of a group's `chain`, whose name is empty if it is omitted.
+pub(crate) fn chain_of_group() -> Form<Chain> {
+    Form::new(|report: &mut Report, node: &Node, path: &str| chain(report, node, path, true), chain_schema)
+}
+
+/// A structural schema has no type for a value that is either text or a map.
+fn chain_schema() -> serde_json::Value {
+    json!({ "x-kubernetes-preserve-unknown-fields": true, "pattern": "^netsplit$" })
+}
+
 /// Reads `netsplit`, `{name: NAME}` with optional `parameters`, or `{cometbft: {}}`.
-fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
+fn chain(report: &mut Report, node: &Node, path: &str, may_omit_name: bool) -> Option<Chain> {
     const KEYS: [&str; 3] = ["name", "cometbft", "parameters"];
     if let Value::Scalar { text, .. } = &node.value {
         if text == Chain::Netsplit.as_str() {
@@ -132,6 +165,9 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
         }
         // The unknown field has already been reported.
         _ if given.entries.iter().any(|entry| !KEYS.contains(&entry.key.as_str())) => None,
+        (None, None) if may_omit_name && given.get("parameters").is_some() => {
+            return Some(Chain::WithParameters { name: String::new(), parameters });
+        }
         _ => {
             let name = given.needed(report, "name", "name: litecoin", label)?;
             Some(if name == Chain::Netsplit.as_str() { Chain::Netsplit } else { Chain::Name(name) })
@@ -140,7 +176,7 @@ fn chain(report: &mut Report, node: &Node, path: &str) -> Option<Chain> {
     match chain {
         _ if parameters.is_empty() => Some(chain),
         Chain::Netsplit => {
-            report.problem(&given.path("parameters"), "the built-in chain has no parameters: remove them");
+            report.problem(&given.path("parameters"), NO_PARAMETERS);
             Some(chain)
         }
         _ => Some(Chain::WithParameters { name: chain.as_str().to_owned(), parameters }),

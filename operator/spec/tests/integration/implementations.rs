@@ -68,7 +68,11 @@ fn what_would_make_a_verdict_depend_on_the_implementation_is_refused() {
         (", transactions: get('/list')", "", "needs `block.transactions` in the Chain `two`"),
         ("kill: [a]", "kill: [b]", "the Chain `two` does not support `kill`"),
         ("{name: a}", "{name: a, chain: {name: two}}", "no node runs this Chain"),
-        ("{name: a}", "{name: a, chain: {name: one, parameters: {size: 5}}}", "with other parameters"),
+        (
+            "{name: a}",
+            "{name: a}, {name: c, chain: {name: one, parameters: {size: 5}}}",
+            "the Chain uses it in `prepare`",
+        ),
         ("two}}]", "two, parameters: {width: 1}}}]", "nodes[1].chain.parameters.width"),
         ("two}}]", "three}}]", "nodes[1].chain.name: unknown chain `three`"),
         ("two}}]", "netsplit}}]", "the built-in chain cannot run beside a Chain"),

@@ -183,3 +183,63 @@ fn images_are_templates_and_an_empty_one_counts_as_omitted() {
     let refusal = Declared::new(&plan, None).unwrap().pods().unwrap_err();
     assert!(refusal.contains("`{{ parameters.word }}` in the Chain `t` is empty"), "{refusal}");
 }
+
+#[test]
+fn a_group_inherits_the_parameters_that_it_does_not_set() {
+    let chain = PARAMETERS.to_owned()
+        + ", files: {own: '{{ parameters.word }}{{ parameters.size }}'}, \
+           env: {SIZES: \"{{ nodes | map(attribute='parameters.size') | join }}\"}, \
+           setup: {commands: [{in: nodes, run: '{{ parameters.word }} init'}, '{{ parameters.word }} collect']}";
+    for name in ["", "name: t,"] {
+        let group = format!("chain: {{{name} parameters: {{word: b}}}}");
+        let (nodes, ceremony) = render(&chain, "word: a, size: 2", &group).unwrap();
+        let files: Vec<_> = nodes.iter().map(|node| &node.files[0].bytes[..]).collect();
+        assert_eq!(files, [b"a2", b"a2", b"a2", b"b2"]);
+        let programs: Vec<_> = ceremony.unwrap().commands().map(|words| words[0].clone()).collect();
+        assert_eq!(programs, ["a", "a", "a", "b", "a"]);
+    }
+    let (nodes, _) = render(&chain, "word: a", "chain: {parameters: {size: 5}}").unwrap();
+    assert_eq!(nodes[0].environment[0].1, "1115");
+}
+
+#[test]
+fn a_parameter_that_reaches_the_genesis_cannot_differ_between_groups() {
+    let differing =
+        |field: &str| testnet(&format!("{PARAMETERS}, {field}"), "word: a", "chain: {parameters: {size: 5}}");
+    for (field, named) in [
+        ("setup: {commands: ['init {{ parameters.size }}']}", "setup"),
+        ("setup: {commands: [{in: nodes, run: 'init {{ node.parameters.size }}'}]}", "setup"),
+        ("files: {Genesis.json: \"{{ parameters['size'] }}\"}", "files.Genesis.json"),
+        (
+            "files: {genesis.json: '{}'}, patches: [{file: genesis.json, add: {a: '{{ parameters.size }}'}}]",
+            "patches",
+        ),
+    ] {
+        let problem = differing(field).unwrap_err();
+        assert!(
+            problem.contains("spec.nodes[2].chain.parameters.size: differs from that of the group `f`"),
+            "{problem}"
+        );
+        assert!(problem.contains(&format!("in `{named}`")), "{problem}");
+    }
+    differing("files: {genesis.json: '{{ parameters.word }} {{ nodes[0].parameters.size }}'}").unwrap();
+}
+
+#[test]
+fn a_parameter_takes_only_its_listed_values() {
+    let chain = "parameters: {mode: {type: string, default: a, values: [a, b]}}";
+    testnet(chain, "mode: b", "chain: {parameters: {mode: a}}").unwrap();
+    for (chain, group, said) in [
+        (
+            chain,
+            "chain: {parameters: {mode: c}}",
+            "nodes[2].chain.parameters.mode: expected one of `\"a\"`, `\"b\"`",
+        ),
+        (chain, "chain: {parameters: {mood: a}}", "mood: unknown parameter"),
+        (&chain.replace("default: a", "default: c"), "", "spec.parameters.mode.default: expected one of"),
+        (&chain.replace("[a, b]", "[a, 1]"), "", "spec.parameters.mode.values[1]: expected a string"),
+    ] {
+        let problem = testnet(chain, "", group).unwrap_err();
+        assert!(problem.contains(said), "{problem}");
+    }
+}
