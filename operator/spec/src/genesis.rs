@@ -4,7 +4,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::{Declaration, Patch};
+use crate::{Declaration, NodeGroup, Patch, Testnet};
 
 fn is_genesis(path: &str) -> bool {
     path.to_ascii_lowercase().contains("genesis")
@@ -67,5 +67,28 @@ impl Declaration {
         let files = files.map(|(path, file)| (format!("files.{path}"), json!(file.template)));
         let mut parts = fields.into_iter().map(|(field, part)| (field.to_owned(), part)).chain(files);
         parts.find(|(_, part)| reads(part, parameter)).map(|(field, _)| field)
+    }
+}
+
+impl Testnet {
+    /// Describes the first two groups of one Chain that change its genesis in different ways.
+    pub fn genesis_difference(&self) -> Option<String> {
+        let changes = |group: &NodeGroup| {
+            let files = group.software.files.iter().filter(|(path, _)| is_genesis(path));
+            json!([
+                files.collect::<Vec<_>>(),
+                patches_of_genesis(&group.software.patches).collect::<Vec<_>>()
+            ])
+        };
+        self.nodes.iter().filter(|group| group.count > 0).find_map(|group| {
+            let first = self.leading_group(self.chain_of(group).as_str())?;
+            (changes(first) != changes(group)).then(|| {
+                format!(
+                    "the groups `{}` and `{}` have different genesis files: give both the same `files` and `patches` \
+                     for the genesis",
+                    first.name, group.name
+                )
+            })
+        })
     }
 }

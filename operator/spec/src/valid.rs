@@ -21,6 +21,9 @@ pub struct ValidExperiment {
     /// The name of each node's Chain. It is empty unless the testnet has several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chains: Vec<String>,
+    /// See [`Testnet::genesis_difference`](crate::Testnet::genesis_difference).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub genesis_difference: Option<String>,
     /// The testnet's block time. A stall only becomes visible after several block times.
     #[serde(with = "units::serde_duration")]
     pub block_time: Duration,

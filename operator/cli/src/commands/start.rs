@@ -129,9 +129,12 @@ async fn follow_start(
             let why = if diagnosis.contains(&problem) { String::new() } else { format!("{problem}\n") };
             // The spec is only needed for a hint, so an error is ignored.
             let testnet = launched.handle.current_spec().await.ok();
+            let genesis =
+                testnet.as_ref().and_then(Testnet::genesis_difference).map(|text| format!("{text}\n"));
             bail!(
-                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{why}{diagnosis}",
+                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{}{why}{diagnosis}",
                 (deadline.at - began).as_secs(),
+                genesis.unwrap_or_default(),
                 testnet.as_ref().map(narrow_links).unwrap_or_default(),
             );
         };

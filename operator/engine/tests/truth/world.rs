@@ -258,6 +258,7 @@ impl World {
             testnet: "t".to_owned(),
             nodes: (0..NODES).map(name).collect(),
             chains: Vec::new(),
+            genesis_difference: None,
             block_time: time(BLOCK_MS),
             baseline: time(BASELINE_MS),
             settle: time(self.settle_ms),

@@ -312,7 +312,10 @@ impl State {
             self.busy_host_remark(log.now_ms)
         };
         let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
-        for remark in heals.chain(exits).chain(host).chain(self.lost_blocks_remarks()).chain(excused) {
+        let genesis = self.genesis_difference.as_deref().filter(|_| ending.phase() != Phase::Passed);
+        let genesis = genesis.map(|text| Problem::new(Reason::GenesisDiffers, text));
+        let blocks = self.lost_blocks_remarks();
+        for remark in genesis.into_iter().chain(heals).chain(exits).chain(host).chain(blocks).chain(excused) {
             ending.add(Weight::Remark, remark);
         }
         let mut expectations: Vec<ExpectationResult> = self.expect.iter().map(Judge::result).collect();

@@ -165,6 +165,8 @@ pub struct State {
     silent: bool,
     /// Notes that the first step adds to the timeline.
     notes: Vec<String>,
+    /// See [`ValidExperiment::genesis_difference`].
+    genesis_difference: Option<String>,
     load: LoadSeen,
     acceptance: Acceptance,
     abort: Option<Abort>,
@@ -244,6 +246,7 @@ pub fn start(experiment: &ValidExperiment, now_ms: u64) -> State {
         expect: experiment.expect.iter().enumerate().map(judge).collect(),
         validity: experiment.expect.contains(&ValidExpectation::Validity).then(Validity::default),
         notes: experiment.picks.iter().map(|pick| picked(pick, &experiment.nodes)).collect(),
+        genesis_difference: experiment.genesis_difference.clone(),
         abort: experiment.abort,
         allow_exits: experiment.allow_exits,
         finality: experiment.finality.clone(),
@@ -399,6 +402,7 @@ mod tests {
             settle: std::time::Duration::ZERO,
             faults: Vec::new(),
             chains: Vec::new(),
+            genesis_difference: None,
             picks: Vec::new(),
             expect: Vec::new(),
             without_after: Vec::new(),

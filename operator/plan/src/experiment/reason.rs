@@ -19,6 +19,7 @@ pub enum Reason {
     NotHalted,
     Fork,
     StatesDiffer,
+    GenesisDiffers,
     FinalBlocksLost,
     RecentBlocksLost,
     Misbehaviour,

@@ -57,3 +57,15 @@ fn a_fault_that_the_backend_does_not_hold_needs_no_heal() {
     let world = World { abort_at: Some(12_000), heals: false, edit: Box::new(withdraw), ..World::default() };
     ends(world, &NOT_JUDGED, &[Reason::Interrupted]);
 }
+
+#[test]
+fn different_genesis_files_are_named_unless_the_run_passes() {
+    let valid = netsplit_spec::ValidExperiment {
+        genesis_difference: Some("they differ".to_owned()),
+        ..crate::world::split_brain_experiment()
+    };
+    let codes =
+        |forks_at| World { forks_at, ..World::default() }.run(&valid, &|_| false).verdict.reason_codes();
+    assert_eq!(codes(None), []);
+    assert_eq!(codes(Some(14)), [Reason::Fork, Reason::GenesisDiffers]);
+}

@@ -109,6 +109,7 @@ pub(crate) fn check(
         testnet: experiment.testnet.clone(),
         nodes: context.table.nodes().to_vec(),
         chains: context.table.chains.clone(),
+        genesis_difference: context.table.genesis_difference.clone(),
         block_time: context.block_time,
         faults,
         picks,

@@ -31,6 +31,7 @@ pub(crate) struct NodeTable {
     pub extra_shutdown_time: Duration,
     /// See [`crate::ValidExperiment::chains`].
     pub chains: Vec<String>,
+    pub genesis_difference: Option<String>,
     /// The work budget, which any code that lists nodes must charge.
     pub allowance: Allowance,
 }
@@ -122,6 +123,7 @@ impl NodeTable {
             extra_shutdown_time: testnet.extra_shutdown_time(),
             nodes,
             chains: testnet.chains_by_node(),
+            genesis_difference: testnet.genesis_difference(),
             by_name,
             groups,
             roles,

@@ -243,3 +243,14 @@ fn a_parameter_takes_only_its_listed_values() {
         assert!(problem.contains(said), "{problem}");
     }
 }
+
+#[test]
+fn only_a_change_to_the_genesis_of_some_groups_is_a_difference() {
+    let difference = |group: &str| testnet(PARAMETERS, "word: a", group).unwrap().genesis_difference();
+    assert_eq!(difference("patches: [{file: app.toml, set: {a: 1}}]"), None);
+    for group in ["patches: [{file: config/genesis.json, set: {a: 1}}]", "files: {genesis.json: '{}'}"] {
+        assert!(
+            difference(group).unwrap().starts_with("the groups `a` and `b` have different genesis files")
+        );
+    }
+}
