@@ -16,6 +16,7 @@ pub mod node_faults;
 pub mod page;
 pub mod peers;
 pub mod ports;
+pub mod pruning;
 pub mod single_processes;
 pub mod topologies;
 pub mod verdicts;

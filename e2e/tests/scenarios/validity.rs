@@ -41,6 +41,15 @@ fn implementations_are_compared_and_a_failure_names_them() {
     );
 }
 
+#[test]
+fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run() {
+    crate::everywhere::pruning::pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(
+        &crate::here::Here::new(),
+        "perl",
+        "unused",
+    );
+}
+
 mod extended {
     use super::*;
 

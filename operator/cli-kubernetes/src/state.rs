@@ -32,6 +32,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 struct Metrics {
     height: u64,
     final_height: u64,
+    lowest_height: u64,
     peers: u32,
 }
 
@@ -102,6 +103,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         Some(Metrics {
             height: status.height,
             final_height: status.final_height,
+            lowest_height: status.lowest_height.unwrap_or(0),
             peers: status.peers.len() as u32,
         })
     };
@@ -119,7 +121,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
         let pod = pods.get(&pod_name(&name, &node.name));
         let ports = chain.ports(node.index);
         let is_unknown = metrics.is_none();
-        let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, peers: 0 });
+        let metrics = metrics.unwrap_or(Metrics { height: floor, final_height: floor, ..Metrics::default() });
         let host = format!("{}.{name}.{}.svc", pod_name(&name, &node.name), cluster.namespace);
         let software: Vec<_> =
             status.software.iter().filter(|runs| runs.nodes.contains(&node.name)).collect();
@@ -136,6 +138,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
                 .unwrap_or_default(),
             height: metrics.height,
             final_height: metrics.final_height,
+            lowest_height: metrics.lowest_height,
             peers: metrics.peers,
             restarts: pod.map_or(0, pod_restarts),
             api: format!("{host}:{}", ports.api),
@@ -228,6 +231,7 @@ fn read_metrics(text: &str) -> Metrics {
     Metrics {
         height: gauge("netsplit_consensus_height"),
         final_height: gauge("netsplit_chain_height"),
+        lowest_height: 0,
         peers: gauge("netsplit_peer_sessions") as u32,
     }
 }
@@ -264,7 +268,7 @@ mod tests {
     fn a_node_is_read_by_its_metrics() {
         let text = "# HELP netsplit_chain_height Height\nnetsplit_chain_height 41\nnetsplit_chain_height_other 7\n\
                     netsplit_consensus_height 42\nnetsplit_peer_sessions 5\n";
-        assert_eq!(read_metrics(text), Metrics { height: 42, final_height: 41, peers: 5 });
+        assert_eq!(read_metrics(text), Metrics { height: 42, final_height: 41, lowest_height: 0, peers: 5 });
         assert_eq!(read_metrics(""), Metrics::default());
     }
 

@@ -7,9 +7,10 @@ mod stuck;
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
+use netsplit_chain_api::Reread;
 use netsplit_plan::{
     PlannedNode,
-    experiment::{Audited, Observed, Replaced, State, limits::HISTORY_MS},
+    experiment::{Audited, Observed, State, limits::HISTORY_MS},
 };
 use netsplit_spec::ValidExpectation;
 use tokio::{
@@ -104,7 +105,7 @@ impl Auditor {
 /// The result of reading a node's older final blocks again.
 #[derive(Clone)]
 struct History {
-    replaced: Option<Replaced>,
+    reread: Reread,
     results: Results,
 }
 
@@ -153,18 +154,25 @@ async fn read_history(
     with_states: bool,
     deadline: Instant,
 ) -> Option<History> {
-    let streamed_height = session.observer()?.node(node.index)?.final_height;
-    let search = with_retries(|| session.clients[node.index].replaced_block(streamed_height, with_states));
+    let view = session.observer()?.node(node.index)?;
+    let streamed_height = view.final_height;
+    let search = with_retries(|| session.clients[node.index].reread(streamed_height, with_states));
     let found = timeout_at(deadline, search).await.ok()?;
-    let replaced = found
+    let reread = found
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "cannot read its blocks again"))
         .ok()?;
     let mut results = Results::default();
     if has_results(session) {
         // `ask` reads whatever this leaves.
-        results.read(session.clients[node.index].as_ref(), streamed_height, deadline).await;
+        results
+            .read(
+                session.clients[node.index].as_ref(),
+                view.lowest_height.unwrap_or(1)..=streamed_height,
+                deadline,
+            )
+            .await;
     }
-    Some(History { replaced, results })
+    Some(History { reread, results })
 }
 
 async fn ask(
@@ -173,14 +181,15 @@ async fn ask(
     history: Option<&mut History>,
     deadline: Instant,
 ) -> Option<Audited> {
-    let History { replaced, results } = history?;
+    let History { reread, results } = history?;
     let state = timeout(ANSWER_WITHIN, session.clients[node.index].status()).await.ok()?;
     let state = state
         .inspect_err(|error| tracing::debug!(node = node.name, %error, "no answer to the audit"))
         .ok()?;
     // The blocks from the time of the faults may become final only during the audit.
     let client = session.clients[node.index].as_ref();
-    if has_results(session) && !results.read(client, state.final_height, deadline).await {
+    let kept = state.lowest_height.unwrap_or(1)..=state.final_height;
+    if has_results(session) && !results.read(client, kept, deadline).await {
         return None;
     }
     let rival = state.final_id.and_then(|id| session.observer()?.rival_of(state.final_height, id));
@@ -189,7 +198,8 @@ async fn ask(
         final_height: state.final_height,
         final_id: state.final_id.map(|id| id.to_string()),
         streamed_id: rival.map(|id| id.to_string()),
-        replaced: replaced.clone(),
+        replaced: reread.replaced.clone(),
+        missing: reread.missing,
         results: results.shown(),
         unread_results: results.missing(),
         unusable_results: results.unusable(),

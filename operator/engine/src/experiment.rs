@@ -94,7 +94,9 @@ pub async fn run(
         session.show_run(RunView::new(&valid, &state));
     }
     let mut runner = ActionRunner::default();
-    let ended = drive(&session, &valid, (state, watch), is_resumed, &mut journal, &events, &mut runner).await;
+    let ended =
+        Box::pin(drive(&session, &valid, (state, watch), is_resumed, &mut journal, &events, &mut runner))
+            .await;
     runner.finish().await;
     if is_alone {
         session.update_run(RunView::end);

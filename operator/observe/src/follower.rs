@@ -63,7 +63,20 @@ struct Reported {
 impl Follower {
     async fn follow_until_break(&mut self, client: &dyn ChainClient) {
         let ended = self.follow_once(client).await;
-        self.pause(client, ended).await;
+        // A pause would give the node time to prune the next block, too.
+        if !matches!(ended, Err(ClientError::Pruned { .. })) || !self.skip_to_lowest(client).await {
+            self.pause(client, ended).await;
+        }
+    }
+
+    /// Continues at the oldest block of a node whose Chain has `lowestHeight`. Returns whether that was possible.
+    async fn skip_to_lowest(&mut self, client: &dyn ChainClient) -> bool {
+        // Without an answer, `pause` reports the stream's own error.
+        let lowest = client.status().await.ok().and_then(|state| state.lowest_height);
+        let Some(lowest) = lowest.filter(|lowest| *lowest > self.next_height) else { return false };
+        self.node.joined(lowest);
+        self.next_height = lowest;
+        true
     }
 
     async fn follow_once(&mut self, client: &dyn ChainClient) -> Result<(), ClientError> {
@@ -169,6 +182,8 @@ impl Follower {
     /// pruned before the stream opens.
     async fn skip(&mut self, client: &dyn ChainClient) {
         match client.status().await {
+            // The next attempt continues at that block.
+            Ok(state) if state.lowest_height.is_some() => {}
             // The node joined at a later height, so it never had these blocks.
             Ok(state) if state.joined_height > self.next_height => {
                 self.node.joined(state.joined_height);

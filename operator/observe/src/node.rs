@@ -318,6 +318,7 @@ impl Node {
         view.versions_age_ms = state.versions_age_ms;
         view.height = state.height;
         view.told_final_height = state.final_height;
+        view.lowest_height = state.lowest_height;
         // Some APIs list all members of a cluster, and a node may have dialled its own address.
         let is_other = |peer: &String| *peer != view.name && *peer != state.identity;
         let connected = state.peers.into_iter().filter(|peer| peer.connected).map(|peer| peer.name);

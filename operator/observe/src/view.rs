@@ -60,6 +60,9 @@ pub struct NodeView {
     pub dialled: Arc<[String]>,
     #[serde(skip)]
     pub joined_height: u64,
+    /// See [`NodeState::lowest_height`](netsplit_chain_api::NodeState::lowest_height).
+    #[serde(skip)]
+    pub lowest_height: Option<u64>,
     #[serde(skip)]
     pub attack_acts: u64,
     #[serde(skip)]

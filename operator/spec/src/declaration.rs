@@ -160,6 +160,11 @@ pub struct Declaration {
     /// An expression for the height of the node's newest block, final or not.
     #[field(need = "height: rpc('getblockcount')", form = source(), or = String::new())]
     pub height: String,
+    /// An expression for the height of the oldest block that the node has. With this field, a node may prune or skip
+    /// older blocks, and a newer final block that it no longer shows fails the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub lowest_height: Option<String>,
     /// Expressions that read the block at the height in the variable `height`.
     #[field(need = "block: {get: \"rpc('getblock', height)\", id: it.hash}", or = BlockFields::default())]
     pub block: BlockFields,

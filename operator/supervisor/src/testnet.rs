@@ -332,6 +332,7 @@ impl Testnet {
                 address: members.places.get(index).map(|place| place.address.to_string()).unwrap_or_default(),
                 height: view.map_or(0, |view| view.height),
                 final_height: view.map_or(0, netsplit_observe::NodeView::held_height),
+                lowest_height: view.and_then(|view| view.lowest_height).unwrap_or(0),
                 peers: view.map_or(0, |view| view.peers),
                 restarts: status.map_or(0, |status| status.restarts),
                 api,

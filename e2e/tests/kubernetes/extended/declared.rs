@@ -130,6 +130,15 @@ fn implementations_are_compared_and_a_failure_names_them() {
 }
 
 #[test]
+fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run() {
+    let Some(place) = Namespaced::new("pruning") else { return };
+    let image = place.here.cluster.image_of("/usr/bin/perl".as_ref(), "1234:1234");
+    crate::everywhere::pruning::pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(
+        &place, "/perl", &image,
+    );
+}
+
+#[test]
 fn the_status_names_a_node_that_hangs_at_the_start() {
     let Some(place) = Namespaced::new("hang") else { return };
     let here = &place.here;

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use netsplit_plan::experiment::{Accusation, BlockResults, Replaced};
+use netsplit_plan::experiment::{Accusation, BlockResults, MissingBlocks, Replaced};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A byte stream to a node.
@@ -61,14 +61,13 @@ pub trait ChainClient: Send + Sync {
         Ok(self.blocks(query).await?.map_ok(|block| block.height).boxed())
     }
 
-    /// Reads the final blocks up to height `up_to` again, and returns the lowest one in which a field differs
-    /// from what a stream delivered earlier.
+    /// Reads the final blocks up to height `up_to` again, and compares them with what a stream delivered earlier.
     ///
     /// Data that the node has pruned does not count as a difference, and states are compared only if
     /// `with_states` is true. A chain does not need this search if each block id is known to cover all
     /// earlier blocks.
-    async fn replaced_block(&self, _up_to: u64, _with_states: bool) -> Result<Option<Replaced>, ClientError> {
-        Ok(None)
+    async fn reread(&self, _up_to: u64, _with_states: bool) -> Result<Reread, ClientError> {
+        Ok(Reread::default())
     }
 
     /// Reads which transactions of a final block have failed. Returns `None` if the block has no
@@ -76,6 +75,14 @@ pub trait ChainClient: Send + Sync {
     async fn block_results(&self, _height: u64) -> Result<Option<BlockResults>, ClientError> {
         Ok(None)
     }
+}
+
+/// The result of [`ChainClient::reread`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Reread {
+    /// The lowest block in which a field differs.
+    pub replaced: Option<Replaced>,
+    pub missing: Option<MissingBlocks>,
 }
 
 /// A 32-byte hash that identifies a block or a transaction.
@@ -166,6 +173,8 @@ pub struct NodeState {
     pub time_ms: Option<u64>,
     /// The height to which the node has skipped, or 0 if it has not skipped any block.
     pub joined_height: u64,
+    /// The value of a Chain's `lowestHeight`, once the node has a final block.
+    pub lowest_height: Option<u64>,
     /// The [`identity`](Self::identity) of each connected peer that this node dialled.
     pub dialled: Vec<String>,
     /// The number of attack actions that a Byzantine node has performed so far.

@@ -22,7 +22,7 @@ use std::sync::Arc;
 pub use ceremony::{Ceremony, CeremonyCommand, CeremonyError, CeremonyJob, CeremonyStep, CommandRunner};
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, ErrorAnswer,
-    HeightStream, Id, Io, MinedBlock, Network, NodeState, PeerState, StartAt,
+    HeightStream, Id, Io, MinedBlock, Network, NodeState, PeerState, Reread, StartAt,
 };
 pub use extras::{
     Complaint, Explorer, Extras, LifecycleHooks, NotShown, Process, SharedFile, Sharing, Spies,

@@ -59,6 +59,7 @@ pub(super) fn state(status: Status) -> Result<NodeState, Malformed> {
         mempool: status.mempool.map_or(0, |mempool| mempool.count),
         time_ms: (status.time_ms != 0).then_some(status.time_ms),
         joined_height: status.joined_height,
+        lowest_height: None,
         dialled,
         attack_acts: status.attack_acts,
         consensus: ConsensusState {

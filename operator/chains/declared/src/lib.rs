@@ -39,6 +39,7 @@ mod variables;
 
 use std::{
     collections::HashMap,
+    ops::RangeInclusive,
     sync::{Arc, atomic::AtomicU64},
 };
 
@@ -174,11 +175,15 @@ impl Declared {
         Arc::new(Nodes((0..self.0.plan.nodes.len()).map(node).collect()))
     }
 
-    /// Checks that `block.batch` and `block.get` give the same blocks from 1 to `last`, which must be final.
+    /// Checks that `block.batch` and `block.get` give the same blocks at these heights, which must be final.
     /// Returns one result for each node.
-    pub async fn check_batches(&self, network: &Network, last: u64) -> Vec<Result<(), ClientError>> {
+    pub async fn check_batches(
+        &self,
+        network: &Network,
+        heights: RangeInclusive<u64>,
+    ) -> Vec<Result<(), ClientError>> {
         let nodes: Vec<_> = (0..self.0.plan.nodes.len()).map(|index| self.node(index, network)).collect();
-        futures::future::join_all(nodes.iter().map(|node| node.check_batch(last))).await
+        futures::future::join_all(nodes.iter().map(|node| node.check_batch(heights.clone()))).await
     }
 
     fn node(&self, index: usize, network: &Network) -> Arc<Node> {

@@ -103,6 +103,10 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
     if testnet.nodes.iter().any(|node| node.is_unknown && node.state == "running") {
         out.push_str(WHY_UNKNOWN);
     }
+    let pruned = testnet.nodes.iter().filter(|node| node.lowest_height > 1);
+    out.extend(pruned.map(|node| {
+        format!("{} has skipped or pruned the blocks below {}\n", node.name, node.lowest_height)
+    }));
     out += &named_ports(&testnet.nodes);
     out += &processes::table(&testnet.nodes);
     out += &software(&testnet.nodes);
@@ -203,6 +207,7 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
         json!({
             "name": node.name, "role": node.role, "state": node.state, "pid": node.pid, "address": node.address,
             "height": known(node, node.height), "finalHeight": known(node, node.final_height),
+            "lowestHeight": (node.lowest_height > 0).then_some(node.lowest_height),
             "peers": known(node, node.peers).filter(|_| reports_peers),
             "restarts": node.restarts, "api": node.api, "http": node.http,
             "ports": node.ports, "httpsPorts": node.https_ports,

@@ -1,6 +1,6 @@
 //! Reads the results of a node's final blocks, and keeps them for later audits.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use futures::{StreamExt as _, stream};
 use netsplit_chain_api::{ChainClient, ClientError};
@@ -30,11 +30,20 @@ pub(super) struct Results {
 }
 
 impl Results {
-    /// Reads the blocks that have no answer yet, until `deadline` or until the node stops answering. Returns
-    /// whether all of them have an answer now.
-    pub async fn read(&mut self, client: &dyn ChainClient, final_height: u64, deadline: Instant) -> bool {
-        let heights = final_height.saturating_sub(BLOCKS) + 1..=final_height;
-        self.answers.retain(|height, _| heights.contains(height));
+    /// Reads the blocks among the `kept` ones that have no answer yet, until `deadline` or until the node stops
+    /// answering. Returns whether all of them have an answer now.
+    pub async fn read(
+        &mut self,
+        client: &dyn ChainClient,
+        kept: RangeInclusive<u64>,
+        deadline: Instant,
+    ) -> bool {
+        let newest = kept.end().saturating_sub(BLOCKS) + 1..=*kept.end();
+        let heights = *kept.start().max(newest.start())..=*kept.end();
+        // Results that were shown still count after the node has pruned their block.
+        self.answers.retain(|height, answer| {
+            heights.contains(height) || (newest.contains(height) && matches!(answer, Answer::Shown(_)))
+        });
         // The oldest blocks come first, because they are pruned first, and the newest may not be indexed yet.
         let mut wanted: Vec<u64> =
             heights.clone().filter(|height| !self.answers.contains_key(height)).collect();
@@ -45,7 +54,7 @@ impl Results {
             sleep(PAUSE).await;
             self.ask_all(client, wanted, deadline).await;
         }
-        self.answers.len() == heights.count()
+        heights.into_iter().all(|height| self.answers.contains_key(&height))
     }
 
     async fn ask_all(&mut self, client: &dyn ChainClient, wanted: Vec<u64>, deadline: Instant) {
@@ -125,8 +134,8 @@ mod tests {
         let mut results = Results::default();
         let node = SlowNode(Instant::now() + Duration::from_mins(1));
         let deadline = || Instant::now() + Duration::from_millis(1_500);
-        assert!(!results.read(&node, 6, deadline()).await);
-        assert!(results.read(&node, 8, deadline()).await);
+        assert!(!results.read(&node, 1..=6, deadline()).await);
+        assert!(results.read(&node, 1..=8, deadline()).await);
         let heights: Vec<u64> = results.shown().iter().map(|block| block.height).collect();
         assert_eq!(heights, [1, 2, 3, 4, 5, 6, 8]);
         assert_eq!(results.missing(), 1);
@@ -136,7 +145,7 @@ mod tests {
     async fn missing_results_are_requested_a_second_time() {
         let mut results = Results::default();
         let node = SlowNode(Instant::now() + Duration::from_millis(2_500));
-        assert!(results.read(&node, 8, Instant::now() + Duration::from_mins(1)).await);
+        assert!(results.read(&node, 1..=8, Instant::now() + Duration::from_mins(1)).await);
         assert_eq!(results.shown().len(), 8);
     }
 }

@@ -91,13 +91,13 @@ impl Wanted {
         shown_at: Instant,
     ) -> Result<Found, Found> {
         let last = client.status().await.map_err(unread)?.final_height.max(self.highest);
-        let query =
-            BlocksQuery { from: StartAt::Height(self.lowest), transaction_ids: true, state_roots: false };
         let mut reader = Reader {
+            client,
             transactions: &self.transactions,
             counts: vec![0; self.transactions.len()],
-            blocks: client.blocks(query).await.map_err(unread)?,
+            blocks: open(client, self.lowest).await?,
             next: self.lowest,
+            whole_from: 0,
         };
         reader.read_up_to(last).await?;
         let mut is_overdue = false;
@@ -113,12 +113,20 @@ impl Wanted {
     }
 }
 
+async fn open(client: &dyn ChainClient, height: u64) -> Result<BlockStream, Found> {
+    let query = BlocksQuery { from: StartAt::Height(height), transaction_ids: true, state_roots: false };
+    client.blocks(query).await.map_err(unread)
+}
+
 struct Reader<'a> {
+    client: &'a dyn ChainClient,
     transactions: &'a [Transaction],
     /// How often each of `transactions` has occurred so far.
     counts: Vec<u8>,
     blocks: BlockStream,
     next: u64,
+    /// The height from which no block was left out, or 0 if none was left out at all.
+    whole_from: u64,
 }
 
 impl Reader<'_> {
@@ -126,9 +134,12 @@ impl Reader<'_> {
         while self.next <= last {
             let height = self.next;
             let block = timeout(BLOCK_LIMIT, self.blocks.next()).await.ok().flatten();
-            let block = block
-                .ok_or_else(|| Found::Unread(format!("block {height} did not arrive")))?
-                .map_err(unread)?;
+            let block = block.ok_or_else(|| Found::Unread(format!("block {height} did not arrive")))?;
+            if matches!(block, Err(ClientError::Pruned { .. })) {
+                self.skip_to_lowest().await?;
+                continue;
+            }
+            let block = block.map_err(unread)?;
             if block.height != height {
                 return Err(Found::Unread(format!(
                     "expected block {height}, but received block {}",
@@ -145,8 +156,20 @@ impl Reader<'_> {
         Ok(())
     }
 
+    /// Continues at the node's oldest block, if it names one.
+    async fn skip_to_lowest(&mut self) -> Result<(), Found> {
+        let lowest = self.client.status().await.map_err(unread)?.lowest_height;
+        self.next = lowest.filter(|lowest| *lowest > self.next).ok_or(Found::Pruned)?;
+        self.whole_from = self.next;
+        self.blocks = open(self.client, self.next).await?;
+        Ok(())
+    }
+
+    /// Returns the transactions whose count `fits`, except for those that may be in a block that was left out.
     fn with_count(&self, fits: fn(u8) -> bool) -> impl Iterator<Item = &Transaction> {
-        self.transactions.iter().zip(&self.counts).filter(move |(_, count)| fits(**count)).map(|(one, _)| one)
+        let counted = self.transactions.iter().zip(&self.counts);
+        let known = counted.filter(|(one, count)| **count > 0 || one.height >= self.whole_from);
+        known.filter(move |(_, count)| fits(**count)).map(|(one, _)| one)
     }
 
     /// Returns whether a missing transaction may be in a later block.
@@ -164,7 +187,8 @@ impl Reader<'_> {
             })
         };
         let missing = wrong(|count| count == 0).map(Found::Missing);
-        missing.or_else(|| wrong(|count| count > 1).map(Found::Repeated)).unwrap_or(Found::EachOnce)
+        let right = if self.whole_from == 0 { Found::EachOnce } else { Found::Pruned };
+        missing.or_else(|| wrong(|count| count > 1).map(Found::Repeated)).unwrap_or(right)
     }
 }
 
@@ -186,6 +210,7 @@ mod tests {
         started: Instant,
         /// The final height after a number of seconds, or `None` if the node does not answer.
         height: fn(u64) -> Option<u64>,
+        lowest: u8,
     }
 
     #[async_trait::async_trait]
@@ -197,11 +222,14 @@ mod tests {
         async fn status(&self) -> Result<NodeState, ClientError> {
             let height = (self.height)(self.started.elapsed().as_secs());
             let final_height = height.ok_or_else(|| ClientError::unreachable("a", "height", "down"))?;
-            Ok(NodeState { final_height, ..NodeState::default() })
+            Ok(NodeState { final_height, lowest_height: Some(self.lowest.into()), ..NodeState::default() })
         }
 
         async fn blocks(&self, query: BlocksQuery) -> Result<BlockStream, ClientError> {
-            assert_eq!(query.from, StartAt::Height(3));
+            if query.from != StartAt::Height(self.lowest.into()) {
+                let error = ClientError::Pruned { node: "a".to_owned(), height: 3, message: String::new() };
+                return Ok(stream::iter([Err(error)]).boxed());
+            }
             let block = |height: u8| BlockSeen {
                 height: height.into(),
                 id: Id([height; 32]),
@@ -214,15 +242,17 @@ mod tests {
                 transaction_ids: vec![Id([height; 32])],
                 failed: Vec::new(),
             };
-            Ok(stream::iter(3..20).map(block).map(Ok).boxed())
+            Ok(stream::iter(self.lowest..20).map(block).map(Ok).boxed())
         }
     }
 
     /// Searches a node at height 5 for the acknowledged transaction 9, given the heights of another node.
     async fn search(other: fn(u64) -> Option<u64>) -> Result<Found, Found> {
         let started = Instant::now();
-        let all: [Arc<dyn ChainClient>; 2] =
-            [Arc::new(Node { started, height: |_| Some(5) }), Arc::new(Node { started, height: other })];
+        let all: [Arc<dyn ChainClient>; 2] = [
+            Arc::new(Node { started, height: |_| Some(5), lowest: 3 }),
+            Arc::new(Node { started, height: other, lowest: 3 }),
+        ];
         let kept = Kept { acknowledged: [(Id([9; 32]), 3)].into(), ..Kept::default() };
         Wanted::of(&kept).unwrap().search(all[0].as_ref(), &all, started + SHOWN_WITHIN).await
     }
@@ -231,6 +261,21 @@ mod tests {
     async fn an_acknowledged_transaction_that_no_block_has_is_missing() {
         let wrong = Wrong { count: 1, id: "09".repeat(32), height: None };
         assert_eq!(search(|_| Some(8)).await, Ok(Found::Missing(wrong)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_prunes_is_searched_for_the_transactions_of_its_blocks() {
+        let node = Node { started: Instant::now(), height: |_| Some(12), lowest: 8 };
+        let lost = Found::Missing(Wrong { count: 1, id: "63".repeat(32), height: Some(9) });
+        for (id, found) in [(9, Found::Pruned), (99, lost)] {
+            let transactions = [(3, 3), (id, 9)].map(|(id, height)| Transaction {
+                id: Id([id; 32]),
+                is_only_acknowledged: false,
+                height,
+            });
+            let wanted = Wanted { transactions: transactions.into(), lowest: 3, highest: 9 };
+            assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
+        }
     }
 
     #[tokio::test(start_paused = true)]

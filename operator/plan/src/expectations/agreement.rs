@@ -21,7 +21,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
         Ruling::invalid(Reason::BlocksNotCompared, "no two honest nodes reported a block of one height")
     } else {
         let mut detail = format!("{compared} blocks compared, to height {}", record.nodes.height);
-        detail.extend(record.final_audit.unread_results.as_ref().map(|unread| format!("; {unread}")));
+        detail.push_str(&record.not_compared());
         Ruling::passed_with(record, &[Need::Blocks], detail, None)
     })
 }

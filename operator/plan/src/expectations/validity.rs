@@ -15,7 +15,7 @@ pub(super) fn judge(record: &Record<'_>) -> Option<Ruling> {
     record.at_end.then(|| match seen.compared() {
         Ok(compared) => {
             let mut detail = format!("{compared} states compared, to height {}", record.nodes.height);
-            detail.extend(record.final_audit.unread_results.as_ref().map(|unread| format!("; {unread}")));
+            detail.push_str(&record.not_compared());
             Ruling::passed_with(record, &[Need::Blocks], detail, None)
         }
         Err(missing) => Ruling::invalid_because(missing),

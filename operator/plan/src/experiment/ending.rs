@@ -84,7 +84,8 @@ impl State {
             return Some(exits.map(|(node, exit)| self.exit_problem(node, exit)).collect());
         }
         let loss = || self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations());
-        self.falls.problem(&self.record(now_ms, false)).or_else(loss).map(|problem| vec![problem])
+        let fall = self.falls.problem(&self.record(now_ms, false));
+        fall.or_else(loss).or_else(|| self.closing.loss.clone()).map(|problem| vec![problem])
     }
 
     /// Ends the run if two nodes have different blocks or states, or if a node has changed a final block. That also
@@ -314,7 +315,7 @@ impl State {
         let excused = nodes().filter_map(|node| node.excused_exits.remark(&node.name));
         let genesis = self.genesis_difference.as_deref().filter(|_| ending.phase() != Phase::Passed);
         let genesis = genesis.map(|text| Problem::new(Reason::GenesisDiffers, text));
-        let blocks = self.lost_blocks_remarks();
+        let blocks = self.lost_blocks_remarks().into_iter().chain(self.closing.unread_blocks.clone());
         for remark in genesis.into_iter().chain(heals).chain(exits).chain(host).chain(blocks).chain(excused) {
             ending.add(Weight::Remark, remark);
         }

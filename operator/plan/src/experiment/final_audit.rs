@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     agreement::Agreement,
     limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
+    missing_blocks,
     nodes::{NodeState, Nodes},
     observed::{Audited, BlockField, Replaced},
     reason::{Problem, Reason},
@@ -37,6 +38,10 @@ pub(crate) struct FinalAudit {
     audited: Vec<Option<u64>>,
     /// The first final block that has one id, but whose other fields have changed or differ between nodes.
     pub mismatch: Option<Problem>,
+    /// The first node that has lost older final blocks.
+    pub loss: Option<Problem>,
+    /// A remark on the older blocks that the newest audit could not read again.
+    pub unread_blocks: Option<Problem>,
     /// A remark on the results that the newest audit could not read.
     pub unread_results: Option<String>,
     /// Why the results in the newest audit do not allow the run to pass.
@@ -119,6 +124,8 @@ impl FinalAudit {
             self.target_height = self.audited.iter().flatten().copied().fold(self.target_height, u64::max);
         }
         self.mismatch = self.mismatch.take().or_else(|| results::difference(audit, nodes));
+        self.loss = self.loss.take().or_else(|| missing_blocks::lost(audit));
+        self.unread_blocks = missing_blocks::unexplained(audit);
         self.unread_results = results::unread(audit);
         self.doubt = results::wrong_expression(audit, nodes);
     }

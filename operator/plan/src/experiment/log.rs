@@ -69,6 +69,11 @@ pub(crate) fn seconds(ms: u64) -> String {
     if ms < 10_000 { format!("{:.2}s", ms as f64 / 1_000.0) } else { format!("{:.1}s", ms as f64 / 1_000.0) }
 }
 
+/// Formats a range of heights, such as `blocks 3 to 5`.
+pub(super) fn blocks_text(from: u64, to: u64) -> String {
+    if from < to { format!("blocks {from} to {to}") } else { format!("block {to}") }
+}
+
 /// Joins names as in `a, b and c`, or `a, b, c, d, e and 2 more`. Returns an empty string if there are none.
 pub(crate) fn listed(names: impl Iterator<Item = String>) -> String {
     const MOST: usize = 5;

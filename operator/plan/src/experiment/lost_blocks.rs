@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     FaultState, FinalBlock, NodeObserved, Observed, Problem, Reason, State, TimelineKind,
-    log::{Log, listed},
+    log::{Log, blocks_text, listed},
     nodes::Nodes,
 };
 
@@ -107,10 +107,6 @@ impl Loss<'_> {
             .on_nodes([node]),
         )
     }
-}
-
-fn blocks_text(from: u64, to: u64) -> String {
-    if from < to { format!("blocks {from} to {to}") } else { format!("block {to}") }
 }
 
 /// Returns whether this fault has ended the node without a complete shutdown. The node's exits are those of an

@@ -49,6 +49,7 @@ mod lost_blocks;
 mod made_blocks;
 mod measured_pace;
 mod misbehaviour;
+mod missing_blocks;
 pub(crate) mod nodes;
 mod observed;
 mod others;
@@ -89,8 +90,8 @@ pub use measured_pace::MeasuredPace;
 pub use misbehaviour::{Accusation, MisbehaviourObserved};
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
-    Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, NodeObserved, Observed,
-    OtherFault, Replaced, SendErrors, Speeds,
+    Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, MissingBlocks,
+    NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
 };
 pub use power_losses::{LostFile, LostKind, PowerLoss};
 pub use reason::{Problem, Reason};

@@ -12,13 +12,14 @@ use super::exits::ExitLog;
 use super::failing_disks::ExcusedExits;
 use super::history::History;
 use super::limits::REPORT_GRACE_MS;
-use super::log::Log;
+use super::log::{Log, blocks_text};
 use super::observed::{ConductObserved, NodeObserved, Observed};
 use super::polls::Polls;
 use super::read_lag::ReadLags;
 use super::span::Span;
 use super::unseen::Unseen;
 use super::validity::Validity;
+use super::verdict::TimelineKind;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Nodes {
@@ -70,6 +71,8 @@ pub(crate) struct NodeState {
     pub height: u64,
     /// The node has reported every height from this one up to `height`.
     since_height: Option<u64>,
+    /// The number of blocks that it had pruned or skipped before they could be read.
+    pub left_out: u64,
     pub last_final_at_ms: Option<u64>,
     /// How often a Byzantine node has attacked. Nothing else is believed or expected of such a node.
     pub attack_acts: Option<u64>,
@@ -199,7 +202,7 @@ impl Nodes {
                 }
                 if block.height > node.height {
                     if node.height > 0 {
-                        skipped += block.height.saturating_sub(seen.joined_height.max(node.height + 1));
+                        skipped += node.see_gap(log, block.height, seen.joined_height);
                     }
                     if node.height == 0 || block.height > node.height + 1 {
                         node.since_height = Some(block.height);
@@ -288,6 +291,19 @@ impl NodeState {
     /// Returns whether the node is running and reports its blocks.
     pub fn is_watched(&self) -> bool {
         self.up && self.following
+    }
+
+    /// Accounts for the heights between the node's last block and a new one. Returns how many of them the node had,
+    /// since those are missing from the record.
+    fn see_gap(&mut self, log: &mut Log, height: u64, joined_height: u64) -> u64 {
+        let next = self.height + 1;
+        let continued = joined_height.clamp(next, height);
+        if continued > next {
+            self.left_out += continued - next;
+            let blocks = blocks_text(next, continued - 1);
+            log.note(TimelineKind::Note, format!("{} has skipped or pruned {blocks}", self.name));
+        }
+        height - continued
     }
 
     /// Tracks the node's block stream, and returns a gap in it that has just ended.

@@ -146,7 +146,8 @@ pub struct NodeObserved {
     pub peers: u32,
     /// Whether one of its peers is honest, and was chosen by this node or by its topology.
     pub has_honest_peer: bool,
-    /// The height at which the node joined. It skipped the earlier blocks, so they do not count as lost.
+    /// The height at which its stream has continued, because the node had skipped or pruned the blocks below. Those
+    /// do not count as lost.
     pub joined_height: u64,
     pub conduct: ConductObserved,
     /// The node's voting power, if it is among [`Observed::validators`].
@@ -283,12 +284,22 @@ pub struct Audited {
     pub streamed_id: Option<String>,
     /// The lowest of the node's older final blocks that has changed.
     pub replaced: Option<Replaced>,
+    pub missing: Option<MissingBlocks>,
     /// The results of the node's newest final blocks that have transactions.
     pub results: Vec<super::BlockResults>,
     /// The number of blocks whose results the node has not shown.
     pub unread_results: usize,
     /// The latest error of such a block for which the node gave an unusable answer, and not a refusal.
     pub unusable_results: Option<String>,
+}
+
+/// Final blocks that a node has shown, and does not show any more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingBlocks {
+    pub first: u64,
+    pub count: u64,
+    /// Whether the Chain's `lowestHeight` says that the node should have them.
+    pub is_lost: bool,
 }
 
 /// The two values that one node has reported for a field of its final block at one height.

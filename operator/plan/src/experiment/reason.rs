@@ -22,6 +22,7 @@ pub enum Reason {
     GenesisDiffers,
     FinalBlocksLost,
     RecentBlocksLost,
+    BlocksMissing,
     Misbehaviour,
     LatencyTooHigh,
     ThroughputTooLow,

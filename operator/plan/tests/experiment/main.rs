@@ -17,6 +17,7 @@ mod links;
 mod listeners;
 mod lost_blocks;
 mod misbehaviour;
+mod missing_blocks;
 mod node_faults;
 mod overload;
 mod pace;

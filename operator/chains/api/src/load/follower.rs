@@ -4,7 +4,7 @@
 //! node falls behind, for example because of a partition, another one takes over. Each block therefore costs
 //! one small message per node, and a single large one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,6 +107,8 @@ impl Reader<'_> {
     async fn follow(&mut self, clients: &[Arc<dyn ChainClient>]) {
         let mut number = 0;
         let mut opening = OPENING;
+        // A height, and the clients whose nodes have pruned it.
+        let mut lacking = (0, BTreeSet::new());
         loop {
             let unread = self.unread.subscribe();
             let height_before = self.tracker.height();
@@ -122,8 +124,14 @@ impl Reader<'_> {
             };
             match ended {
                 Err(ClientError::Pruned { node, height, message }) => {
-                    tracing::warn!(%node, height, %message, "transfers in pruned blocks will not be counted");
-                    self.next_height = None;
+                    if lacking.0 != height {
+                        lacking = (height, BTreeSet::new());
+                    }
+                    lacking.1.insert(number);
+                    if lacking.1.len() == clients.len() {
+                        tracing::warn!(%node, height, %message, "transfers in pruned blocks will not be counted");
+                        self.next_height = None;
+                    }
                 }
                 Err(error) => tracing::debug!(%error, "the stream that measures load ended"),
                 Ok(()) => {

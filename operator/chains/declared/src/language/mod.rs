@@ -127,6 +127,7 @@ impl BatchExpressions {
 pub(crate) struct Expressions {
     pub height: Expression,
     pub final_height: Option<Expression>,
+    pub lowest_height: Option<Expression>,
     pub get: Option<Expression>,
     pub batch: Option<BatchExpressions>,
     pub id: Expression,
@@ -165,6 +166,7 @@ impl Expressions {
         Ok(Self {
             height: Expression::new(chain, "height", &chain.height, &[])?,
             final_height: optional("finality", &reported, &[])?,
+            lowest_height: optional("lowestHeight", &chain.lowest_height, &[])?,
             get: optional("block.get", &block.get, &["height"])?,
             batch: BatchExpressions::of(chain)?,
             id: Expression::new(chain, "block.id", &block.id, of_block)?,
@@ -205,6 +207,7 @@ impl Expressions {
         let Self {
             height,
             final_height,
+            lowest_height,
             get,
             batch,
             id,
@@ -229,6 +232,7 @@ impl Expressions {
         } = self;
         let optional = [
             final_height,
+            lowest_height,
             get,
             parent,
             transactions,

@@ -5,6 +5,7 @@
 
 use std::{
     collections::BTreeMap,
+    ops::RangeInclusive,
     sync::{Arc, atomic::Ordering},
 };
 
@@ -57,12 +58,12 @@ impl Node {
     }
 
     /// See [`Declared::check_batches`](crate::Declared::check_batches).
-    pub async fn check_batch(&self, last: u64) -> Result<(), ClientError> {
+    pub async fn check_batch(&self, heights: RangeInclusive<u64>) -> Result<(), ClientError> {
         let Some(batch) = &self.chain.expressions.batch else { return Ok(()) };
         let query = BlocksQuery { transaction_ids: true, state_roots: true, ..BARE };
         // The second range shows an expression that ignores `first`.
-        for first in [1, 2] {
-            let last = last.min(first + batch.size - 1);
+        for first in [*heights.start(), heights.start() + 1] {
+            let last = (first + batch.size - 1).min(*heights.end());
             let blocks = self.batch(batch, first, last).await?;
             if blocks.is_empty() {
                 let what = format!("it gives none of the blocks {first} to {last}, although they are final");

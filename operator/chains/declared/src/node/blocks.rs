@@ -70,6 +70,20 @@ impl Node {
         Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 
+    /// Evaluates `lowestHeight`. Returns `None` if the Chain lacks that field, or the node has no final block.
+    pub(super) async fn lowest_height(&self, heights: Heights) -> Result<Option<u64>, ClientError> {
+        let expression = self.chain.expressions.lowest_height.as_ref().filter(|_| heights.last_final > 0);
+        let Some(expression) = expression else { return Ok(None) };
+        let (lowest, _) = self.read(expression, With::default(), values::number).await?;
+        // The node may have advanced since `heights` were read. After a snapshot, its first block may be the next one.
+        if lowest > heights.newest + 1 && lowest > self.heights().await?.newest + 1 {
+            return Err(
+                self.inconsistent(expression.field, format!("it gives {lowest}, which is above `height`"))
+            );
+        }
+        Ok(Some(lowest.max(1)))
+    }
+
     /// Evaluates `block.get`, if the Chain has it.
     pub(super) async fn fetch(&self, height: u64) -> Result<Fetched, ClientError> {
         let only_height = Fetched { own: vec![("height", Value::from(height))], source: None };
@@ -223,10 +237,10 @@ impl Branches {
         self.best.get(&height).copied()
     }
 
-    /// Reads the node's branch from its tip down to a known block. If the branch changes during the read, the
-    /// result is discarded.
-    pub async fn update(&mut self, node: &Node, heights: Heights) -> Result<(), ClientError> {
-        let lowest = heights.last_final.max(heights.newest.saturating_sub(MAX_UNFINAL)).max(1);
+    /// Reads the node's branch from its tip down to a known block, or to its `oldest` one. If the branch changes
+    /// during the read, the result is discarded.
+    pub async fn update(&mut self, node: &Node, heights: Heights, oldest: u64) -> Result<(), ClientError> {
+        let lowest = heights.last_final.max(heights.newest.saturating_sub(MAX_UNFINAL)).max(oldest);
         let mut read: Vec<Block> = Vec::new();
         for height in (lowest..=heights.newest).rev() {
             let block = node.block(height, BARE).await?;

@@ -13,9 +13,9 @@ use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use netsplit_chain_api::{
     BlockStream, BlocksQuery, ChainClient, ClientError, Complaint, HeightStream, NodeState, PeerState,
-    StartAt,
+    Reread, StartAt,
 };
-use netsplit_plan::experiment::{BlockResults, Replaced};
+use netsplit_plan::experiment::BlockResults;
 use netsplit_spec::declaration::FinalityRule;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -143,13 +143,15 @@ impl Inner {
         // behind the node.
         let last_executed = self.memory.lock().last_executed;
         heights.last_final = heights.last_final.min(last_executed.unwrap_or(u64::MAX));
+        state.lowest_height = node.lowest_height(heights).await?;
+        let lowest = state.lowest_height.unwrap_or(1);
         if let Some(branches) = &mut branches {
-            branches.update(node, heights).await?;
+            branches.update(node, heights, lowest).await?;
             state.final_id = branches.id_at(heights.last_final);
             state.consensus = branches.state();
         }
         drop(branches);
-        if state.final_id.is_none() && heights.last_final > 0 {
+        if state.final_id.is_none() && heights.last_final >= lowest {
             state.final_id = Some(node.block(heights.last_final, BARE).await?.seen.id);
         }
         state.height = heights.newest + 1;
@@ -239,8 +241,8 @@ impl ChainClient for Client {
         follower::final_heights(Arc::clone(&self.0)).await
     }
 
-    async fn replaced_block(&self, up_to: u64, with_states: bool) -> Result<Option<Replaced>, ClientError> {
-        history::replaced_block(&self.0, up_to, with_states).await
+    async fn reread(&self, up_to: u64, with_states: bool) -> Result<Reread, ClientError> {
+        history::reread(&self.0, up_to, with_states).await
     }
 
     async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {

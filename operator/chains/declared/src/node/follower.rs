@@ -102,6 +102,8 @@ pub(super) struct Follower {
     query: BlocksQuery,
     /// The height of the next block to read.
     next: u64,
+    /// The node's oldest block, as of the last time that it mattered.
+    lowest: u64,
     /// The height that was read last, and when.
     last_read: Option<(u64, Instant)>,
     /// Whether the node's final height has fallen below the block before `next` since that block was read. If
@@ -124,6 +126,7 @@ impl Follower {
             client,
             query,
             next,
+            lowest: 1,
             last_read: None,
             // The node may have crashed since the previous stream.
             has_fallen: rewinds || is_fast,
@@ -136,7 +139,10 @@ impl Follower {
     /// Returns the next block, or an earlier one that the node has replaced.
     pub async fn block(&mut self) -> Result<BlockSeen, ClientError> {
         match self.poll_until_block().await {
-            Err(error) if self.next == 1 && !matches!(error, ClientError::Unreachable { .. }) => {
+            Err(error)
+                if self.next == 1
+                    && !matches!(error, ClientError::Unreachable { .. } | ClientError::Pruned { .. }) =>
+            {
                 Err(self.client.node.missing_first_block().await.unwrap_or(error))
             }
             read => read,
@@ -156,6 +162,7 @@ impl Follower {
             }
             match self.poll().await {
                 Ok(()) => retry = client.retry(),
+                Err(error @ ClientError::Pruned { .. }) => return Err(error),
                 Err(error) => retry.wait_or_fail(self.unless_withheld(error)?).await?,
             }
         }
@@ -184,6 +191,10 @@ impl Follower {
         let heights = client.heights().await?;
         let answered_at = Instant::now();
         let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        // A node does not prune the block that it has just made. If it does, the retry comes here.
+        if !was_caught_up || heights.last_final > self.next {
+            self.check_lowest(heights).await?;
+        }
         let first = self.next;
         let read = self.read_up_to(heights.last_final, was_caught_up.then_some(now_ms)).await;
         // A block without a time is timestamped when it is delivered.
@@ -217,6 +228,20 @@ impl Follower {
             self.update_branches(heights).await;
         }
         Ok(())
+    }
+
+    /// Updates [`Self::lowest`], and fails if the node has pruned or skipped the next block.
+    async fn check_lowest(&mut self, heights: Heights) -> Result<(), ClientError> {
+        let node = &self.client.node;
+        self.lowest = node.lowest_height(heights).await?.unwrap_or(1);
+        if self.next >= self.lowest || self.next > heights.last_final {
+            return Ok(());
+        }
+        let mut memory = self.client.memory.lock();
+        memory.withholds_since = None;
+        memory.last_executed = None;
+        let message = format!("its oldest block is {}", self.lowest);
+        Err(ClientError::Pruned { node: node.name().to_owned(), height: self.next, message })
     }
 
     async fn read_up_to(&mut self, last_final: u64, final_at_ms: Option<u64>) -> Result<(), ClientError> {
@@ -279,6 +304,11 @@ impl Follower {
         self.client.memory.lock().blocks.get(&height)?.id
     }
 
+    /// Works like [`Self::id_at`] for a block that the node still has.
+    fn id_unless_pruned(&self, height: u64) -> Option<Id> {
+        self.id_at(height).filter(|_| height >= self.lowest)
+    }
+
     async fn take(&mut self, block: Block) -> Result<(), ClientError> {
         let height = block.seen.height;
         let parent = block.parent;
@@ -303,7 +333,7 @@ impl Follower {
     /// Reads a final block again. If the node has replaced it, the new block is delivered, which reveals the
     /// fork.
     async fn read_again(&mut self, height: u64) -> Result<(), ClientError> {
-        let Some(known) = self.id_at(height) else { return Ok(()) };
+        let Some(known) = self.id_unless_pruned(height) else { return Ok(()) };
         let node = &self.client.node;
         if node.block(height, BARE).await?.seen.id != known {
             let block = node.block(height, self.query).await?;
@@ -319,7 +349,7 @@ impl Follower {
         let client = Arc::clone(&self.client);
         let mut kept_height = height;
         let mut kept = None;
-        while let Some(known) = self.id_at(kept_height) {
+        while let Some(known) = self.id_unless_pruned(kept_height) {
             let seen = client.node.block(kept_height, BARE).await?.seen;
             if seen.id == known {
                 // The node may have pruned this state since.
@@ -364,7 +394,7 @@ impl Follower {
             return;
         };
         if branches.newest() != heights.newest
-            && let Err(error) = branches.update(&self.client.node, heights).await
+            && let Err(error) = branches.update(&self.client.node, heights, self.lowest).await
         {
             tracing::debug!(%error, "the next status reads the branch again");
         }

@@ -1,15 +1,16 @@
 //! Records the fields of a node's final blocks, and reads them again for the final audit.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use minijinja::Value;
-use netsplit_chain_api::{ClientError, Id};
-use netsplit_plan::experiment::{BlockField, Replaced};
+use netsplit_chain_api::{ClientError, Id, Reread};
+use netsplit_plan::experiment::{BlockField, MissingBlocks, Replaced};
+use tokio::time::sleep;
 
 use super::{
     Node, With,
-    blocks::{Block, Fetched},
+    blocks::{BARE, Block, Fetched},
     client::Inner,
     shorten, values,
 };
@@ -17,6 +18,9 @@ use crate::language::Expression;
 
 /// The number of blocks or batches that are requested concurrently.
 pub(super) const AT_ONCE: usize = 4;
+/// How often a missing block is requested before it counts as lost. A busy node may refuse single calls.
+const ATTEMPTS: u32 = 6;
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// The fields of a block that can be compared. A field is `None` if it was not read, or if the node did not
 /// show it.
@@ -92,40 +96,72 @@ fn changed<T: PartialEq + ToString>(was: Option<T>, is: Option<T>) -> Option<(St
     Some((shorten(&was.to_string()), shorten(&is.to_string())))
 }
 
-/// See [`ChainClient::replaced_block`](netsplit_chain_api::ChainClient::replaced_block).
-pub(super) async fn replaced_block(
-    client: &Inner,
-    up_to: u64,
-    with_states: bool,
-) -> Result<Option<Replaced>, ClientError> {
-    let up_to = up_to.min(client.node.heights().await?.last_final);
-    let mut known: BTreeMap<u64, Fields> =
-        client.memory.lock().blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
+/// Blocks by height, as they were first read.
+type Known = BTreeMap<u64, Fields>;
+
+/// See [`ChainClient::reread`](netsplit_chain_api::ChainClient::reread).
+pub(super) async fn reread(client: &Inner, up_to: u64, with_states: bool) -> Result<Reread, ClientError> {
     let node = &*client.node;
-    while let Some(first) = known.keys().next().copied() {
-        let last = node.batched_heights().map_or(up_to, |heights| up_to.min(first + heights - 1));
-        let later = known.split_off(&(last + 1));
-        let piece = std::mem::replace(&mut known, later);
-        // A node may refuse a whole batch because of one pruned block. The others are then read one by one.
-        let mut batched = unless_pruned(node.batches(first, last).await)?.unwrap_or_default();
-        let compare = |(height, was): (u64, Fields)| {
-            let fetched = batched.remove(&height);
-            async move {
-                let now = node.fields_again(height, fetched, &was, with_states).await?;
-                Ok::<_, ClientError>(was.difference(height, &now))
+    let mut unread: Known =
+        client.memory.lock().blocks.range(..=up_to).map(|(height, was)| (*height, was.clone())).collect();
+    let mut attempts = 0;
+    loop {
+        // The node may have pruned a block between its `lowestHeight` and the request, so that is always read last.
+        let heights = node.heights().await?;
+        let lowest = node.lowest_height(heights).await?;
+        let kept = lowest.unwrap_or(1)..=up_to.min(heights.last_final);
+        unread.retain(|height, _| kept.contains(height));
+        let is_lost = lowest.is_some();
+        if unread.is_empty() || attempts == if is_lost { ATTEMPTS } else { 1 } {
+            let count = unread.len() as u64;
+            let missing = unread.keys().next().map(|first| MissingBlocks { first: *first, count, is_lost });
+            if missing.is_some() && is_lost {
+                // A node that shows no block at all is not known to have lost any.
+                node.block(heights.last_final, BARE).await?;
             }
-        };
-        let mut differences = stream::iter(piece).map(compare).buffered(AT_ONCE);
-        while let Some(difference) = differences.try_next().await? {
-            if difference.is_some() {
-                return Ok(difference);
-            }
+            return Ok(Reread { replaced: node.replaced_results(kept).await?, missing });
+        }
+        if attempts > 0 {
+            sleep(PAUSE).await;
+        }
+        attempts += 1;
+        if let Some(replaced) = node.compare(&mut unread, with_states).await? {
+            return Ok(Reread { replaced: Some(replaced), missing: None });
         }
     }
-    client.node.replaced_results(up_to).await
 }
 
 impl Node {
+    /// Reads these blocks again, and keeps only those that the node does not show. Returns the first difference.
+    async fn compare(&self, blocks: &mut Known, with_states: bool) -> Result<Option<Replaced>, ClientError> {
+        let mut known = std::mem::take(blocks);
+        let up_to = known.keys().next_back().copied().unwrap_or(0);
+        while let Some(first) = known.keys().next().copied() {
+            let last = self.batched_heights().map_or(up_to, |heights| up_to.min(first + heights - 1));
+            let later = known.split_off(&(last + 1));
+            let piece = std::mem::replace(&mut known, later);
+            // A node may refuse a whole batch because of one pruned block. The others are then read one by one.
+            let mut batched = unless_pruned(self.batches(first, last).await)?.unwrap_or_default();
+            let read = |(height, was): (u64, Fields)| {
+                let fetched = batched.remove(&height);
+                async move {
+                    let now = self.fields_again(height, fetched, &was, with_states).await?;
+                    Ok::<_, ClientError>((height, was, now))
+                }
+            };
+            let mut pairs = stream::iter(piece).map(read).buffered(AT_ONCE);
+            while let Some((height, was, now)) = pairs.try_next().await? {
+                if let Some(difference) = was.difference(height, &now) {
+                    return Ok(Some(difference));
+                }
+                if now.id.is_none() {
+                    blocks.insert(height, was);
+                }
+            }
+        }
+        Ok(None)
+    }
+
     /// Reads each field of a block separately, because a node may have pruned the block's state or body and
     /// still return the rest.
     async fn fields_again(

@@ -14,6 +14,8 @@ mod inspect;
 #[cfg(test)]
 mod load_tests;
 mod misbehaviour;
+#[cfg(test)]
+mod pruning_tests;
 mod results;
 mod sequenced;
 pub(crate) mod values;

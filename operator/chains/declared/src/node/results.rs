@@ -1,7 +1,7 @@
 //! Remembers the results that the load has seen, so that the final audit notices if they change on all nodes
 //! alike.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use netsplit_chain_api::{BlockSeen, ClientError, Id};
@@ -44,11 +44,14 @@ impl Node {
         }
     }
 
-    /// Returns the lowest block up to this height for which the node has shown the load other results.
-    pub(super) async fn replaced_results(&self, up_to: u64) -> Result<Option<Replaced>, ClientError> {
+    /// Returns the lowest block among these heights for which the node has shown the load other results.
+    pub(super) async fn replaced_results(
+        &self,
+        heights: RangeInclusive<u64>,
+    ) -> Result<Option<Replaced>, ClientError> {
         let known: Vec<BlockResults> = {
             let all = self.chain.load_results.0.lock();
-            let own = all.values().filter(|(node, was)| *node == self.index && was.height <= up_to);
+            let own = all.values().filter(|(node, was)| *node == self.index && heights.contains(&was.height));
             own.map(|(_, was)| was.clone()).collect()
         };
         let read = |was: BlockResults| async move {
@@ -95,7 +98,7 @@ mod tests {
             [(json!([0]), None), (json!(null), None), (json!([5]), Some(BlockField::Results))]
         {
             let after = Node { chain: Arc::clone(&before.chain), ..showing(results) };
-            let replaced = Client::of_final_blocks(Arc::new(after)).replaced_block(1, false).await.unwrap();
+            let replaced = Client::of_final_blocks(Arc::new(after)).reread(1, false).await.unwrap().replaced;
             assert_eq!(replaced.map(|replaced| replaced.field), field);
         }
     }

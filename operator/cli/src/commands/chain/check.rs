@@ -212,9 +212,10 @@ impl Trial<'_> {
             return self.explain_start(&launched.name, &state).await.map(|()| None);
         }
         self.note_ports(&state);
-        start::spinning("reading blocks", self.compare_blocks(&clients)).await;
+        let first = start::spinning("reading blocks", first_common_height(&clients)).await;
+        start::spinning("reading blocks", self.compare_blocks(&clients, first)).await;
         if self.found.problems.is_empty() {
-            self.note_failures(&self.chain.check_batches(&network, BLOCKS as u64).await);
+            self.note_failures(&self.chain.check_batches(&network, first..=first + BLOCKS as u64 - 1).await);
         }
         let scrapes = metrics::unserved(&self.chain, &self.plan, &network);
         for port in start::spinning("reading metrics", scrapes).await {
@@ -367,8 +368,8 @@ impl Trial<'_> {
         }
     }
 
-    async fn compare_blocks(&mut self, clients: &[Arc<dyn ChainClient>]) {
-        let query = BlocksQuery { from: StartAt::Height(1), transaction_ids: true, state_roots: true };
+    async fn compare_blocks(&mut self, clients: &[Arc<dyn ChainClient>], height: u64) {
+        let query = BlocksQuery { from: StartAt::Height(height), transaction_ids: true, state_roots: true };
         let first = async |client: &Arc<dyn ChainClient>| -> Result<Vec<BlockSeen>, ClientError> {
             client.blocks(query).await?.take(BLOCKS).try_collect().await
         };
@@ -483,6 +484,16 @@ impl Findings {
             println!("problem: {problem}");
         }
     }
+}
+
+/// Returns the height from which the nodes' blocks are compared. If a node prunes, that is the newest final block,
+/// because its oldest one may be gone in a moment.
+async fn first_common_height(clients: &[Arc<dyn ChainClient>]) -> u64 {
+    // Reading the blocks reports a node that does not answer.
+    let states: Vec<_> =
+        join_all(clients.iter().map(|client| client.status())).await.into_iter().flatten().collect();
+    let prunes = states.iter().any(|state| state.lowest_height > Some(1));
+    states.iter().map(|state| state.final_height).max().filter(|_| prunes).unwrap_or(1)
 }
 
 #[cfg(test)]

@@ -120,7 +120,7 @@ async fn only_the_blocks_that_a_batch_leaves_out_are_read_one_by_one() {
 
 async fn assert_unusable(flaw: Flaw, words: &str) {
     let (_, node) = start(flaw);
-    for result in [node.check_batch(3).await, stream_all(&Client::of_final_blocks(node)).await] {
+    for result in [node.check_batch(1..=3).await, stream_all(&Client::of_final_blocks(node)).await] {
         let error = result.unwrap_err();
         assert!(
             matches!(error, ClientError::Unusable { .. }) && error.to_string().contains(words),
@@ -145,8 +145,10 @@ async fn a_batch_that_differs_from_the_single_read_is_unusable() {
 
 #[tokio::test(start_paused = true)]
 async fn the_check_refuses_a_batch_that_is_always_empty() {
-    start(|_| {}).1.check_batch(3).await.unwrap();
-    assert!(start(Vec::clear).1.check_batch(3).await.unwrap_err().to_string().contains("none of the blocks"));
+    start(|_| {}).1.check_batch(1..=3).await.unwrap();
+    assert!(
+        start(Vec::clear).1.check_batch(1..=3).await.unwrap_err().to_string().contains("none of the blocks")
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -154,14 +156,14 @@ async fn the_audit_finds_a_replaced_block_whatever_the_batches_contain() {
     let (served, node) = start(|_| {});
     let client = Client::of_final_blocks(node);
     stream_all(&client).await.unwrap();
-    assert_eq!(client.replaced_block(HEIGHT, true).await.unwrap(), None);
+    assert_eq!(client.reread(HEIGHT, true).await.unwrap().replaced, None);
     assert_eq!(served.single_reads.load(Relaxed), 1);
     let flaws: [Flaw; 3] = [|_| {}, Vec::clear, |blocks| blocks[0] = Json::Null];
     for flaw in flaws {
         *served.flaw.lock() = flaw;
         for height in [1, 10, 11, 40, 41, HEIGHT] {
             served.replaced_height.store(height, Relaxed);
-            assert_eq!(client.replaced_block(HEIGHT, true).await.unwrap().unwrap().height, height);
+            assert_eq!(client.reread(HEIGHT, true).await.unwrap().replaced.unwrap().height, height);
         }
     }
 }

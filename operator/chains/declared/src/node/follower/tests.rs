@@ -175,6 +175,6 @@ async fn after_a_crash_a_stream_goes_on_from_the_newest_block_that_the_node_has_
         let blocks = client.blocks(BlocksQuery { from: StartAt::Height(6), ..QUERY }).await.unwrap();
         let heights = blocks.take_until(sleep(2 * READ_AGAIN)).map(|block| block.unwrap().height);
         assert_eq!(heights.collect::<Vec<_>>().await, expected, "{after}");
-        assert_eq!(client.replaced_block(9, true).await.unwrap(), None);
+        assert_eq!(client.reread(9, true).await.unwrap().replaced, None);
     }
 }
