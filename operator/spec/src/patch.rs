@@ -21,6 +21,10 @@ pub struct Patch {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = words("format", &FileFormat::ALL, FileFormat::as_str))]
     pub format: Option<FileFormat>,
+    /// An expression that says whether the patch applies to a node. It cannot make calls.
+    #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
+    #[field(name = "if", form = source())]
+    pub condition: Option<String>,
     /// New values for keys that the file must already have, by paths such as `p2p.pex`. Strings are
     /// templates.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -107,15 +107,8 @@ impl Renderer<'_> {
         let scope = self.scope(node);
         let at = |key: &str| format!("{field}.{key}");
         let path = |key, template| path(&at(key), template, folder, templates, &scope);
-        if let Some(condition) = &step.condition {
-            if condition.trim_start().starts_with("{{") {
-                return Err(templates
-                    .error_at(&at("if"), "is an expression, not a template: write it without `{{ }}`"));
-            }
-            let template = format!("{{% if ({condition}) %}}true{{% endif %}}");
-            if templates.text(&at("if"), &template, &scope)?.is_empty() {
-                return Ok(None);
-            }
+        if !templates.holds(&at("if"), step.condition.as_deref(), &scope)? {
+            return Ok(None);
         }
         Ok(Some(match step {
             SetupStep { run: Some(template), .. } => {
@@ -159,7 +152,8 @@ impl Renderer<'_> {
             }
             SetupStep { patch: Some(patch), .. } => {
                 let place = self.chain.place_of(&at("patch"));
-                CeremonyStep::Patch(patches::render(place, &at("patch"), patch, folder, templates, &scope)?)
+                let patch = patches::render(place, &at("patch"), patch, folder, templates, &scope)?;
+                return Ok(patch.map(CeremonyStep::Patch));
             }
             SetupStep { bech32: Some(Bech32Step { file, prefix_from, key }), .. } => CeremonyStep::Bech32 {
                 file: path("bech32.file", file)?,

@@ -45,7 +45,7 @@ pub(crate) fn of_node(
             let field = format!("patches[{n}]");
             render(place_of(&field), &field, patch, Path::new(""), templates, scope)
         };
-        patches.iter().enumerate().map(one).collect::<Result<Vec<_>, _>>()
+        patches.iter().enumerate().map(one).filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
     };
     let mut all = render_all(&chain.patches, &|field| chain.place_of(field))?;
     let in_group = |field: &str| format!("Testnet/{}: group `{}`: {field}", plan.name, node.group);
@@ -55,7 +55,7 @@ pub(crate) fn of_node(
     Ok(all)
 }
 
-/// Renders a patch whose `file` is relative to `folder`.
+/// Renders a patch whose `file` is relative to `folder`, or returns `None` if its `if` does not hold.
 pub(crate) fn render(
     place: String,
     field: &str,
@@ -63,7 +63,10 @@ pub(crate) fn render(
     folder: &Path,
     templates: &Templates<'_>,
     scope: &Scope,
-) -> Result<FilePatch, ArtifactsError> {
+) -> Result<Option<FilePatch>, ArtifactsError> {
+    if !templates.holds(&format!("{field}.if"), patch.condition.as_deref(), scope)? {
+        return Ok(None);
+    }
     let path = ceremony::path(&format!("{field}.file"), &patch.file, folder, templates, scope)?;
     let format = match (patch.format, path.extension().and_then(|extension| extension.to_str())) {
         (Some(FileFormat::Json), _) | (None, Some("json")) => Format::Json,
@@ -91,7 +94,7 @@ pub(crate) fn render(
     if edits.is_empty() {
         return Err(templates.error_at(field, "changes nothing: write `set`, `add` or `remove`"));
     }
-    Ok(FilePatch { place, path, format, edits })
+    Ok(Some(FilePatch { place, path, format, edits }))
 }
 
 pub(crate) fn key_path(

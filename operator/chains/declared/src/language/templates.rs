@@ -108,6 +108,15 @@ impl<'a> Templates<'a> {
         self.render(field, template, scope, false)
     }
 
+    /// Evaluates an `if`, which holds if it is omitted.
+    pub fn holds(&self, field: &str, condition: Option<&str>, scope: &Scope) -> Result<bool, ArtifactsError> {
+        let Some(condition) = condition else { return Ok(true) };
+        if condition.trim_start().starts_with("{{") {
+            return Err(self.error_at(field, "is an expression, not a template: write it without `{{ }}`"));
+        }
+        Ok(!self.text(field, &format!("{{% if ({condition}) %}}true{{% endif %}}"), scope)?.is_empty())
+    }
+
     /// Renders a command, and splits it into a program and its arguments.
     pub fn command(&self, field: &str, template: &str, scope: &Scope) -> Result<Vec<String>, ArtifactsError> {
         let line = self.render(field, template, scope, true)?;

@@ -254,3 +254,13 @@ fn only_a_change_to_the_genesis_of_some_groups_is_a_difference() {
         );
     }
 }
+
+#[test]
+fn a_patch_applies_only_where_its_condition_holds() {
+    let chain = PARAMETERS.to_owned()
+        + ", files: {a.json: '{\"fast\": 0}'}, patches: [{file: a.json, if: parameters.fast, set: {fast: 1}}]";
+    let (nodes, _) = render(&chain, "word: a", "chain: {parameters: {fast: true}}").unwrap();
+    let fast =
+        |node: &NodeArtifacts| serde_json::from_slice::<Value>(&node.files[0].bytes).unwrap()["fast"].clone();
+    assert_eq!(nodes.iter().map(fast).collect::<Vec<_>>(), [0, 0, 0, 1]);
+}
