@@ -14,6 +14,7 @@ pub struct Outcome {
     pub nodes: Vec<NodeOutcome>,
     #[serde(default)]
     pub power_losses: Vec<PowerLoss>,
+    pub timeline: Vec<serde_json::Value>,
 }
 
 /// What one node lost in one power loss.

@@ -14,6 +14,7 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     let uptime = uptime.split(' ').next().unwrap_or_default();
     let chain = json!({
         "image": image,
+        "note": "the small node keeps {{ nodes[1].parameters.keep }} blocks",
         "parameters": { "keep": { "type": "integer", "default": 0 } },
         "files": { "node.pl": { "text": include_str!("pruning_node.pl") } },
         "command": format!("{perl} node.pl {uptime} {{{{ parameters.keep }}}}"),
@@ -35,6 +36,10 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     let (code, outcome) = experiment("returns", kill, json!([{ "agreement": {} }]));
     let words = outcome.words();
     assert!(code == exit::PASSED && words.contains("skipped or pruned: "), "{words}");
+    assert_eq!(
+        outcome.timeline.iter().filter(|event| event["text"] == "the small node keeps 10 blocks").count(),
+        1
+    );
     let status = lab.ok(&["status"]);
     assert!(status.contains("small-0 has skipped or pruned the blocks below "), "{status}");
     assert!(!status.contains("v-0 has skipped"), "{status}");

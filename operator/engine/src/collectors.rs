@@ -81,6 +81,7 @@ pub(crate) trait Collector: Send {
 /// Returns the collectors of a run.
 pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<Box<dyn Collector + 'a>> {
     vec![
+        Box::new(Notes),
         Box::new(EarlierShutdowns),
         Box::new(crate::genesis::LateNodes),
         Box::new(crate::reconnect::Reconnections(session.reconnections.subscribe())),
@@ -104,6 +105,17 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(Audit::default()),
         Box::new(BeforeFaults::default()),
     ]
+}
+
+/// Adds the Chain's notes to the timeline, at the first step of a run.
+struct Notes;
+
+impl Collector for Notes {
+    fn collect(&mut self, snapshot: &Snapshot<'_>, state: &mut State, observed: &mut Observed) {
+        if state.timeline().is_empty() {
+            observed.notes.extend_from_slice(&snapshot.session.notes);
+        }
+    }
 }
 
 /// Notes each hook that keeps failing, once for each node. This does not change the verdict, because the

@@ -81,6 +81,8 @@ pub struct Session {
     pub plan: TestnetPlan,
     pub chain: Arc<dyn Chain>,
     pub extras: Extras,
+    /// See [`Chain::notes`].
+    pub(crate) notes: Vec<String>,
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
@@ -135,6 +137,7 @@ impl Session {
             faults: FaultTable::new(Arc::clone(&backend), book, lease),
             load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
             extras,
+            notes: chain.notes()?,
             startup: SyncMutex::new(Startup::new(&plan)),
             reconnections: broadcast::Sender::new(reconnect::MAX_EVENTS),
             identities: Identities::of(chain.as_ref(), &plan),

@@ -36,6 +36,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub install: Option<String>,
+    /// A template for a sentence that the timeline of each run shows, such as a setting that weakens its verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub note: Option<String>,
     /// The values that a testnet can set in `chain.parameters`, by name. Templates and expressions read them
     /// as `parameters.NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -260,7 +264,7 @@ impl Declaration {
 
     /// Returns a short hash of all fields that affect nodes and verdicts.
     pub fn digest(&self) -> String {
-        let mut meaning = Self { about: None, install: None, folder: None, ..self.clone() };
+        let mut meaning = Self { about: None, install: None, note: None, folder: None, ..self.clone() };
         for parameter in meaning.parameters.values_mut() {
             parameter.about = None;
             parameter.example = None;

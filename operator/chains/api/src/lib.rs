@@ -54,6 +54,11 @@ pub trait Chain: Launch {
         Ok(None)
     }
 
+    /// Returns what the reader of a run's timeline should know about this testnet.
+    fn notes(&self) -> Result<Vec<String>, ArtifactsError> {
+        Ok(Vec::new())
+    }
+
     /// Returns a client of one node. The client connects on first use, and reconnects whenever the connection
     /// is lost.
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient>;

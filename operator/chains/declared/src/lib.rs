@@ -222,6 +222,7 @@ impl Chain for Declared {
         }
         self.validate_templates()?;
         self.start_within()?;
+        self.notes()?;
         self.validate_hooks()?;
         self.validate_stake()?;
         self.validate_topology()
@@ -229,6 +230,20 @@ impl Chain for Declared {
 
     fn start_within(&self) -> Result<Option<std::time::Duration>, ArtifactsError> {
         genesis::start_within(&self.0)
+    }
+
+    fn notes(&self) -> Result<Vec<String>, ArtifactsError> {
+        let note = |chain: &Arc<Shared>| {
+            let Shared { declaration, variables, .. } = &**chain;
+            let templates = Templates::validating(declaration);
+            images::optional_text(
+                "note",
+                declaration.note.as_deref(),
+                &templates,
+                &variables.scope(None, &[]),
+            )
+        };
+        self.chains().map(note).filter_map(Result::transpose).collect()
     }
 
     fn client(&self, node: &str, network: &Network) -> Arc<dyn ChainClient> {
