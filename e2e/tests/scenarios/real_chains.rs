@@ -42,12 +42,12 @@ fn assert_names_both_app_hashes(lab: &Lab, printed: &str) {
     }
 }
 
-/// The guide runs all four examples unchanged. Its commands for a cluster have their own scenario.
+/// The guide runs all its examples unchanged. Its commands for a cluster have their own scenario.
 #[test]
 fn the_commands_of_the_cosmos_guide_end_as_it_says() {
     let lab = lab();
     let commands = local_commands("docs/guides/cosmos.md");
-    for example in ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty"] {
+    for example in ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty", "cosmos-pruning"] {
         assert!(commands.iter().any(|command| command.starts_with(&format!("run {example}.yaml"))));
     }
     for command in commands {

@@ -15,7 +15,18 @@ spec:
     tokensPerStake: {type: integer, default: 1000000000, about: "the tokens that a validator bonds for each unit of its stake"}
     gas: {type: integer, default: 200000, about: the gas limit of each transfer of the load}
     fee: {type: integer, default: 0, about: the fee of each transfer of the load}
-  ports: {peer: [26656/tcp], api: 26657, metrics: 26660}
+    pruning:
+      type: string
+      default: ""
+      values: ["", default, nothing, everything, tight]
+      about: which states the node keeps; `tight` keeps the newest 5, and can be combined with snapshots
+    retainBlocks: {type: integer, default: 0, about: "the number of blocks that the node keeps, or 0 for all"}
+    snapshotInterval: {type: integer, default: 0, about: "the number of blocks between two snapshots, or 0 for none"}
+    database: {type: string, default: "", about: "the application's database, such as goleveldb or pebbledb"}
+  note: >-
+    {% if nodes | map(attribute='parameters.retainBlocks') | max > 0 %}evidence of misbehaviour expires after 10 blocks
+    in this testnet, because a node with `retainBlocks` prunes only older blocks{% endif %}
+  ports: {peer: [26656/tcp], api: 26657, metrics: 26660, named: {rest: {port: 1317}, grpc: {port: 9090}}}
   quorum: 2/3
   staked: true
   keys: {node: ed25519, validator: ed25519, account: secp256k1}
@@ -58,6 +69,11 @@ spec:
             chain_id: "{{ parameters.chainId or testnet }}"
             app_state.staking.params.max_validators: "{{ [100, validators | length] | max }}"
             app_state.slashing.params.min_signed_per_window: "0.000000000000000000"
+      # A node keeps every block for which evidence is still valid, which by default is for two days.
+      - if: nodes | map(attribute='parameters.retainBlocks') | max > 0
+        patch:
+          file: shared/config/genesis.json
+          set: {consensus.params.evidence.max_age_num_blocks: "10", consensus.params.evidence.max_age_duration: "1000000000"}
       - in: validators
         run: "{{ parameters.binary }} keys import-hex {{ node.name }} {{ node.keys.account.secret }} --home . --keyring-backend test"
       - {in: validators, copy: keyring-test, to: ../shared/keyring-test}
@@ -101,14 +117,32 @@ spec:
         consensus.timeout_prevote: "{{ timeouts.prevoteMs or 1000 + (2 * farthestMs if farthestMs > 500 else 0) }}ms"
         consensus.timeout_precommit: "{{ timeouts.precommitMs or 1000 + (2 * farthestMs if farthestMs > 500 else 0) }}ms"
         instrumentation.prometheus: true
+        # Some programs discard the results by default, from which netsplit reads the state after a block.
+        storage.discard_abci_responses: false
     - file: config/app.toml
-      set: {minimum-gas-prices: "0{{ parameters.denom }}"}
+      set:
+        minimum-gas-prices: "0{{ parameters.denom }}"
+        api.enable: true
+        api.address: tcp://0.0.0.0:1317
+        grpc.address: 0.0.0.0:9090
+    - {if: parameters.pruning, file: config/app.toml, set: {pruning: "{{ parameters.pruning }}"}}
+    # The SDK allows no shorter interval.
+    - if: parameters.pruning == 'tight'
+      file: config/app.toml
+      set: {pruning: custom, pruning-keep-recent: "5", pruning-interval: "10"}
+    - {if: parameters.retainBlocks, file: config/app.toml, set: {min-retain-blocks: "{{ parameters.retainBlocks }}"}}
+    - if: parameters.snapshotInterval
+      file: config/app.toml
+      set: {state-sync.snapshot-interval: "{{ parameters.snapshotInterval }}"}
+    - {if: parameters.database, file: config/app.toml, set: {app-db-backend: "{{ parameters.database }}"}}
   # Some programs write their mainnet's seeds into the configuration. Arguments take precedence over that.
   command: >-
     {{ parameters.binary }} start --home . --log_no_color --p2p.pex=false --p2p.seeds=
     --p2p.persistent_peers={% for peer in node.neighbours %}{{ (peer.keys.node.public | unhex | sha256)[:40] }}@{{ peer.host | at(26656) }}{{ ',' if not loop.last }}{% endfor %}
   # `status` reports a block as soon as it is stored, which can be seconds before the application has executed it.
   height: rpc('abci_info').response.last_block_height | default(0) | number
+  # A group's own settings may make its nodes prune, too.
+  lowestHeight: rpc('status').sync_info.earliest_block_height | number if parameters.retainBlocks or node.customized else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash

@@ -51,6 +51,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("etcd", "a340ab16"),
     ("ethereum", "080d8288"),
     ("btcd", "68028083"),
+    ("cosmos", "69d32870"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -6,7 +6,7 @@ use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::{Value, value::Object};
 use netsplit_chain_api::NodeHost;
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Declaration, ParameterValue, Role};
+use netsplit_spec::{Declaration, ParameterValue, Role, Software};
 
 use crate::{keys, language::worker::Data};
 
@@ -228,6 +228,10 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
     ];
     // A key with one of these names takes precedence, because stored Chains may read it as `node.NAME`.
     all.entry("chain".to_owned()).or_insert_with(|| plan.chain_of(node).as_str().into());
+    let Software { program, args, env, files, patches, .. } = &*node.software;
+    let is_plain =
+        program.is_none() && args.is_empty() && env.is_empty() && files.is_empty() && patches.is_empty();
+    all.entry("customized".to_owned()).or_insert_with(|| (!is_plain).into());
     all.entry("ports".to_owned())
         .or_insert_with(|| crate::ports::variable(plan.declaration_of(node).map_or(chain, Arc::as_ref)));
     own.extend(chain.staked.then(|| ("stake", crate::stake::of(node).into())));

@@ -264,3 +264,11 @@ fn a_patch_applies_only_where_its_condition_holds() {
         |node: &NodeArtifacts| serde_json::from_slice::<Value>(&node.files[0].bytes).unwrap()["fast"].clone();
     assert_eq!(nodes.iter().map(fast).collect::<Vec<_>>(), [0, 0, 0, 1]);
 }
+
+#[test]
+fn a_node_is_customized_by_anything_that_may_change_its_settings() {
+    for (group, expected) in [("args: [a]", "1"), ("program: other", "1"), ("image: other", "0")] {
+        let (nodes, _) = render("env: {OWN: '{{ 1 if node.customized else 0 }}'}", "", group).unwrap();
+        assert_eq!([&nodes[0].environment[0].1, &nodes[3].environment[0].1], ["0", expected], "{group}");
+    }
+}
