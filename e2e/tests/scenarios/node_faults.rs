@@ -48,7 +48,7 @@ fn a_paused_node_that_is_resumed_from_outside_makes_the_run_invalid() {
     let (code, outcome) = run.verdict();
     assert_eq!((code, outcome.verdict.phase.as_str()), (exit::INVALID, "Invalid"), "{}", outcome.words());
     assert!(
-        outcome.words().contains("validator-1 should be paused, but its process runs"),
+        outcome.words().contains("validator-1 should be paused, but its process is not stopped"),
         "{}",
         outcome.words()
     );

@@ -252,7 +252,7 @@ impl Seen<'_> {
                 return Proof::Violated(format!("{node} should be paused, but is down: {}", status.state));
             }
             if !status.paused {
-                return Proof::Violated(format!("{node} should be paused, but its process runs"));
+                return Proof::Violated(format!("{node} should be paused, but its process is not stopped"));
             }
         } else if is_running {
             return Proof::Violated(format!("{node} should be down, but its process runs"));
