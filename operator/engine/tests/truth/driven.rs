@@ -31,6 +31,7 @@ use crate::{
     LONGEST_MS, Played,
     chain::{Chain, can_progress},
     checks::Kind,
+    history::{History, Player},
     world::{NODES, STEP_MS, What, World},
 };
 
@@ -204,6 +205,7 @@ fn testnet(world: &World) -> Testnet {
 fn played(world: &World, model: &mut Model, state: State) -> Played {
     let mut history = std::mem::take(&mut model.chain.history);
     history.end_ms = state.last_step_ms() - EPOCH_MS;
+    history.player = Player::Engine;
     for fault in state.faults() {
         let index: usize = fault.plan.id[1..].parse().expect("faults are called f0, f1, ...");
         history.applied_ms[index] = fault.applied_at_ms.map(|at_ms| at_ms - EPOCH_MS);
@@ -220,10 +222,28 @@ fn played(world: &World, model: &mut Model, state: State) -> Played {
         });
         !is_edge
             && !is_shutting_down
+            && !has_partly_ended(world, &history, step)
             && can_progress(&history.in_force(world, step.at_ms, None), |_| false) != real
     };
     let steps = model.steps.iter().take_while(|step| step.at_ms <= history.end_ms);
     let misrecorded =
         { steps }.find(differs).map(|step| format!("at {} ms {:?} were in force", step.at_ms, step.faults));
     Played { history, state, epoch_ms: EPOCH_MS, misrecorded }
+}
+
+/// Returns whether a fault whose time is over has ended on only some of its nodes. Without an operator, each node is
+/// released with its own lease, but the fault counts as healed only with the last of them.
+fn has_partly_ended(world: &World, history: &History, step: &Step) -> bool {
+    let is_suspended = |node: &usize| step.faults.iter().any(|what| what.suspends(*node));
+    let has_no_operator =
+        world.takeover.as_ref().is_some_and(|away| (away.start..=away.end).contains(&step.at_ms));
+    has_no_operator
+        && world.faults.iter().enumerate().any(|(index, fault)| {
+            let nodes = fault.what.nodes();
+            fault.what.is_suspension()
+                && history.applied_ms[index].is_some_and(|at_ms| at_ms + fault.lasts_ms < step.at_ms)
+                && history.healed_ms[index].is_none_or(|at_ms| step.at_ms < at_ms)
+                && nodes.iter().any(is_suspended)
+                && !nodes.iter().all(is_suspended)
+        })
 }

@@ -24,8 +24,18 @@ pub struct History {
     pub has_leaked: bool,
     /// Whether a poll has shown a block more than one step after its node had finalized it.
     pub has_late_block: bool,
+    pub player: Player,
     /// The transfers, in the order in which nodes first answered them.
     pub transfers: Vec<Transfer>,
+}
+
+/// What has observed the world for the judge.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub enum Player {
+    #[default]
+    Direct,
+    /// The engine treats nodes that report no times as polled.
+    Engine,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -44,6 +44,9 @@ const RARE_WORLDS: [u64; 20] = [
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
 const RARE_POLLED_WORLDS: [u64; 4] = [586, 935, 1_127, 2_255];
+/// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
+const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
+const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];
 /// The timeout for a world, which is far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
@@ -186,13 +189,18 @@ fn no_verdict_under_any_kind_of_fault_contradicts_what_happened() {
 
 #[test]
 fn rare_worlds_get_the_right_verdict() {
-    let mistake = |(seed, world): (u64, World)| {
-        compare(seed, &world, &direct::play(&world)).mistake.map(|(_, description)| description)
+    let mut wrong = Vec::new();
+    let mut replay = |seeds: &[u64], draw: fn(u64) -> World, play: fn(&World) -> Played| {
+        for &seed in seeds {
+            let world = draw(seed);
+            wrong.extend(compare(seed, &world, &play(&world)).mistake.map(|(_, description)| description));
+        }
     };
-    let extended = RARE_WORLDS.map(|seed| (seed, World::draw_extended(seed)));
-    let basic = RARE_BASIC_WORLDS.map(|seed| (seed, World::draw(seed)));
-    let polled = RARE_POLLED_WORLDS.map(|seed| (seed, World::draw_polled(seed)));
-    let wrong: Vec<String> = extended.into_iter().chain(basic).chain(polled).filter_map(mistake).collect();
+    replay(&RARE_WORLDS, World::draw_extended, direct::play);
+    replay(&RARE_BASIC_WORLDS, World::draw, direct::play);
+    replay(&RARE_POLLED_WORLDS, World::draw_polled, direct::play);
+    replay(&RARE_ENGINE_CHECKS, World::draw_with_check, driven::play);
+    replay(&RARE_ENGINE_WORLDS, World::draw_with_load, driven::play);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

@@ -2,7 +2,7 @@
 
 use netsplit_plan::experiment::Reason;
 
-use super::{Demand, Finding, SLACK_MS, load::is_none_final, past::Past, run};
+use super::{Demand, Finding, SLACK_MS, load::is_none_final_before, past::Past, run};
 use crate::checks::{Check, Kind, READY_MS, SEEN_MS};
 
 pub fn check(past: &Past<'_>, check: &Check) -> Finding {
@@ -31,8 +31,11 @@ pub fn check(past: &Past<'_>, check: &Check) -> Finding {
     let may_not_have_run = is_at_end && !run::final_blocks(past).doubts.is_empty();
     // A fork of miners under overload ends the run at once, before the end or while a restarted node's metrics settle.
     let was_cut_short = (is_at_end || kind == Kind::MetricAlways) && !run::forks(past).doubts.is_empty();
-    let has_nothing_to_count =
-        kind == Kind::Durability && !past.history.transfers.is_empty() && is_none_final(past);
+    // The load may read its blocks from the flawed node, which shows no transfers from then on.
+    let counted_until_ms = check.flawed_ms.map_or(past.settled_ms, |at_ms| at_ms.min(past.settled_ms));
+    let has_nothing_to_count = kind == Kind::Durability
+        && !past.history.transfers.is_empty()
+        && is_none_final_before(past, counted_until_ms);
     Finding::default()
         .violated(is_violated, is_excused || may_not_have_run || was_cut_short || has_nothing_to_count)
         .require(Demand::NoPass, is_unseen || needs_one_operator && is_taken_over)

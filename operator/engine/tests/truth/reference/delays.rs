@@ -194,8 +194,7 @@ fn after_heal(past: &Past<'_>, fault: usize, code: Reason, slack_ms: u64) -> Fin
     let is_chain_blocked = steps(healed_ms + SLACK_MS..healed_ms + limit_ms)
         .all(|at_ms| !past.could_progress(at_ms).contains(&true));
     let finding = judge_all(past, &waits_after(past, healed_ms), &code, limit_ms, slack_ms);
-    let finding =
-        if past.world.declared.is_some() { as_polled(past, healed_ms, slack_ms, finding) } else { finding };
+    let finding = if past.is_polled() { as_polled(past, healed_ms, slack_ms, finding) } else { finding };
     finding
         .may_fail(code, past.history.crashed_ms.is_some())
         .may_be_invalid(&[Reason::AllNodesHeld], is_chain_blocked)

@@ -126,10 +126,14 @@ pub fn throughput(past: &Past<'_>, at_least: u32) -> Finding {
 }
 
 /// Returns whether none of the transfers sent since the baseline was final when `settle` ended.
-pub fn is_none_final(past: &Past<'_>) -> bool {
+fn is_none_final(past: &Past<'_>) -> bool {
+    is_none_final_before(past, past.settled_ms)
+}
+
+pub fn is_none_final_before(past: &Past<'_>, until_ms: u64) -> bool {
     !past.history.transfers.iter().any(|transfer| {
         transfer.sent_ms > past.from_ms + SLACK_MS
-            && past.final_ms(transfer).is_some_and(|at_ms| at_ms + SLACK_MS < past.settled_ms)
+            && past.final_ms(transfer).is_some_and(|at_ms| at_ms + SLACK_MS < until_ms)
     })
 }
 

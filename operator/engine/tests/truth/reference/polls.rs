@@ -6,12 +6,16 @@
 use netsplit_plan::experiment::Reason;
 
 use super::past::Past;
-use crate::direct::RECONNECT_MS;
+use crate::{direct::RECONNECT_MS, history::Player};
 
 /// The codes for a result that depends on a block whose time is not known.
 pub const UNTIMED: [Reason; 2] = [Reason::NodeAnsweredLate, Reason::NodeNotWatched];
 
 impl Past<'_> {
+    pub fn is_polled(&self) -> bool {
+        self.world.declared.is_some() || self.history.player == Player::Engine && !self.world.reports_times
+    }
+
     /// Returns how long slow polls that began by `until_ms` can take to show a block. The block may just miss
     /// one poll, and then has to wait for the next.
     pub fn poll_lag_ms(&self, until_ms: u64) -> u64 {
@@ -30,7 +34,7 @@ impl Past<'_> {
         // `docs/internals/verdicts.md` asks for two steps of finality after each suspension.
         let of_fault = |fault| self.unread_ms(fault) + lag_ms + RECONNECT_MS + 2 * self.world.pause_ms();
         // Slow polls blur both ends of a time.
-        2 * lag_ms + suspensions.filter(|_| self.world.declared.is_some()).map(of_fault).sum::<u64>()
+        2 * lag_ms + suspensions.filter(|_| self.is_polled()).map(of_fault).sum::<u64>()
     }
 
     /// Returns how long a fault lets nodes run while their APIs do not show their newest blocks.
