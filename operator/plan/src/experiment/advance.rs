@@ -91,7 +91,8 @@ impl State {
         self.see_voting_powers(log, observed);
         if self.phase.is_after_baseline() {
             let top = if self.finality.depth > 0 { observed.branches.top } else { highest_head(observed) };
-            self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top);
+            let may_be_unseen = |at_ms| self.nodes.may_hide_head_of(log.now_ms, at_ms);
+            self.closing.see_heights(log.now_ms, had_faults, self.nodes.height, top, may_be_unseen);
             self.see_load(log.now_ms, observed);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
             self.see_watches(log, observed, watched_ms);

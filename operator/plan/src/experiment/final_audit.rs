@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     agreement::Agreement,
-    limits::{AUDIT_FINALITIES, FINAL_AUDIT_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS},
+    limits::{
+        AUDIT_FINALITIES, FINAL_AUDIT_MS, HISTORY_MS, MAX_UNFINAL_BLOCKS, REPORT_GRACE_MS, UNWATCHED_MS,
+    },
     missing_blocks,
     nodes::{NodeState, Nodes},
     observed::{Audited, BlockField, Replaced},
@@ -21,9 +23,9 @@ pub(crate) struct FinalAudit {
     /// The height of the highest block, final or not, that was made before the last heal. It is high enough
     /// to include at least one block of this run.
     pub needed_height: u64,
-    /// The time until which blocks from before the last heal that are not final may still appear. They are
-    /// polled, not streamed.
-    mined_until_ms: Option<u64>,
+    /// The last step with a fault, for as long as blocks from that time that are not final may still appear. They
+    /// are polled, not streamed.
+    faults_until_ms: Option<u64>,
     /// When `settle` was over, and every expectation with a limit of its own was decided.
     pub began_ms: Option<u64>,
     /// The highest final height at `began_ms`.
@@ -61,16 +63,27 @@ impl FinalAudit {
     }
 
     /// Raises the needed height. Call it at each step after the baseline. `had_faults` says whether any fault
-    /// was not yet over at the previous step.
-    pub fn see_heights(&mut self, now_ms: u64, had_faults: bool, final_height: u64, top: u64) {
+    /// was not yet over at the previous step. `may_be_unseen` says whether polls may still show a block from a time.
+    pub fn see_heights(
+        &mut self,
+        now_ms: u64,
+        had_faults: bool,
+        final_height: u64,
+        top: u64,
+        may_be_unseen: impl Fn(u64) -> bool,
+    ) {
         if had_faults {
             self.need(final_height);
-            self.mined_until_ms = Some(now_ms + REPORT_GRACE_MS);
+            self.faults_until_ms = Some(now_ms);
         }
         // A new operator may have seen no branch yet.
-        if let Some(until_ms) = self.mined_until_ms.filter(|_| top > final_height) {
-            self.need(top);
-            self.mined_until_ms = Some(until_ms).filter(|until_ms| now_ms < *until_ms);
+        if let Some(until_ms) = self.faults_until_ms.filter(|_| top > final_height) {
+            if top > self.needed_height {
+                // The block has its full time to become final.
+                (self.needed_height, self.waited_ms) = (top, 0);
+            }
+            let waits_ms = if may_be_unseen(until_ms) { UNWATCHED_MS } else { REPORT_GRACE_MS };
+            self.faults_until_ms = (now_ms < until_ms + waits_ms).then_some(until_ms);
         }
     }
 
@@ -202,7 +215,7 @@ mod tests {
     fn mined_blocks_are_needed_until_branches_were_seen_after_the_last_heal() {
         let mut final_audit = FinalAudit::default();
         let mut see = |now_ms, had_faults, top| {
-            final_audit.see_heights(now_ms, had_faults, 10, top);
+            final_audit.see_heights(now_ms, had_faults, 10, top, |_| false);
             final_audit.needed_height
         };
         assert_eq!(see(1_000, true, 10), 10);

@@ -201,6 +201,12 @@ impl Nodes {
         }
     }
 
+    /// Returns whether a slow poll or a replay may still show a head that a node had at `at_ms`.
+    pub(super) fn may_hide_head_of(&self, now_ms: u64, at_ms: u64) -> bool {
+        let mut running = self.list.iter().filter(|node| node.up && node.is_honest());
+        running.any(|node| node.polls.may_show_block_of(at_ms) || node.unseen.is_replaying(now_ms))
+    }
+
     /// Returns how long the chain may have made progress unseen after its highest known block.
     pub fn unseen_ms(&self) -> u64 {
         let replays =
