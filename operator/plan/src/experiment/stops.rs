@@ -44,6 +44,8 @@ pub(crate) struct Stops {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Standstill {
     since_ms: Option<u64>,
+    /// By how much slow polls may have delayed that block, so that the standstill began earlier.
+    lag_ms: u64,
     /// When the node last ended an unusual pause, with which it may have delayed the nodes behind it.
     slow_until_ms: Option<u64>,
     /// This is set once the standstill has become a stop.
@@ -127,14 +129,14 @@ impl Stops {
         // An attacker, or a peer that was allowed to exit, may have cut a node off.
         let is_fair = record.nodes.list.iter().all(|node| node.is_honest() && node.exit.is_none());
         let least_ms = self.least_ms.filter(|_| is_fair);
-        let stop = |since_ms: Option<u64>, to_ms: u64| {
-            let still = Span::new(since_ms?, to_ms);
-            (still.from_ms >= heal_ms? && still.lasts_ms() > least_ms?).then_some(still)
+        let stop = |one: &Standstill, to_ms: u64| {
+            let still = Span::new(one.since_ms?, to_ms);
+            (still.from_ms >= heal_ms? && still.lasts_ms() + one.lag_ms > least_ms?).then_some(still)
         };
         let unusual_ms = record.fresh_ms();
         for &Fresh { node, time, .. } in fresh {
             let since_ms = self.nodes[node].since_ms;
-            if let Some(still) = stop(since_ms, time.latest_ms()) {
+            if let Some(still) = stop(&self.nodes[node], time.latest_ms()) {
                 self.add(record, node, still, time.earliest_ms());
             }
             let one = &mut self.nodes[node];
@@ -142,9 +144,10 @@ impl Stops {
                 one.slow_until_ms = Some(time.latest_ms());
             }
             (one.since_ms, one.surroundings) = (since_ms.max(Some(time.latest_ms())), None);
+            one.lag_ms = time.read.lasts_ms().min(record.nodes.list[node].polls.lag_ms);
         }
         for (index, node) in record.honest() {
-            let Some(still) = stop(self.nodes[index].since_ms, record.now_ms) else { continue };
+            let Some(still) = stop(&self.nodes[index], record.now_ms) else { continue };
             if self.nodes[index].surroundings.is_none() {
                 self.nodes[index].surroundings = Some(Surroundings::of(record, index, still, &self.nodes));
             }
@@ -163,10 +166,11 @@ impl Stops {
         let (faults, to_ms) = surroundings.blame(record, still);
         // The node is not under suspicion for a time in which no operator asked it.
         let asked_ms = to_ms.saturating_sub(record.gaps.of_run(still).map_or(0, Span::lasts_ms));
+        let proven = Span::new(still.from_ms, to_ms.min(read_ms));
+        let possible = Span::new(still.from_ms.saturating_sub(self.nodes[node].lag_ms), asked_ms);
         let node = (!surroundings.has_chain_stopped).then_some(node);
         for fault in faults {
-            for (longest, to_ms) in [(&mut self.proven, to_ms.min(read_ms)), (&mut self.possible, asked_ms)] {
-                let still = Span::new(still.from_ms, to_ms);
+            for (longest, still) in [(&mut self.proven, proven), (&mut self.possible, possible)] {
                 if Some(still.lasts_ms())
                     > longest.get(&fault).map(|known| known.still.lasts_ms()).or(self.least_ms)
                 {

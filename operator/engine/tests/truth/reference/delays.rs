@@ -129,10 +129,13 @@ fn stopped_for_a_while(past: &Past<'_>, fault: usize) -> Finding {
     if stall.end == NEVER || past.world.overload.is_some() || past.had_fault(stop) {
         return Finding::default();
     }
-    let limit_ms = STOPPED_MS.max(3 * (past.world.pause_ms() + past.world.depth * BLOCK_MS));
-    let is_judged = healed_ms == past.healed_ms && stop.end <= past.settled_ms;
-    let finding =
-        Wait::for_block(past, None, stop.clone(), true).judge(past, Reason::NotRecovered, limit_ms, SLACK_MS);
+    let limit_ms = |pause_ms: u64| STOPPED_MS.max(3 * (pause_ms + past.world.depth * BLOCK_MS));
+    let wait = Wait::for_block(past, None, stop.clone(), true);
+    // The limit follows the measured pause, and slow polls from before the first heal show the blocks in larger steps.
+    let first_heal_ms = past.history.healed_ms.iter().flatten().copied().fold(healed_ms, u64::min);
+    let is_beyond_measured = wait.exceeds(limit_ms(past.world.pause_ms() + past.poll_lag_ms(first_heal_ms)));
+    let is_judged = healed_ms == past.healed_ms && stop.end <= past.settled_ms && is_beyond_measured;
+    let finding = wait.judge(past, Reason::NotRecovered, limit_ms(past.world.pause_ms()), SLACK_MS);
     if is_judged { finding } else { Finding { demand: Demand::Nothing, ..finding } }
 }
 
