@@ -8,7 +8,7 @@ use netsplit_plan::experiment::{Phase, Reason};
 use crate::reference::Mistake;
 
 /// The maximum number of wrong verdicts of each kind that a failing test lists.
-const SHOWN: usize = 8;
+const SHOWN: usize = 100;
 
 /// A world whose verdict was compared with the reference.
 #[expect(
