@@ -44,6 +44,8 @@ const RARE_WORLDS: [u64; 20] = [
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
 const RARE_POLLED_WORLDS: [u64; 10] = [586, 935, 1_127, 2_255, 3_056, 4_608, 38_661, 45_098, 59_237, 66_613];
+/// The same for worlds with any kind of fault.
+const RARE_FAULT_WORLDS: [u64; 4] = [11_898, 39_328, 86_882, 88_282];
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
 const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];
@@ -199,6 +201,7 @@ fn rare_worlds_get_the_right_verdict() {
     replay(&RARE_WORLDS, World::draw_extended, direct::play);
     replay(&RARE_BASIC_WORLDS, World::draw, direct::play);
     replay(&RARE_POLLED_WORLDS, World::draw_polled, direct::play);
+    replay(&RARE_FAULT_WORLDS, World::draw_with_any_fault, direct::play);
     replay(&RARE_ENGINE_CHECKS, World::draw_with_check, driven::play);
     replay(&RARE_ENGINE_WORLDS, World::draw_with_load, driven::play);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

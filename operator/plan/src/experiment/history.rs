@@ -17,7 +17,8 @@ const MAX_UNWATCHED: usize = 256;
 /// A condition that a fault causes lasts from the fault's request until its end has been observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Condition {
-    /// A fault acts on any of the node's processes, or makes its disk fail. Nothing is expected of the node.
+    /// A fault acts on any of the node's processes, or makes its disk fail. Nothing is expected of the node. A node that
+    /// still runs when its disk works again is not suspended, although it may yet exit.
     Suspended,
     /// A fault keeps the whole node down.
     Down,
@@ -154,8 +155,11 @@ impl State {
         });
         let mut impaired = suspended(|_, it| it.is_partial());
         impaired.extend(others.iter().filter(|it| it.healed_at_ms.is_none()).flat_map(|it| &it.impaired));
+        let mut held = suspended(|_, _| true);
+        let unhealed = suspended(|fault, it| it.failure.is_none() || fault.is_outstanding());
+        held.retain(|node| unhealed.contains(node) || !self.nodes.list[*node].up);
         for (condition, nodes) in [
-            (Condition::Suspended, suspended(|_, _| true)),
+            (Condition::Suspended, held),
             (Condition::Down, suspended(|_, it| it.ends_processes())),
             // No sidecar makes blocks without the node's own process.
             (

@@ -52,7 +52,8 @@ pub(super) fn text(wanted: &ValidMetric) -> String {
 impl Sampled {
     /// Returns when a fault last suspended the node.
     fn suspended_ms(&self, record: &Record<'_>) -> Option<u64> {
-        record.history.spans(self.node, Condition::Suspended).last().map(|span| span.to_ms)
+        let excused = [Condition::Suspended, Condition::FailingDisk];
+        excused.into_iter().flat_map(|it| record.history.spans(self.node, it)).map(|span| span.to_ms).max()
     }
 
     /// Returns a problem if the node has given no sample for too long between these times.
