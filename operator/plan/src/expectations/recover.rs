@@ -186,21 +186,29 @@ impl Recover {
         Some(Ruling::late(record, self.delay(record, worst, healed_ms), miss).measured(worst.took_ms))
     }
 
-    /// Returns whether a node was not watched, so that neither its silence nor the arrival of its block counts.
+    /// Returns whether a node was not watched, so that neither its silence nor the arrival of its block counts. The same
+    /// is true if its API is behind, or if another fault suspended it before a poll could show the block.
     fn may_be_back_unseen(&self, record: &Record<'_>, one: &Recovery, healed_ms: u64) -> bool {
         let node = &record.nodes.list[one.node];
         let had_gap = |span| record.history.was(one.node, Condition::Unwatched, span);
         let was_unwatched = had_gap(Span::new(healed_ms, one.window.to_ms));
+        let was_interrupted = record.was_suspended_unread(one.node, Span::new(healed_ms, one.window.to_ms));
         if let Some(time) = self.first.time(one.node) {
             return was_unwatched
+                || (was_interrupted && time.hidden.is_some())
+                || node.unseen.is_catching_up(time.latest_ms())
                 || matches!(time.may_be_before(one.window.to_ms), Some(Doubt::Unwatched(_)));
         }
+        let is_suspended = record.is_suspended(one.node);
         // A gap hides when a node got its block. It cannot hide that the node still has none long afterwards.
         let has_caught_up = record.now_ms >= one.window.to_ms + UNWATCHED_MS
             && node.backlog.is_none()
             && !had_gap(record.lately());
-        !(node.is_watched() || node.is_known_down() || record.is_suspended(one.node))
+        let has_advanced = node.last_final_at_ms > Some(record.lately().from_ms);
+        !(node.is_watched() || node.is_known_down() || is_suspended)
+            || (node.unseen.is_catching_up(record.now_ms) && (has_advanced || !has_caught_up))
             || (was_unwatched && !has_caught_up)
+            || (was_interrupted && (is_suspended || !has_caught_up))
     }
 
     /// Returns the delay of the slowest node. The delay goes on while any node has not recovered, even one
@@ -216,7 +224,10 @@ impl Recover {
             hindrance: awaited()
                 .all(|(_, node)| node.last_final_at_ms > Some(lately_ms))
                 .then_some(CATCHING_UP),
-            poll_lag_ms: record.nodes.list[worst.node].polls.lag_ms,
+            poll_lag_ms: self
+                .first
+                .time(worst.node)
+                .map_or(record.nodes.list[worst.node].polls.lag_ms, |time| time.read.lasts_ms()),
             ..Delay::new(record, worst.window, by_ms)
         }
     }

@@ -20,6 +20,9 @@ pub(crate) struct Polls {
     suspended_at_ms: u64,
     /// Whether the polls had a lag when that suspension began.
     was_slow_before_suspension: bool,
+    is_suspended: bool,
+    /// The value of `read_until_ms` when that suspension began.
+    read_before_suspension_ms: Option<u64>,
     /// The latest [`NodeObserved::read_until_ms`].
     pub read_until_ms: Option<u64>,
     /// The longest lag that slow or failed polls have caused for the node's latest blocks.
@@ -33,8 +36,12 @@ impl Polls {
     /// Records one step. Call it before [`NodeState::time_of`] for the blocks of the same step.
     pub fn see(&mut self, now_ms: u64, seen: &NodeObserved, suspension: Suspension) {
         self.read_until_ms = self.read_until_ms.max(seen.read_until_ms);
+        let was_suspended = std::mem::replace(&mut self.is_suspended, suspension.is_suspended);
         if suspension.is_suspended {
             self.suspended_at_ms = now_ms;
+            if !was_suspended {
+                self.read_before_suspension_ms = self.read_until_ms;
+            }
             self.was_slow_before_suspension = self.lag_ms > 0;
         } else if let Some(lag_ms) =
             seen.new_blocks.iter().map(|block| lag_since(block, self.suspended_at_ms)).max()
@@ -53,6 +60,11 @@ impl Polls {
     /// Returns whether a poll may still show a block that was final at `at_ms`.
     pub fn may_show_block_of(&self, at_ms: u64) -> bool {
         self.read_until_ms.is_some_and(|until_ms| until_ms < at_ms)
+    }
+
+    /// Returns whether the node's last suspension may have hidden a block that was final at `at_ms`.
+    pub fn may_have_missed_block_of(&self, at_ms: u64) -> bool {
+        self.read_before_suspension_ms.is_some_and(|until_ms| until_ms < at_ms)
     }
 }
 

@@ -123,6 +123,13 @@ impl Record<'_> {
         self.honest().any(|(node, _)| self.awaits_poll(node, limit_ms))
     }
 
+    /// Returns whether a fault suspended the node after the start of `window`, and before polls had shown all of its
+    /// blocks from that window.
+    pub fn was_suspended_unread(&self, node: NodeIndex, window: Span) -> bool {
+        self.nodes.list[node].polls.may_have_missed_block_of(window.to_ms)
+            && self.history.spans(node, Condition::Suspended).any(|span| span.from_ms > window.from_ms)
+    }
+
     pub fn is_suspended(&self, node: NodeIndex) -> bool {
         self.history.is(node, Condition::Suspended)
     }
