@@ -48,6 +48,13 @@ impl FirstBlocks {
         }
     }
 
+    /// Counts a higher block for the node's first one, so that a later doubt about the first does not remove both.
+    fn raise(&mut self, block: &Fresh) {
+        if let Some((height, _)) = self.0.get_mut(&block.node) {
+            *height = block.height;
+        }
+    }
+
     fn time(&self, node: NodeIndex) -> Option<BlockTime> {
         self.0.get(&node).map(|(_, time)| *time)
     }
@@ -101,6 +108,13 @@ impl Recover {
             fault.heal_requested_at_ms
         };
         self.see_blocks(fresh, heal_ms.unwrap_or(u64::MAX));
+        let Some(healed_ms) = fault.healed_at_ms else { return };
+        for block in fresh {
+            let pauses = Pauses::of(record, block.node, Condition::BlockedWithout(self.fault));
+            if block.time.latest_ms() <= pauses.window(healed_ms, self.within_ms).to_ms {
+                self.first_certain.raise(block);
+            }
+        }
     }
 
     fn see_blocks(&mut self, fresh: &[Fresh], heal_ms: u64) {
