@@ -39,8 +39,8 @@ pub(super) struct Converge {
     /// A node whose blocks a new operator was still reading, and the last step at which that prevented
     /// judging.
     unread: Option<(NodeIndex, u64)>,
-    /// The nodes that have agreed on a new block, but on none that is certain to be from after the heal.
-    in_doubt: BTreeSet<NodeIndex>,
+    /// When each node first agreed on a block that may be new. Only this can show that the node was late.
+    first: BTreeMap<NodeIndex, Agreed>,
     /// Whether all honest nodes have agreed at one moment, but only on a block that may be from before the
     /// heal.
     is_in_doubt: bool,
@@ -48,6 +48,13 @@ pub(super) struct Converge {
     polled: BTreeSet<NodeIndex>,
     /// When the oldest of the polls was sent that last showed the nodes not to agree.
     apart_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Agreed {
+    took_ms: u64,
+    /// How much earlier the node may have agreed, because polls were slow.
+    lag_ms: u64,
 }
 
 pub(super) fn text(within: Duration, fault: &str) -> String {
@@ -63,7 +70,7 @@ impl Converge {
             seen: Branches::default(),
             took_ms: BTreeMap::new(),
             unread: None,
-            in_doubt: BTreeSet::new(),
+            first: BTreeMap::new(),
             is_in_doubt: false,
             polled: BTreeSet::new(),
             apart_ms: None,
@@ -79,8 +86,7 @@ impl Converge {
         let Some(healed_ms) = record.faults[self.fault].healed_at_ms else {
             // Branches are polled and may be stale. Final blocks are streamed, and each has `depth` blocks
             // above it.
-            let depth = u64::from(record.finality.depth);
-            let implied = if depth > 0 { record.nodes.height + depth } else { 0 };
+            let implied = record.nodes.height + u64::from(record.finality.depth);
             self.old.height = self.old.height.max(observed.branches.top).max(implied);
             return;
         };
@@ -91,22 +97,25 @@ impl Converge {
         }
         self.is_in_doubt |= (self.old.height + 1..=self.old.highest()).contains(&self.seen.agreed);
         let free = self.free_nodes(record, healed_ms);
+        let lag_ms = self.poll_lag_ms(record);
+        let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
+        let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
+        for took_ms in times {
+            let group = nodes_that_used(&free, took_ms);
+            if !self.do_agree(record, observed, &group, self.old.height) {
+                continue;
+            }
+            let is_certain = self.do_agree(record, observed, &group, self.old.highest());
+            for (node, _) in free.iter().filter(|(_, used_ms)| **used_ms == took_ms) {
+                self.first.entry(*node).or_insert(Agreed { took_ms, lag_ms });
+                if is_certain {
+                    self.took_ms.entry(*node).or_insert(took_ms);
+                }
+            }
+        }
         if self.seen.agreed <= self.old.height {
             let running = free.keys().map(|node| &record.nodes.list[*node]).filter(|node| node.up);
             self.apart_ms = running.filter_map(|node| node.polls.read_until_ms).min();
-        }
-        let waiting = free.iter().filter(|(node, _)| !self.took_ms.contains_key(node));
-        let times: BTreeSet<u64> = waiting.map(|(_, used_ms)| *used_ms).collect();
-        for time_ms in times {
-            let group = nodes_that_used(&free, time_ms);
-            let due = free.iter().filter(|(_, used_ms)| **used_ms == time_ms).map(|(node, _)| *node);
-            if self.do_agree(record, observed, &group, self.old.highest()) {
-                for node in due {
-                    self.took_ms.entry(node).or_insert(time_ms);
-                }
-            } else if time_ms <= self.within_ms && self.do_agree(record, observed, &group, self.old.height) {
-                self.in_doubt.extend(due);
-            }
         }
     }
 
@@ -192,23 +201,27 @@ impl Converge {
         let free = self.free_nodes(record, healed_ms);
         let took = |(node, used_ms): (&NodeIndex, &u64)| (*node, *self.took_ms.get(node).unwrap_or(used_ms));
         let late = free.iter().map(took).filter(|(_, used_ms)| *used_ms > self.within_ms);
-        let least_excused =
-            |(node, _): &(NodeIndex, u64)| (self.in_doubt.contains(node), self.took_ms.contains_key(node));
+        let is_in_doubt =
+            |node: &NodeIndex| self.first.get(node).is_some_and(|first| first.took_ms <= self.within_ms);
+        let least_excused = |(node, _): &(NodeIndex, u64)| (is_in_doubt(node), self.first.contains_key(node));
         if let Some((node, used_ms)) = late.min_by_key(least_excused) {
-            if let Some(block) = self.old.doubtful().filter(|_| self.in_doubt.contains(&node)) {
+            if let Some(block) = self.old.doubtful().filter(|_| is_in_doubt(&node)) {
                 return Some(Ruling::invalid_because(block.problem(record, MAY_BE_OLD)));
             }
             let limit = self.pauses(record, node).window(healed_ms, self.within_ms);
-            if !self.took_ms.contains_key(&node) && record.awaits_polls(limit.to_ms) {
+            let first = self.first.get(&node).copied().filter(|_| !is_in_doubt(&node));
+            if first.is_none() && record.awaits_polls(limit.to_ms) {
                 return None;
             }
+            let agreed = first.unwrap_or(Agreed { took_ms: used_ms, lag_ms: self.poll_lag_ms(record) });
+            let used_ms = agreed.took_ms;
             let window = Span::new(limit.from_ms, record.now_ms);
             let after =
                 format!("{} after {}", seconds(used_ms), self.pauses(record, node).origin(since_heal));
             // Nodes that are still suspended count too. Otherwise this miss would hide that they never
             // converge.
             let goes_on = record.honest().any(|(node, _)| !self.took_ms.contains_key(&node));
-            let delay = self.delay(record, window, used_ms, goes_on);
+            let delay = self.delay(record, window, agreed, goes_on);
             return Some(self.missed(record, &nodes_that_used(&free, used_ms), delay, &after));
         }
         if free.len() < record.honest().count() {
@@ -224,8 +237,8 @@ impl Converge {
             }
             let origin = if all_free.from_ms > healed_ms { "the other faults" } else { "the heal" };
             let after = format!("{} after {origin}", seconds(all_free.lasts_ms()));
-            let delay =
-                self.delay(record, all_free, all_free.lasts_ms(), self.seen.agreed <= self.old.height);
+            let agreed = Agreed { took_ms: all_free.lasts_ms(), lag_ms: self.poll_lag_ms(record) };
+            let delay = self.delay(record, all_free, agreed, self.seen.agreed <= self.old.height);
             return Some(self.missed(record, &all, delay, &after));
         }
         let evidence = record.evidence(&[Need::Proof(self.fault), Need::Streams]).ok()?;
@@ -245,16 +258,17 @@ impl Converge {
         Some(passed.unless_all_paused(windows, healed_ms + self.within_ms, "converge"))
     }
 
-    fn delay(&self, record: &Record<'_>, window: Span, used_ms: u64, goes_on: bool) -> Delay {
+    /// Returns how long the nodes may already have agreed without a poll showing it.
+    fn poll_lag_ms(&self, record: &Record<'_>) -> u64 {
         let lag_ms = record.nodes.poll_lags_ms().max().unwrap_or(0);
         // Branches come with a node's status, which a slow node can delay for longer than its blocks.
         let unread_ms = self.apart_ms.map_or(0, |at_ms| record.now_ms.saturating_sub(at_ms));
-        let poll_lag_ms = if lag_ms > 0 || unread_ms > UNREAD_MS { lag_ms.max(unread_ms) } else { 0 };
-        Delay { poll_lag_ms, ..Delay::new(record, window, used_ms - self.within_ms) }.awaiting_chain(
-            record,
-            self.within_ms,
-            goes_on,
-        )
+        if lag_ms > 0 || unread_ms > UNREAD_MS { lag_ms.max(unread_ms) } else { 0 }
+    }
+
+    fn delay(&self, record: &Record<'_>, window: Span, agreed: Agreed, goes_on: bool) -> Delay {
+        let delay = Delay::new(record, window, agreed.took_ms - self.within_ms);
+        Delay { poll_lag_ms: agreed.lag_ms, ..delay }.awaiting_chain(record, self.within_ms, goes_on)
     }
 
     /// Returns the ruling for a `group` of nodes that have not agreed in time.

@@ -104,7 +104,7 @@ fn one_node_stops(_: u64, is_back: bool, observed: &mut Observed) {
 }
 
 fn no_common_block(_: u64, is_back: bool, observed: &mut Observed) {
-    observed.branches.agreed = is_back.into();
+    observed.branches.agreed = if is_back { observed.nodes[0].final_height } else { 0 };
 }
 
 fn no_peer(_: u64, is_back: bool, observed: &mut Observed) {
