@@ -43,9 +43,9 @@ const RARE_WORLDS: [u64; 20] = [
 /// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
-const RARE_POLLED_WORLDS: [u64; 19] = [
+const RARE_POLLED_WORLDS: [u64; 20] = [
     586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 35_773, 38_661, 45_098, 53_241, 59_237, 60_925, 62_326,
-    66_613, 69_604, 72_901, 89_911, 91_922,
+    66_613, 69_087, 69_604, 72_901, 89_911, 91_922,
 ];
 /// The same for worlds with any kind of fault.
 const RARE_FAULT_WORLDS: [u64; 6] = [3_019, 11_898, 39_328, 67_718, 86_882, 88_282];

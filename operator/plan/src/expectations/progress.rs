@@ -11,7 +11,7 @@ use crate::experiment::{
     block_time::{BlockTime, Doubt, Doubtful},
     evidence::Need,
     history::Condition,
-    limits::{REPORT_GRACE_MS, UNWATCHED_MS},
+    limits::{REPORT_GRACE_MS, UNREAD_MS, UNWATCHED_MS},
     log::seconds,
     record::Record,
     span::Span,
@@ -76,8 +76,13 @@ impl Progress {
     }
 
     pub fn advanced(&mut self, height: u64, from: BlockTime, to: BlockTime) {
-        let unseen_ms = to.hidden.map_or(0, |hidden| hidden.unseen_ms);
-        let least_ms = to.read.from_ms.saturating_sub(from.latest_ms() + unseen_ms);
+        let silence = Span::new(from.latest_ms(), to.read.from_ms);
+        // Blocks that were made unseen would split the silence in two.
+        let least_ms = to.hidden.filter(|hidden| hidden.unseen_ms > 0).map_or(silence.lasts_ms(), |hidden| {
+            let unseen_from_ms = hidden.since_ms.saturating_sub(UNREAD_MS).max(silence.from_ms);
+            let before_ms = hidden.since_ms.min(silence.to_ms).saturating_sub(silence.from_ms);
+            before_ms.max(silence.to_ms.saturating_sub(unseen_from_ms + hidden.unseen_ms))
+        });
         let early_end = to.may_be_before((from.latest_ms() + self.within_ms + 1).min(to.latest_ms()));
         let pause = Pause { height: height - 1, from, to_ms: to.latest_ms(), least_ms, early_end };
         self.longest_ms = self.longest_ms.max(pause.seen().lasts_ms());
