@@ -271,7 +271,7 @@ impl Stall {
             let may_be_old = is_after_heal || record.nodes.list[node].unseen.is_catching_up(offence.at_ms);
             if let Some(why) = doubt.or(may_be_old.then_some(Doubt::Unwatched(node))) {
                 seen.allowed.doubt(height, why);
-            } else if height > seen.allowed.height {
+            } else if height > seen.allowed.highest() {
                 self.offence = self.offence.into_iter().chain([offence]).min_by_key(|one| one.at_ms);
                 seen.highest = seen.highest.into_iter().chain([offence]).max_by_key(|one| one.height);
             }
