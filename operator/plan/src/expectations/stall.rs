@@ -72,11 +72,22 @@ struct Unread {
 impl Seen {
     /// Returns a cause other than the fault that may explain the silence. Silence proves a stall only on
     /// nodes that run and report, and only if other faults have left the chain `free_ms` to make a block.
-    fn other_cause(&self, record: &Record<'_>, fault: Span, free_ms: u64) -> Option<Problem> {
-        if free_ms < FREE_BLOCKS * record.block_time_ms {
-            let text = "faults suspended every node, or other faults had already left no quorum, so the silence \
-                        proves no stall: choose the fault with `after`, or move the faults apart";
-            return Some(with_operator_gap(record, fault, Problem::new(Reason::AllNodesHeld, text)));
+    fn other_cause(&self, record: &Record<'_>, fault: Span, stalled: Span, free_ms: u64) -> Option<Problem> {
+        let needed_ms = FREE_BLOCKS * record.block_time_ms;
+        if free_ms < needed_ms {
+            let problem = if free_ms < stalled.lasts_ms() {
+                let text = "faults suspended every node, or other faults had already left no quorum, so the silence \
+                            proves no stall: choose the fault with `after`, or move the faults apart";
+                Problem::new(Reason::AllNodesHeld, text)
+            } else {
+                let (left, needed) = (seconds(free_ms), seconds(needed_ms));
+                let text = format!(
+                    "the fault ended {left} after the limit, so the silence proves no stall: it must last at least \
+                     {needed} longer than `within`"
+                );
+                Problem::new(Reason::FaultTooShort, text)
+            };
+            return Some(with_operator_gap(record, fault, problem));
         }
         let exited = || {
             let is_before_heal = |at_ms: u64| (record.zero_ms..=fault.to_ms).contains(&at_ms);
@@ -364,7 +375,7 @@ impl Stall {
         let others: Vec<usize> =
             record.honest().map(|(node, _)| node).filter(|node| !own_nodes(fault).contains(node)).collect();
         let free_ms = record.history.time_without(&others, Condition::BlockedWithout(self.fault), stalled);
-        if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms), free_ms) {
+        if let Some(doubt) = seen.other_cause(record, Span::new(applied_ms, heal_ms), stalled, free_ms) {
             return Some(Ruling::invalid_because(doubt));
         }
         let had_stopped = seen.silent_before_ms > STOPPED_MS.max(record.silence_ms(STOPPED_BLOCKS));
