@@ -98,17 +98,18 @@ impl Record<'_> {
         }
         let behind = || {
             running().filter_map(|(index, node)| {
-                let height = self.final_audit.audited_height(index)?.min(node.height);
-                (height < needed).then_some((&node.name, height))
+                let answered = self.final_audit.audited_height(index)?;
+                // Only the streams compare blocks between nodes, and slow polls may be behind the audit.
+                let needed = needed.max(answered.min(self.final_audit.target_height));
+                let height = answered.min(node.height);
+                (height < needed).then_some((&node.name, height, needed))
             })
         };
-        let heights = listed(behind().map(|(name, height)| format!("{name} at {height}")));
-        (!heights.is_empty()).then(|| {
-            let text = format!(
-                "blocks up to height {needed} had to be compared, but some nodes are behind: {heights}"
-            );
-            Problem::new(Reason::BlocksNotCompared, text).on_nodes(behind().map(|(name, _)| name))
-        })
+        let needed = behind().map(|(.., needed)| needed).max()?;
+        let heights = listed(behind().map(|(name, height, _)| format!("{name} at {height}")));
+        let text =
+            format!("blocks up to height {needed} had to be compared, but some nodes are behind: {heights}");
+        Some(Problem::new(Reason::BlocksNotCompared, text).on_nodes(behind().map(|(name, ..)| name)))
     }
 
     /// Returns the honest nodes that may run, and have not answered the newest audit.

@@ -166,7 +166,7 @@ impl FinalAudit {
             && record.honest().any(|(_, node)| {
                 let has_advanced =
                     node.last_final_at_ms.is_some_and(|at| at + FINAL_AUDIT_MS > record.now_ms);
-                node.height < self.needed_height && has_advanced
+                node.height < self.needed_height.max(self.target_height) && has_advanced
             });
         let reading_ms = if self.is_audited() { 0 } else { HISTORY_MS };
         self.waited_ms > FINAL_AUDIT_MS.max(AUDIT_FINALITIES * self.finality_ms(record)) + reading_ms
