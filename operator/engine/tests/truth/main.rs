@@ -43,12 +43,13 @@ const RARE_WORLDS: [u64; 20] = [
 /// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
-const RARE_POLLED_WORLDS: [u64; 21] = [
-    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 35_773, 38_661, 45_098, 53_241, 59_237, 60_925, 62_326,
-    66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
+const RARE_POLLED_WORLDS: [u64; 22] = [
+    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 35_773, 38_661, 45_098, 53_241, 59_237, 60_925, 62_119,
+    62_326, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
 ];
 /// The same for worlds with any kind of fault.
-const RARE_FAULT_WORLDS: [u64; 9] = [3_019, 11_898, 17_915, 39_328, 64_697, 67_718, 83_540, 86_882, 88_282];
+const RARE_FAULT_WORLDS: [u64; 10] =
+    [3_019, 11_898, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282];
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
 const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];

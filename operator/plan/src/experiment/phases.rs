@@ -4,7 +4,7 @@ use super::evidence::Need;
 use super::exits::ExitObserved;
 use super::faults::FaultState;
 use super::halt::Halt;
-use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS, watch_ms};
+use super::limits::{EARLIER_BLOCKS_MS, EXIT_GRACE_MS, PENDING_MS, PENDING_NOTE_MS, UNWATCHED_MS, watch_ms};
 use super::log::{Log, seconds};
 use super::nodes::NodeState;
 use super::observed::{Observed, OtherFault};
@@ -220,7 +220,11 @@ impl State {
         let awaits_refusals = self.closing.began_ms.is_none()
             && self.load.awaits_recovery(log.now_ms, &self.nodes)
             && self.expect.iter().any(Judge::is_latency);
-        let settled = over && !awaits_refusals && log.now_ms >= from_ms.saturating_add(self.settle_ms);
+        let settled_ms = from_ms.saturating_add(self.settle_ms);
+        let settled = over
+            && !awaits_refusals
+            && log.now_ms >= settled_ms
+            && !self.awaits_replays(log.now_ms, settled_ms);
         if self.record(log.now_ms, false).catches_up() {
             return;
         }
@@ -244,6 +248,16 @@ impl State {
                 self.conclude(log);
             }
         }
+    }
+
+    /// Returns whether the final audit has to wait for the blocks that the chain may have made unseen. While the nodes
+    /// replay them, their answers would make the audit's height too low.
+    fn awaits_replays(&self, now_ms: u64, settled_ms: u64) -> bool {
+        self.nodes.unseen_ms() > 0
+            && self.closing.began_ms.is_none()
+            && now_ms < settled_ms.saturating_add(UNWATCHED_MS)
+            && !self.has_no_expectations()
+            && !self.has_failed()
     }
 
     /// Returns whether the record is as complete as it will get.
