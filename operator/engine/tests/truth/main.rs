@@ -48,8 +48,8 @@ const RARE_POLLED_WORLDS: [u64; 22] = [
     62_326, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
 ];
 /// The same for worlds with any kind of fault.
-const RARE_FAULT_WORLDS: [u64; 10] =
-    [3_019, 11_898, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282];
+const RARE_FAULT_WORLDS: [u64; 11] =
+    [3_019, 11_898, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282, 91_566];
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
 const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];

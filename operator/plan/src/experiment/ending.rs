@@ -47,8 +47,8 @@ impl State {
         // Only a problem of the machine excuses an exit. Any other problem, such as a failing load script,
         // may be a result of the exit.
         let has_exit = self.exits().next().is_some();
-        // A run that has passed may still be waiting for its listeners.
-        self.ending.take_if(|ending| has_exit && ending.phase() == Phase::Passed);
+        // A complete run may still be waiting for its listeners.
+        self.ending.take_if(|ending| has_exit && ending.is_complete());
         let spoiled = spoiled.filter(|spoiled| !has_exit || unnoticed_ms(&spoiled.reason).is_some());
         self.end_by_conflict(log);
         if self.ending.is_some() {

@@ -62,6 +62,11 @@ impl Ending {
         self.has_evidence = true;
     }
 
+    /// Returns whether the run has reached its regular end with all of its evidence, and nothing has failed.
+    pub fn is_complete(&self) -> bool {
+        self.has_evidence && self.phase() != Phase::Failed
+    }
+
     pub fn phase(&self) -> Phase {
         let first = PRECEDENCE.iter().find(|(weight, _)| self.found.iter().any(|(own, _)| own == weight));
         first.map_or(if self.has_evidence { Phase::Passed } else { Phase::Invalid }, |(_, phase)| *phase)
