@@ -53,6 +53,8 @@ const RARE_FAULT_WORLDS: [u64; 11] =
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
 const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];
+/// The same for extended worlds, when the engine plays them.
+const RARE_EXTENDED_ENGINE_WORLDS: [u64; 1] = [8_486];
 /// The timeout for a world, which is far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 
@@ -208,6 +210,7 @@ fn rare_worlds_get_the_right_verdict() {
     replay(&RARE_FAULT_WORLDS, World::draw_with_any_fault, direct::play);
     replay(&RARE_ENGINE_CHECKS, World::draw_with_check, driven::play);
     replay(&RARE_ENGINE_WORLDS, World::draw_with_load, driven::play);
+    replay(&RARE_EXTENDED_ENGINE_WORLDS, World::draw_extended, driven::play);
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 

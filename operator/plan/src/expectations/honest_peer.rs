@@ -131,8 +131,10 @@ impl HonestPeer {
             let (node, window) = (&record.nodes.list[one.node], Span::new(one.since_ms?, record.now_ms));
             let is_given_up = record.step().lasts_ms() > STEP_GAP_MS
                 && window.lasts_ms() > 2 * self.within_ms + UNWATCHED_MS;
-            ((is_given_up || is_disconnected(node))
-                && one.counted_ms(record, window.from_ms) > self.within_ms)
+            // A node that has just been started connects in a moment, and may then prove the miss.
+            let is_lost =
+                is_disconnected(node) && one.unseen.end_of_last_longer_than(GAP_MS) == Some(record.now_ms);
+            ((is_given_up || is_lost) && one.counted_ms(record, window.from_ms) > self.within_ms)
                 .then(|| Ruling::invalid_because(record.not_watched(&[node], window)))
         })
     }
