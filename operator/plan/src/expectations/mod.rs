@@ -38,7 +38,7 @@ use crate::experiment::{
     ExpectationResult, Expected, Observed, Outcome, Problem, Reason, TimelineKind,
     agreement::Conflict,
     block_time::{BlockTime, Fresh},
-    log::{Log, seconds},
+    log::Log,
     nodes::Nodes,
     record::Record,
     span::Span,
@@ -290,12 +290,8 @@ impl Judge {
         self.earlier.judges().for_each(|judge| judge.see_watch(log, record, observed, step_ms));
         let Some(watch) = &mut self.watch else { return };
         watch.see(record, observed, step_ms);
-        if let Some(length) = watch.announce().map(seconds) {
-            let text = format!(
-                "{}: missed on a busy host; watching for {length} to see whether the chain recovers",
-                self.text
-            );
-            log.note(TimelineKind::Note, text);
+        if let Some(text) = watch.announce() {
+            log.note(TimelineKind::Note, format!("{}: {text}", self.text));
         }
     }
 

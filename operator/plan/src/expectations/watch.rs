@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{delay::Delay, ruling::Ruling};
 use crate::experiment::{
-    CpuWait, Observed, Problem, history::Condition, limits::watch_ms, log::seconds, record::Record,
+    CpuWait, Observed, Problem, Reason, history::Condition, limits::watch_ms, log::seconds, record::Record,
 };
 
 /// A miss that an overload explains so far, and that still goes on.
@@ -105,9 +105,13 @@ impl Watch {
         }
     }
 
-    /// Returns the length of the watch at the first call, and `None` afterwards.
-    pub fn announce(&mut self) -> Option<u64> {
-        (!std::mem::replace(&mut self.is_announced, true)).then_some(self.length_ms)
+    /// Describes the watch at the first call, and returns `None` afterwards.
+    pub fn announce(&mut self) -> Option<String> {
+        let is_host = self.excused.reason == Reason::HostOverloaded;
+        let cause = if is_host { "on a busy host" } else { "while a node was slow to answer" };
+        let length = seconds(self.length_ms);
+        (!std::mem::replace(&mut self.is_announced, true))
+            .then(|| format!("missed {cause}; watching for {length} to see whether the chain recovers"))
     }
 
     /// Returns the ruling for a chain that has not recovered by the end of the watch.
