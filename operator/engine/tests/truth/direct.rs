@@ -7,7 +7,7 @@ mod polls;
 
 use netsplit_plan::experiment::{
     Action, Audited, BranchBlock, Branches, CpuWait, ExitCause, ExitObserved, FinalBlock, ListenerObserved,
-    ListenersObserved, NodeObserved, Observed, ProcessExit, resume, start, step,
+    ListenersObserved, NodeObserved, Observed, Phase, ProcessExit, resume, start, step,
 };
 
 pub use self::polls::RECONNECT_MS;
@@ -57,6 +57,9 @@ pub fn play(world: &World) -> Played {
             let answers = player.chain.nodes.map(Node::answers);
             let news = check.news(since_ms, now_ms, !state.due_checks().is_empty(), &answers);
             observed.checks.insert(world.expect.len(), news);
+        }
+        if state.phase() == Phase::Pending {
+            player.chain.history.pending_until_ms = now_ms;
         }
         let actions;
         (state, actions) = step(&state, now_ms, &observed);

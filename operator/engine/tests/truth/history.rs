@@ -4,6 +4,8 @@ use crate::world::{Exit, NODES, What, World};
 
 #[derive(Debug, Default)]
 pub struct History {
+    /// The last step at which the run was still waiting for its nodes.
+    pub pending_until_ms: u64,
     /// The end of the baseline, or `None` if the run ended during it.
     pub baseline_end_ms: Option<u64>,
     pub end_ms: u64,

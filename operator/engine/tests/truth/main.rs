@@ -36,25 +36,27 @@ const ENGINE_COSTS: u64 = 20;
 const POLLS_COST: u64 = 5;
 /// The seeds of extended worlds that have revealed an error in the judge or the reference. Such worlds are
 /// too rare to occur among the default number.
-const RARE_WORLDS: [u64; 20] = [
-    11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 45_372, 59_832, 95_626, 226_187, 250_945,
-    284_646, 293_727, 332_429, 384_844, 398_582, 431_329, 442_920, 471_415,
+const RARE_WORLDS: [u64; 22] = [
+    11_632, 12_653, 15_122, 19_143, 19_282, 21_969, 22_922, 24_596, 45_372, 55_556, 59_832, 95_626, 226_187,
+    250_945, 284_646, 293_727, 332_429, 384_844, 398_582, 431_329, 442_920, 471_415,
 ];
 /// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
-const RARE_POLLED_WORLDS: [u64; 22] = [
-    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 35_773, 38_661, 45_098, 53_241, 59_237, 60_925, 62_119,
-    62_326, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
+const RARE_POLLED_WORLDS: [u64; 26] = [
+    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 14_154, 35_773, 38_661, 45_098, 50_622, 53_241, 55_024,
+    59_237, 60_925, 62_119, 62_326, 65_092, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
 ];
 /// The same for worlds with any kind of fault.
-const RARE_FAULT_WORLDS: [u64; 11] =
-    [3_019, 11_898, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282, 91_566];
+const RARE_FAULT_WORLDS: [u64; 14] = [
+    3_019, 6_673, 11_898, 12_672, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282, 91_566,
+    95_777,
+];
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];
 const RARE_ENGINE_WORLDS: [u64; 3] = [6_094, 14_298, 18_104];
 /// The same for extended worlds, when the engine plays them.
-const RARE_EXTENDED_ENGINE_WORLDS: [u64; 1] = [8_486];
+const RARE_EXTENDED_ENGINE_WORLDS: [u64; 3] = [1_064, 8_486, 24_909];
 /// The timeout for a world, which is far beyond every limit of a run.
 const LONGEST_MS: u64 = 400_000;
 

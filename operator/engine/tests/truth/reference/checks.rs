@@ -41,6 +41,7 @@ pub fn check(past: &Past<'_>, check: &Check) -> Finding {
         .require(Demand::NoPass, is_unseen || needs_one_operator && is_taken_over)
         .may_fail(failure(kind), may_fail)
         .may_be_invalid(&[Reason::HostOverloaded], may_fail && is_excused)
+        .may_be_invalid(&[Reason::BlocksNotRead], kind == Kind::Durability && may_not_have_run)
         .may_be_invalid(&[Reason::NoTransferFinalized], has_nothing_to_count)
 }
 

@@ -90,7 +90,18 @@ pub fn progress(past: &Past<'_>) -> Finding {
         let lag_ms = past.read_lag_ms(wait.time.start);
         lag_ms.is_some_and(|lag_ms| wait.exceeds(limit_ms.saturating_sub(lag_ms + SLACK_MS)))
     };
-    judge_all(past, &waits, &Reason::NoBlockFinalized, limit_ms, SLACK_MS)
+    let judge = |wait: &Wait| {
+        let finding = wait.judge(past, Reason::NoBlockFinalized, limit_ms, SLACK_MS);
+        if !past.may_hide_split(&wait.time, limit_ms + POLLED_SLACK_MS) {
+            return finding;
+        }
+        Finding { demand: finding.demand.min(Demand::NoPass), ..finding }
+            .may_be_invalid(&UNTIMED, wait.exceeds(limit_ms))
+    };
+    waits
+        .iter()
+        .map(judge)
+        .fold(Finding::default(), Finding::and)
         .may_be_invalid(&[Reason::HostOverloaded], waits.iter().any(is_within_lag))
 }
 
@@ -109,8 +120,19 @@ fn rests_on_lagged_block(past: &Past<'_>, fault: usize) -> bool {
 pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
         .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
+        .may_be_invalid(&[Reason::HostOverloaded], was_stopped_by_host(past, fault))
         .and(stopped_again(past, fault))
         .and(stopped_for_a_while(past, fault))
+}
+
+/// Returns whether the overload has stopped a chain that had already recovered.
+fn was_stopped_by_host(past: &Past<'_>, fault: usize) -> bool {
+    let is_stop = |silence: Range<u64>| {
+        Some(silence.start) > past.history.healed_ms[fault]
+            && silence.end - silence.start + SLACK_MS >= STOPPED_MS
+            && past.delayed_ms(silence) > 0
+    };
+    past.history.healed_ms[fault].is_some() && past.silences().into_iter().any(is_stop)
 }
 
 /// A long stop after the last heal fails `recover`, even if the chain goes on afterwards.
@@ -212,9 +234,10 @@ fn as_polled(past: &Past<'_>, healed_ms: u64, slack_ms: u64, finding: Finding) -
         waits_above(past, old_height, healed_ms).iter().any(|wait| wait.exceeds(limit_ms + slack_ms));
     // Old blocks that are shown late could end a run before its limit, and before a node has a new block.
     let is_unmet = (0..NODES).any(|node| past.passed_ms(node, old_height).is_none());
-    // Each node needs a block that is certain to be new.
+    // Each node needs a block that is certain to be new. The first blocks look like replays, however late they come.
     let uncertainty_ms = past.uncertainty_ms(past.end_ms, None);
-    let waits = waits_above(past, past.final_height_before(healed_ms + uncertainty_ms), healed_ms);
+    let resumed_ms = past.firsts.values().copied().find(|at_ms| *at_ms > healed_ms).unwrap_or(healed_ms);
+    let waits = waits_above(past, past.final_height_before(resumed_ms + uncertainty_ms), healed_ms);
     let is_unsure = |wait: &Wait| {
         wait.lasts_at_least(limit_ms.saturating_sub(uncertainty_ms)) || wait.time.end == past.end_ms
     };
@@ -230,7 +253,15 @@ pub fn honest_peer(past: &Past<'_>, node: usize) -> Finding {
     };
     // A peer that was there only for a moment may not have been seen.
     let as_seen = Finding { demand: Demand::Nothing, ..judge(POLLED_SLACK_MS) };
-    judge(0).and(as_seen).may_fail(Reason::NoHonestPeer, past.history.crashed_ms.is_some())
+    // The peers of a node that has been started are unknown until its first report.
+    let is_undecided = |wait: &Wait| {
+        wait.exceeds(HONEST_PEER_MS - POLLED_SLACK_MS)
+            && steps(wait.time.clone()).any(|at_ms| is_suspended(&past.faults_at(at_ms), node))
+    };
+    judge(0)
+        .and(as_seen)
+        .may_fail(Reason::NoHonestPeer, past.history.crashed_ms.is_some())
+        .may_be_invalid(&[Reason::NodeNotWatched], waits_for_peer(past, node, 0).iter().any(is_undecided))
 }
 
 /// Returns the periods without an honest peer. A peer that stays for at most `unseen_ms` does not end such a

@@ -3,6 +3,8 @@
 //! Polls never justify a pass or a failure that the true history does not allow. They only justify Invalid,
 //! if a true time is so close to its limit that the polls cannot tell on which side it is.
 
+use std::ops::Range;
+
 use netsplit_plan::experiment::Reason;
 
 use super::past::Past;
@@ -35,6 +37,17 @@ impl Past<'_> {
         let of_fault = |fault| self.unread_ms(fault) + lag_ms + RECONNECT_MS + 2 * self.world.pause_ms();
         // Slow polls blur both ends of a time.
         2 * lag_ms + suspensions.filter(|_| self.is_polled()).map(of_fault).sum::<u64>()
+    }
+
+    /// Returns whether a block that a suspension hides would split this silence into parts of at most `limit_ms`.
+    pub fn may_hide_split(&self, silence: &Range<u64>, limit_ms: u64) -> bool {
+        let splits = |fault: usize| {
+            let from_ms = self.time_of(fault)?.start;
+            let before_ms = from_ms.checked_sub(silence.start)?;
+            let after_ms = silence.end.checked_sub(from_ms)?.saturating_sub(self.unread_ms(fault));
+            Some(self.world.faults[fault].what.is_suspension() && before_ms.max(after_ms) <= limit_ms)
+        };
+        self.is_polled() && (0..self.world.faults.len()).any(|fault| splits(fault) == Some(true))
     }
 
     /// Returns how long a fault lets nodes run while their APIs do not show their newest blocks.

@@ -38,8 +38,9 @@ fn is_void(past: &Past<'_>, fault: usize) -> bool {
     // Faults that are planned for one instant begin and end a moment apart.
     let inner = during.start + 2 * SLACK_MS..during.end.saturating_sub(2 * SLACK_MS);
     let is_covered = |node: usize| {
-        steps(inner.clone())
-            .all(|at_ms| is_suspended(&past.history.in_force(past.world, at_ms, Some(fault)), node))
+        let runs = |at_ms: &u64| !is_suspended(&past.history.in_force(past.world, *at_ms, Some(fault)), node);
+        // A node that runs for one step between two other faults may never be seen running.
+        steps(inner.clone()).filter(runs).count() <= 1
     };
     let what = &past.world.faults[fault].what;
     let are_links_cut = |at_ms: u64| {
@@ -93,6 +94,8 @@ pub fn record(past: &Past<'_>) -> Finding {
     let was_cut = world.stream_break.as_ref().is_some_and(|it| it.during.start <= past.end_ms);
     let was_hidden = world.check.as_ref().is_some_and(|check| check.was_hidden(past.end_ms));
     let of_check: Vec<Reason> = world.check.iter().map(|check| missing_evidence(check.kind)).collect();
+    // Only a node's answer shows that its new version works.
+    let has_upgrade = world.faults.iter().any(|fault| matches!(fault.what, What::Upgrade(_)));
     // Without an operator, no fault is applied, proven, renewed or healed.
     let of_faults = [
         Reason::FaultNotApplied,
@@ -109,6 +112,7 @@ pub fn record(past: &Past<'_>) -> Finding {
             (was_away || was_cut) && past.was_overloaded(0..past.end_ms),
         )
         .may_be_invalid(&UNTIMED, was_cut && world.declared.is_some())
+        .may_be_invalid(&[Reason::HealNotProven], was_cut && has_upgrade)
         .may_be_invalid(&[Reason::RunNotWatched], was_away)
         .may_be_invalid(&of_faults, was_away && !world.faults.is_empty())
         .may_be_invalid(&[Reason::LoadReplaced], was_away && world.load.is_some())
@@ -152,7 +156,16 @@ pub fn baseline(past: &Past<'_>) -> Finding {
 pub fn exits(past: &Past<'_>) -> Finding {
     let has_crashed =
         past.history.crashed_ms.is_some() || past.history.has_crashed_in_shutdown && !past.world.allows_exits;
-    Finding::default().violated(has_crashed, false).may_fail(Reason::NodeExited, has_crashed)
+    // Exits count from the start of the baseline. An earlier one keeps the run from beginning.
+    let pending_until_ms = past.history.pending_until_ms;
+    let is_early = past.history.crashed_ms.is_some_and(|at_ms| at_ms <= pending_until_ms);
+    // A node whose sidecar has exited runs until its own shutdown is over.
+    let was_down_early =
+        past.history.crashed_ms.is_some_and(|at_ms| at_ms + past.world.shutdown_ms() <= pending_until_ms);
+    Finding::default()
+        .violated(has_crashed, is_early)
+        .may_fail(Reason::NodeExited, has_crashed && !was_down_early)
+        .may_be_invalid(&[Reason::NodeNotReady, Reason::NodeExited], is_early)
 }
 
 pub fn forks(past: &Past<'_>) -> Finding {
@@ -185,8 +198,10 @@ pub fn final_blocks(past: &Past<'_>) -> Finding {
     let has_unfinal_blocks = past.world.depth > 0 || past.world.epoch > 1;
     let was_delayed = has_unfinal_blocks && past.delayed_ms(past.healed_ms..past.end_ms) > 0;
     let has_stopped = has_unfinal_blocks && past.has_stopped_permanently();
+    let has_paused =
+        has_unfinal_blocks && steps(past.healed_ms..past.end_ms).any(|at_ms| past.world.is_halted(at_ms));
     let of_chain = Finding::default()
-        .may_be_invalid(&[Reason::BlocksNotCompared], was_delayed || has_stopped)
+        .may_be_invalid(&[Reason::BlocksNotCompared], has_paused || has_stopped)
         .may_be_invalid(
             &[Reason::HostOverloaded],
             was_delayed || has_stopped && past.was_overloaded(past.healed_ms..past.end_ms),

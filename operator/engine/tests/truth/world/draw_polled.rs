@@ -178,7 +178,14 @@ impl World {
             }
         }
         let has_partial_fault = self.faults.iter().any(|fault| fault.what.is_partial());
-        self.defect.take_if(|defect| has_partial_fault && matches!(defect, Defect::Crash { .. }));
+        // An exit soon after a disk fault cannot be told from a late reaction to it.
+        let disks = self.faults.iter().filter(|fault| fault.what.reaction().is_some());
+        let may_exit: Vec<usize> = disks.flat_map(|fault| fault.what.nodes()).copied().collect();
+        self.defect.take_if(|defect| match *defect {
+            Defect::Crash { .. } => has_partial_fault,
+            Defect::SidecarExits { node, .. } => may_exit.contains(&node),
+            _ => false,
+        });
     }
 
     /// Returns whether both faults act on one node at about the same time, and one of them needs that node
