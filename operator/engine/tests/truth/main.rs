@@ -43,14 +43,14 @@ const RARE_WORLDS: [u64; 22] = [
 /// The seeds of basic worlds that have revealed such an error.
 const RARE_BASIC_WORLDS: [u64; 1] = [71_376];
 /// The same for polled worlds.
-const RARE_POLLED_WORLDS: [u64; 26] = [
-    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 14_154, 35_773, 38_661, 45_098, 50_622, 53_241, 55_024,
-    59_237, 60_925, 62_119, 62_326, 65_092, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
+const RARE_POLLED_WORLDS: [u64; 27] = [
+    586, 935, 1_127, 2_255, 3_056, 3_902, 4_608, 14_154, 35_773, 38_661, 45_098, 48_535, 50_622, 53_241,
+    55_024, 59_237, 60_925, 62_119, 62_326, 65_092, 66_613, 69_087, 69_604, 72_901, 89_911, 91_922, 92_565,
 ];
 /// The same for worlds with any kind of fault.
-const RARE_FAULT_WORLDS: [u64; 14] = [
-    3_019, 6_673, 11_898, 12_672, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282, 91_566,
-    95_777,
+const RARE_FAULT_WORLDS: [u64; 15] = [
+    3_019, 6_673, 9_794, 11_898, 12_672, 17_915, 39_328, 55_719, 64_697, 67_718, 83_540, 86_882, 88_282,
+    91_566, 95_777,
 ];
 /// The same for worlds with a check, and for basic worlds with a load, when the engine plays them.
 const RARE_ENGINE_CHECKS: [u64; 2] = [1_975, 6_970];

@@ -19,7 +19,7 @@ use crate::experiment::{
     block_time::{Doubt, Fresh, OldBlocks},
     evidence::Need,
     history::Condition,
-    limits::UNREAD_MS,
+    limits::{UNREAD_MS, UNWATCHED_MS},
     log::{listed, seconds},
     record::Record,
     span::Span,
@@ -203,15 +203,25 @@ impl Converge {
         let late = free.iter().map(took).filter(|(_, used_ms)| *used_ms > self.within_ms);
         let is_in_doubt =
             |node: &NodeIndex| self.first.get(node).is_some_and(|first| first.took_ms <= self.within_ms);
-        let least_excused = |(node, _): &(NodeIndex, u64)| (is_in_doubt(node), self.first.contains_key(node));
+        let limit = |node: NodeIndex| self.pauses(record, node).window(healed_ms, self.within_ms);
+        let was_interrupted =
+            |node: NodeIndex| record.was_suspended_unread(node, Span::new(healed_ms, limit(node).to_ms));
+        let least_excused = |(node, _): &(NodeIndex, u64)| {
+            (is_in_doubt(node), was_interrupted(*node), self.first.contains_key(node))
+        };
         if let Some((node, used_ms)) = late.min_by_key(least_excused) {
             if let Some(block) = self.old.doubtful().filter(|_| is_in_doubt(&node)) {
                 return Some(Ruling::invalid_because(block.problem(record, MAY_BE_OLD)));
             }
-            let limit = self.pauses(record, node).window(healed_ms, self.within_ms);
+            let limit = limit(node);
             let first = self.first.get(&node).copied().filter(|_| !is_in_doubt(&node));
-            if first.is_none() && record.awaits_polls(limit.to_ms) {
+            // The node may have agreed before its suspension, and shows that once it has replayed its blocks.
+            let may_replay = was_interrupted(node) && record.now_ms < limit.to_ms + UNWATCHED_MS;
+            if first.is_none() && (may_replay || record.awaits_polls(limit.to_ms)) {
                 return None;
+            }
+            if may_replay {
+                return Some(Ruling::invalid_because(record.not_watched(&[&record.nodes.list[node]], limit)));
             }
             let agreed = first.unwrap_or(Agreed { took_ms: used_ms, lag_ms: self.poll_lag_ms(record) });
             let used_ms = agreed.took_ms;
