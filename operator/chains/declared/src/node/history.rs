@@ -110,7 +110,8 @@ pub(super) async fn reread(client: &Inner, up_to: u64, with_states: bool) -> Res
         let heights = node.heights().await?;
         let lowest = node.lowest_height(heights).await?;
         let kept = lowest.unwrap_or(1)..=up_to.min(heights.last_final);
-        unread.retain(|height, _| kept.contains(height));
+        // A block that the node has claimed and not shown stays missing, even if the node's height falls below it.
+        unread.retain(|height, _| kept.contains(height) || (attempts > 0 && height >= kept.start()));
         let is_lost = lowest.is_some();
         if unread.is_empty() || attempts == if is_lost { ATTEMPTS } else { 1 } {
             let count = unread.len() as u64;

@@ -22,6 +22,8 @@ const HEIGHT: u64 = 20;
 struct Store {
     /// The answers to `lowestHeight`, of which the last is repeated.
     lowest: Vec<u64>,
+    /// The same for `height`.
+    heights: Vec<u64>,
     missing: Range<u64>,
     /// How many more requests for a missing block fail.
     refusals: u64,
@@ -40,7 +42,8 @@ impl Rpc for Mutex<Store> {
             return Ok(json!(match method {
                 "lowest" if store.lowest.len() > 1 => store.lowest.remove(0),
                 "lowest" => store.lowest[0],
-                _ => HEIGHT,
+                _ if store.heights.len() > 1 => store.heights.remove(0),
+                _ => store.heights[0],
             }));
         };
         store.asked.push(height);
@@ -53,7 +56,7 @@ impl Rpc for Mutex<Store> {
 }
 
 fn store(lowest: &[u64], missing: Range<u64>) -> Store {
-    Store { lowest: lowest.to_vec(), missing, refusals: u64::MAX, asked: Vec::new() }
+    Store { lowest: lowest.to_vec(), heights: vec![HEIGHT], missing, refusals: u64::MAX, asked: Vec::new() }
 }
 
 fn start(has_field: bool, store: Store) -> (Arc<Mutex<Store>>, Client) {
@@ -112,6 +115,8 @@ async fn a_block_is_lost_only_if_it_stays_missing_and_is_not_pruned() {
     assert_eq!(audit(true, Store { refusals: 9, ..store(&[1], 4..7) }).await.0.unwrap(), None, "only busy");
     let lost = MissingBlocks { first: 6, count: 2, is_lost: true };
     assert_eq!(audit(true, store(&[6], 1..8)).await.0.unwrap(), Some(lost));
+    let fallen = Store { heights: vec![HEIGHT, 5], ..store(&[1], 6..8) };
+    assert_eq!(audit(true, fallen).await.0.unwrap(), Some(lost), "the height falls below the missing blocks");
     assert!(audit(true, store(&[1], 1..HEIGHT + 1)).await.0.is_err(), "the node shows no block at all");
 }
 
