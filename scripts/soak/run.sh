@@ -18,11 +18,20 @@ on_real_testnets() { # PART[,PART...]
     "$bin/netsplit-soak" --duration "${SOAK:-1h}" ${SEED:+--seed "$SEED"} --only "$1"
 }
 
+# The model spends its time in these crates, and takes many hours unless they are optimized.
+soak_judge() {
+    local crate options=()
+    for crate in plan engine observe chain-api backend; do
+        options+=(--config "profile.dev.package.netsplit-$crate.opt-level=3")
+    done
+    NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth "${options[@]}" -- --nocapture --test-threads 1
+}
+
 run() { # PART
     printf '\n=== soak: %s ===\n' "$1"
     case $1 in
     sim) make --no-print-directory sim ;;
-    judge) NETSPLIT_WORLDS=500000 "$cargo" test --locked --workspace --test truth -- --show-output ;;
+    judge) soak_judge ;;
     statistics) make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='binary(scenarios) & test(/^soak::/)' ;;
     power)
         make --no-print-directory test-all STAGES=tests SLOW=1 ONLY='package(netsplit-interposer) & test(/^soak::/)'
