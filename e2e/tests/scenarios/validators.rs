@@ -55,13 +55,15 @@ fn evidence_against_a_node_fails_the_run() {
 }
 
 #[test]
-fn another_voting_power_invalidates_progress_but_not_agreement() {
+fn another_voting_power_is_noted_and_passes_without_a_fault() {
     let lab = lab();
     let spec = SPEC.edited(r#""10""#, "10 + node.index");
-    let (code, outcome) = lab.experiment(&lab.write("voters.yaml", &spec));
+    let (code, outcome) = lab.experiment(&lab.write("voters.yaml", &spec.edited("settle: 1s", "settle: 2s")));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
     let said = "n-1 has the voting power 11 for a stake of 1";
-    assert!(code == exit::INVALID && outcome.words().contains(said), "{}", outcome.words());
-    assert_eq!(outcome.verdict.expectations[1].outcome, "Passed");
+    assert!(
+        outcome.timeline.iter().any(|event| event["text"].as_str().is_some_and(|text| text.contains(said)))
+    );
     lab.assert_nothing_left();
 }
 

@@ -192,8 +192,8 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub mempool: Option<String>,
-    /// An expression for the node's own voting power. If the powers are not proportional to the stakes, the
-    /// expectations that depend on a quorum are invalid.
+    /// An expression for the node's own voting power. With this field, netsplit computes quorums from the
+    /// reported powers instead of the stakes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub voting_power: Option<String>,
@@ -391,8 +391,8 @@ impl Quorum {
 
     /// Returns the size of the smallest quorum among this number of votes.
     pub fn of(self, votes: usize) -> usize {
-        let parts = votes * usize::from(self.part);
-        parts.saturating_sub(self.is_inclusive.into()) / usize::from(self.whole) + 1
+        let parts = votes as u128 * u128::from(self.part);
+        (parts.saturating_sub(self.is_inclusive.into()) / u128::from(self.whole)) as usize + 1
     }
 }
 

@@ -66,6 +66,9 @@ pub struct Finality {
     pub stakes: Vec<usize>,
     /// How many votes a block needs, or `None` if an election or work decides.
     pub quorum: Option<usize>,
+    /// The fraction of all votes from which `quorum` was computed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fraction: Option<crate::declaration::Quorum>,
     /// The number of blocks that must follow a mined block. It is 0 if blocks are final immediately.
     pub depth: u32,
 }

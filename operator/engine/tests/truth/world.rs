@@ -276,6 +276,7 @@ impl World {
             abort: None,
             allow_exits: self.allows_exits,
             finality: Finality {
+                fraction: None,
                 makers: (0..VALIDATORS).collect(),
                 stakes: Vec::new(),
                 quorum: Some(QUORUM),

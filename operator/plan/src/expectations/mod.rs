@@ -59,6 +59,17 @@ pub(crate) struct Judge {
     watch: Option<Watch>,
 }
 
+/// What an expectation assumes about the quorum during a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum QuorumNeed {
+    /// One side has a quorum.
+    Present,
+    /// No side has a quorum.
+    Absent,
+    /// Either is fine, but netsplit must know which side has one.
+    Known,
+}
+
 /// The kind of an expectation, with its state. Times are in milliseconds, and `fault` is an index into the
 /// list of faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -412,17 +423,20 @@ impl Judge {
         matches!(self.rule, Rule::Agreement | Rule::Validity)
     }
 
-    /// Returns whether the right result depends on which nodes have a quorum.
-    pub fn depends_on_quorum(&self) -> bool {
-        matches!(
-            self.rule,
-            Rule::Stall(_)
-                | Rule::Recover(_)
-                | Rule::Progress(_)
-                | Rule::Converge(_)
-                | Rule::Latency(_)
-                | Rule::Throughput { .. }
-        )
+    /// Returns how the result depends on the quorum while these faults are in force, if it does.
+    pub fn quorum_need(&self, record: &Record<'_>, in_force: &[usize]) -> Option<QuorumNeed> {
+        let own = self.undecided_faults();
+        match self.rule {
+            Rule::Progress(_) | Rule::Latency(_) | Rule::Throughput { .. } => Some(QuorumNeed::Present),
+            Rule::Stall(_) => own.iter().any(|fault| in_force.contains(fault)).then_some(QuorumNeed::Absent),
+            // The limit runs from the heal, so only the other faults can block a node.
+            Rule::Recover(_) | Rule::Converge(_) => {
+                let may_pause =
+                    |own: &usize| record.faults[*own].heal_requested_at_ms.is_some() && in_force != [*own];
+                own.iter().any(may_pause).then_some(QuorumNeed::Known)
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether this is the `latency` expectation.

@@ -197,7 +197,7 @@ pub struct State {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
     #[default]
-    V3,
+    V4,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

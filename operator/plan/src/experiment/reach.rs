@@ -10,11 +10,8 @@ use crate::faults::Effect;
 /// chain must not rely on a Byzantine node for a vote, nor on a Byzantine or light node to relay a message.
 pub(super) fn can_progress(nodes: &[NodeState], finality: &Finality, faults: &[&Effect]) -> Vec<bool> {
     let cuts = Cuts::of(nodes.len(), faults);
-    let is_suspended = |node: &NodeIndex| {
-        faults.iter().filter_map(|fault| fault.process()).any(|suspension| suspension.nodes.contains(node))
-    };
-    let free = (0..nodes.len()).filter(|node| !is_suspended(node));
-    let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) = free.partition(|node| nodes[*node].relays());
+    let (relays, others): (Vec<NodeIndex>, Vec<NodeIndex>) =
+        free(nodes.len(), faults).partition(|node| nodes[*node].relays());
     let sides = cuts.sides(relays);
     let side = progressing_side(&sides, nodes, finality);
     let mut can_progress = vec![false; nodes.len()];
@@ -25,6 +22,19 @@ pub(super) fn can_progress(nodes: &[NodeState], finality: &Finality, faults: &[&
         can_progress[node] = side.iter().any(|relay| cuts.is_open(node, *relay));
     }
     can_progress
+}
+
+/// Groups the nodes that run and relay into sides, within which they reach each other.
+pub(super) fn sides(nodes: &[NodeState], faults: &[&Effect]) -> Vec<Vec<NodeIndex>> {
+    Cuts::of(nodes.len(), faults)
+        .sides(free(nodes.len(), faults).filter(|node| nodes[*node].relays()).collect())
+}
+
+/// Returns the nodes that no fault suspends.
+fn free(count: usize, faults: &[&Effect]) -> impl Iterator<Item = NodeIndex> {
+    (0..count).filter(|node| {
+        !faults.iter().filter_map(|fault| fault.process()).any(|suspension| suspension.nodes.contains(node))
+    })
 }
 
 /// Returns the nodes of the side that can make blocks.
@@ -128,7 +138,8 @@ mod tests {
     #[test]
     fn a_quorum_of_fixed_stakes_counts_votes_and_not_nodes() {
         let nodes = vec![NodeState::default(); 4];
-        let finality = Finality { makers: vec![1, 2, 3], stakes: vec![1, 5, 1], quorum: Some(5), depth: 0 };
+        let finality =
+            Finality { makers: vec![1, 2, 3], stakes: vec![1, 5, 1], quorum: Some(5), ..Finality::default() };
         assert_eq!(can_progress(&nodes, &finality, &[&cut(&[2], &[0, 1, 3])]), [false, false, true, false]);
         assert_eq!(can_progress(&nodes, &finality, &[&kill(&[2])]), [false; 4]);
     }

@@ -1,15 +1,24 @@
-//! Compares the voting power that the nodes report with their stakes. With other powers, a side that has a
-//! quorum but hangs would be excused, and a side that rightly stands still would be blamed.
+//! Follows the voting power that the nodes report, and computes quorums from it.
+//!
+//! A node that is down or cut off learns of a change only once it has caught up. Each *division* of the nodes by
+//! faults is therefore checked afterwards: the same side must have had a quorum with any power between the lowest and
+//! the highest that each node has reported around that time.
 
-use netsplit_spec::NodeIndex;
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+};
+
+use netsplit_spec::{Finality, NodeIndex};
 use serde::{Deserialize, Serialize};
 
-use super::{Observed, Outcome, Phase, Problem, Reason, State, TimelineKind, history::Condition, log::Log};
-use crate::expectations::Judge;
+use super::{
+    Observed, Outcome, Phase, Problem, Reason, State, TimelineKind, history::Condition, log::Log, reach,
+};
+use crate::{Effect, expectations::QuorumNeed};
 
-/// The number of consecutive answers that confirm a power or an error. Nodes are not asked at the same time,
-/// and one that has just started may not know its power yet.
-const CONFIRMATIONS: u8 = 3;
+/// The number of answers that confirm a power. A node that has just started may not know its power yet.
+const CONFIRMATIONS: usize = 3;
 
 /// A node's latest answer about its own voting power.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,39 +59,71 @@ impl Voter<'_> {
 pub(super) struct VotingPowers {
     /// One entry for each node. The list is empty if the chain does not report voting power.
     nodes: Vec<Readings>,
-    /// The first confirmed difference from the stakes.
-    difference: Option<String>,
-    /// The first confirmed error.
-    error: Option<String>,
+    /// The quorum by the declared stakes, once the reported powers have replaced it.
+    declared: Option<Finality>,
+    /// The divisions that matter to an expectation, and that not all nodes have caught up with.
+    divisions: Vec<Division>,
+    /// The reason why an expectation's result may be wrong, by the expectation's index.
+    doubts: BTreeMap<usize, Doubt>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Readings {
     asked_at_ms: u64,
-    height: u64,
-    /// The power in the latest answer, or `None` if that had none.
-    power: Option<u64>,
-    /// How often the node has given that answer since it caught up.
-    repeats: u8,
     /// The chain's height when the node was last away. Up to that height, the node is still catching up.
     away_height: u64,
+    /// The height and the power of the latest answers, oldest first.
+    recent: VecDeque<(u64, u64)>,
+    /// Why the latest answer had no power.
+    error: Option<String>,
+    /// The lowest and the highest confirmed power since the oldest of the divisions began.
+    range: Option<(u64, u64)>,
 }
 
 impl Readings {
     fn see(&mut self, seen: &PowerObserved) {
-        let power = seen.power.as_ref().ok().copied();
-        if power != self.power {
-            self.repeats = 0;
+        self.asked_at_ms = seen.asked_at_ms;
+        self.error = seen.power.clone().err();
+        if let Some(power) = seen.power.as_ref().ok().filter(|_| seen.height > self.away_height) {
+            self.recent.push_back((seen.height, *power));
+            self.recent.drain(..self.recent.len().saturating_sub(2 * CONFIRMATIONS - 1));
         }
-        if seen.height > self.away_height {
-            self.repeats = self.repeats.saturating_add(1);
-        }
-        *self = Self { asked_at_ms: seen.asked_at_ms, height: seen.height, power, ..*self };
     }
 
-    fn is_confirmed(&self) -> bool {
-        self.repeats >= CONFIRMATIONS
+    /// Returns the median of the latest answers, which ignores stray ones but follows a power that keeps changing.
+    fn power(&self) -> Option<u64> {
+        let mut powers: Vec<u64> = self.recent.iter().map(|(_, power)| *power).collect();
+        powers.sort_unstable();
+        powers.get(powers.len() / 2).copied().filter(|_| powers.len() >= CONFIRMATIONS)
     }
+
+    /// Returns the height up to which [`Self::power`] has followed the node's answers.
+    fn confirmed_height(&self) -> Option<u64> {
+        let power = self.power()?;
+        let back = if self.recent.back()?.1 == power { 1 } else { CONFIRMATIONS };
+        Some(self.recent[self.recent.len() - back].0)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Division {
+    /// The nodes of each side, and whether the run has assumed that they have a quorum.
+    sides: Vec<(Vec<NodeIndex>, bool)>,
+    /// The indexes of the expectations whose results depend on that.
+    judges: BTreeSet<usize>,
+    /// The chain's height when the division ended.
+    end_height: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Doubt {
+    text: String,
+    /// Whether a met expectation is in doubt too, and not only a missed one.
+    includes_pass: bool,
+}
+
+fn has_quorum(finality: &Finality, side: &[NodeIndex]) -> bool {
+    finality.quorum.is_some_and(|quorum| finality.votes(side) >= quorum)
 }
 
 impl State {
@@ -99,70 +140,170 @@ impl State {
                 readings.away_height = self.nodes.height;
             } else if let Some(seen) = seen.as_ref().filter(|seen| seen.asked_at_ms != readings.asked_at_ms) {
                 readings.see(seen);
-                if readings.is_confirmed() && self.powers.error.is_none() {
-                    self.powers.error = seen.power.clone().err();
+            }
+            let earlier = readings.range.filter(|_| !self.powers.divisions.is_empty());
+            let widen = |now: u64| earlier.map_or((now, now), |(low, high)| (low.min(now), high.max(now)));
+            readings.range = readings.power().map(widen);
+        }
+        self.adopt_powers(log);
+        self.see_division(log.now_ms);
+        self.check_divisions();
+    }
+
+    /// Computes the quorum from the reported powers, if they differ from the votes that the run has counted so far.
+    fn adopt_powers(&mut self, log: &mut Log) {
+        let powers: Option<Vec<u64>> = self.powers.nodes.iter().map(Readings::power).collect();
+        let (Some(powers), Some(fraction)) = (powers, self.finality.fraction) else { return };
+        let voter = |(node, power): (NodeIndex, &u64)| Voter {
+            name: self.nodes.name(node),
+            stake: self.finality.votes([&node]) as u64,
+            power: *power,
+        };
+        let voters: Vec<_> = powers.iter().enumerate().map(voter).collect();
+        let Some(difference) = Voter::disproportion(&voters) else { return };
+        if self.powers.declared.is_none() {
+            log.note(TimelineKind::Note, format!("{difference}; quorums now follow the reported powers"));
+            self.powers.declared = Some(self.finality.clone());
+        }
+        let voters =
+            powers.into_iter().map(|power| power as usize).enumerate().filter(|(_, power)| *power > 0);
+        (self.finality.makers, self.finality.stakes) = voters.unzip();
+        self.finality.quorum = Some(fraction.of(self.finality.stakes.iter().sum()));
+    }
+
+    /// Records how the faults divide the nodes now, and which expectations depend on that.
+    fn see_division(&mut self, now_ms: u64) {
+        let in_force =
+            self.faults.iter().enumerate().filter_map(|(n, fault)| Some((n, fault.effect(now_ms)?)));
+        let (faults, effects): (Vec<usize>, Vec<Cow<'_, Effect>>) =
+            in_force.filter(|(_, effect)| effect.cut().is_some() || effect.process().is_some()).unzip();
+        let effects: Vec<&Effect> = effects.iter().map(Cow::as_ref).collect();
+        let sides = if faults.is_empty() { Vec::new() } else { reach::sides(&self.nodes.list, &effects) };
+        let goes_on = |finality: &Finality| sides.iter().any(|side| has_quorum(finality, side));
+        let changed = self
+            .powers
+            .declared
+            .as_ref()
+            .map(goes_on)
+            .filter(|declared| *declared != goes_on(&self.finality));
+        let record = self.record(now_ms, false);
+        let needs = self.expect.iter().enumerate().filter(|_| !sides.is_empty());
+        let needs: Vec<_> =
+            needs.filter_map(|(n, judge)| Some((n, judge.quorum_need(&record, &faults)?))).collect();
+
+        // An expectation that fits the stakes may be one that no correct chain can meet with its actual powers.
+        for (judge, need) in &needs {
+            let (text, includes_pass) = match (changed, need) {
+                (Some(true), QuorumNeed::Present) => {
+                    ("no side had a quorum by its voting power, but one has by its stakes", false)
+                }
+                (Some(false), QuorumNeed::Absent) => {
+                    ("one side had a quorum by its voting power, but none has by its stakes", true)
+                }
+                _ => continue,
+            };
+            self.powers
+                .doubts
+                .entry(*judge)
+                .or_insert_with(|| Doubt { text: text.to_owned(), includes_pass });
+        }
+        let sides: Vec<_> =
+            sides.iter().map(|side| (side.clone(), has_quorum(&self.finality, side))).collect();
+        let judges = needs.into_iter().map(|(judge, _)| judge);
+        match self.powers.divisions.last_mut().filter(|last| last.end_height.is_none()) {
+            Some(last) if last.sides == sides => last.judges.extend(judges),
+            last => {
+                if let Some(last) = last {
+                    last.end_height = Some(self.nodes.height);
+                }
+                let judges: BTreeSet<usize> = judges.collect();
+                if !judges.is_empty() {
+                    self.powers.divisions.push(Division { sides, judges, end_height: None });
                 }
             }
         }
-        if self.powers.difference.is_none()
-            && let Some(difference) = self.disproportion_among(Readings::is_confirmed)
-        {
-            log.note(TimelineKind::Note, difference.as_str());
-            self.powers.difference = Some(difference);
-        }
     }
 
-    fn disproportion_among(&self, counts: fn(&Readings) -> bool) -> Option<String> {
-        let voter = |(node, readings): (NodeIndex, &Readings)| {
-            let power = readings.power.filter(|_| counts(readings))?;
-            Some(Voter { name: self.nodes.name(node), stake: self.finality.votes([&node]) as u64, power })
-        };
-        let voters: Vec<_> = self.powers.nodes.iter().enumerate().filter_map(voter).collect();
-        Voter::disproportion(&voters)
-    }
-
-    /// Returns why the latest answers do not show that the powers fit the stakes at the end of the run. A
-    /// validator that lost its power while it was away reports that only once it has caught up.
-    fn unproven_power(&self) -> Option<String> {
-        let unread = self.nodes.list.iter().zip(&self.powers.nodes).find(|(node, readings)| {
-            readings.power.is_none() || (readings.height < self.closing.final_height && !node.is_known_down())
+    /// Records a doubt for each division whose quorum is uncertain, and forgets those that need no more answers.
+    fn check_divisions(&mut self) {
+        let mut divisions = std::mem::take(&mut self.powers.divisions);
+        divisions.retain(|division| {
+            let Some(text) = self.uncertainty(division) else {
+                return self.unconfirmed_node(division).is_some();
+            };
+            let doubt = Doubt { text, includes_pass: true };
+            self.powers.doubts.extend(division.judges.iter().map(|judge| (*judge, doubt.clone())));
+            false
         });
-        let unread =
-            unread.map(|(node, _)| format!("{} has not reported its current voting power", node.name));
-        unread.or_else(|| self.disproportion_among(|_| true))
+        self.powers.divisions = divisions;
+    }
+
+    /// Describes a side whose quorum may have been other than the run has assumed.
+    fn uncertainty(&self, division: &Division) -> Option<String> {
+        let ranges: Vec<(u64, u64)> =
+            self.powers.nodes.iter().map(|node| node.range).collect::<Option<_>>()?;
+        let fraction = self.finality.fraction?;
+        let (side, _) = division.sides.iter().find(|(side, is_assumed)| {
+            // The powers that speak most against the assumption.
+            let power = |node: NodeIndex| {
+                let (low, high) = ranges[node];
+                (if side.contains(&node) == *is_assumed { low } else { high }) as usize
+            };
+            let own: usize = side.iter().copied().map(power).sum();
+            (own >= fraction.of((0..ranges.len()).map(power).sum())) != *is_assumed
+        })?;
+        let mut side = side.clone();
+        side.sort_unstable();
+        let names = self.nodes.with_chains(&side);
+        Some(format!(
+            "the voting powers changed or were learned too late to tell whether {names} had one during a fault"
+        ))
+    }
+
+    /// Returns a node that has not reported its power for the blocks up to the end of a division.
+    fn unconfirmed_node(&self, division: &Division) -> Option<NodeIndex> {
+        self.powers.nodes.iter().zip(&self.nodes.list).position(|(readings, node)| {
+            let heights = readings.confirmed_height().zip(division.end_height);
+            heights.is_none_or(|(confirmed, end)| confirmed < end && !node.is_known_down())
+        })
     }
 
     /// Returns whether further answers may still decide whether an expectation is valid.
     pub(super) fn awaits_voting_powers(&self) -> bool {
-        self.powers.difference.is_none()
-            && self.powers.error.is_none()
-            && self.expect.iter().any(Judge::depends_on_quorum)
-            && self.unproven_power().is_some()
+        !self.powers.divisions.is_empty()
     }
 
-    /// Invalidates the results that depend on a quorum, if the powers have differed from the stakes.
+    /// Invalidates the results that depend on a quorum which was uncertain, or other than the stakes say.
     pub(super) fn invalidate_for_other_powers(&mut self) {
-        if let Some(difference) = &self.powers.difference {
-            let why = format!("{difference} (correct `stake`, or keep the power from changing)");
-            self.invalidate_quorums(&[Outcome::Passed, Outcome::Failed], &why);
+        for (judge, Doubt { text, includes_pass }) in self.powers.doubts.clone() {
+            let outcomes: &[Outcome] =
+                if includes_pass { &[Outcome::Failed, Outcome::Passed] } else { &[Outcome::Failed] };
+            self.invalidate_quorum(judge, outcomes, &text);
         }
     }
 
-    /// Invalidates the passes that depend on a quorum, unless the powers are known to fit the stakes. A miss
-    /// stands, because a node that never recovers cannot report its power either.
+    /// Invalidates the passes that depend on a power which was never reported. A miss stands, because a node that
+    /// never recovers cannot report its power either.
     pub(super) fn invalidate_for_unknown_powers(&mut self) {
-        if let Some(why) = self.powers.error.clone().or_else(|| self.unproven_power()) {
-            self.invalidate_quorums(&[Outcome::Passed], &why);
+        for division in std::mem::take(&mut self.powers.divisions) {
+            let Some(node) = self.unconfirmed_node(&division) else { continue };
+            let unread =
+                || format!("{} has not reported its voting power since a fault", self.nodes.name(node));
+            let why = self.powers.nodes[node].error.clone().unwrap_or_else(unread);
+            for judge in division.judges {
+                self.invalidate_quorum(judge, &[Outcome::Passed], &why);
+            }
         }
     }
 
-    fn invalidate_quorums(&mut self, outcomes: &[Outcome], why: &str) {
-        let text = format!("netsplit cannot tell which nodes have a quorum: {why}");
-        let judges = self.expect.iter_mut().filter(|judge| judge.depends_on_quorum());
-        for result in judges.filter_map(|judge| judge.result.as_mut()) {
-            if outcomes.contains(&result.outcome) {
-                result.invalidate(&Problem::new(Reason::QuorumUnknown, text.as_str()));
-            }
+    fn invalidate_quorum(&mut self, judge: usize, outcomes: &[Outcome], why: &str) {
+        if let Some(result) =
+            self.expect[judge].result.as_mut().filter(|result| outcomes.contains(&result.outcome))
+        {
+            result.invalidate(&Problem::new(
+                Reason::QuorumUnknown,
+                format!("the result depends on a quorum: {why}"),
+            ));
         }
     }
 }

@@ -65,6 +65,7 @@ fn finality(testnet: &Testnet, roles: &[Role]) -> Finality {
         }
     }
     if matches!(testnet.consensus, Consensus::Bft { .. }) {
+        finality.fraction = chain.quorum;
         finality.quorum = chain.quorum.map(|quorum| quorum.of(finality.votes(&finality.makers)));
     }
     finality
