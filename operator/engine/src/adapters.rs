@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use netsplit_backend::{
-    Backend, Interposition, NodeArtifacts, NodeFile, Sidecar,
+    Backend, Interposition, Launch, NodeArtifacts, NodeFile, Sidecar,
     interposer::{model::NameRules, protocol::Features},
 };
-use netsplit_chain_api::{Connector, Network, Start};
+use netsplit_chain_api::{ArtifactFile, Connector, FilePatch, JoinAdditions, Network, Start};
 use netsplit_links::Family;
 use netsplit_spec::{Interpose, IpFamily, Renames};
 
@@ -48,11 +48,6 @@ fn interposition(interpose: Interpose) -> Option<Interposition> {
 
 /// Converts a node's files and command from the chain's type to the backend's type.
 pub fn for_backend(node: netsplit_chain_api::NodeArtifacts, interpose: Interpose) -> NodeArtifacts {
-    let file = |file: netsplit_chain_api::ArtifactFile| NodeFile {
-        path: file.path,
-        contents: file.bytes.to_vec(),
-        mode: file.mode,
-    };
     let direct = NodeArtifacts {
         node: node.node,
         files: node.files.into_iter().map(file).collect(),
@@ -72,13 +67,31 @@ pub fn for_backend(node: netsplit_chain_api::NodeArtifacts, interpose: Interpose
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),
-        Start::Launched { init, patches, grace, has_ceremony } => {
-            let patch = |patch: netsplit_chain_api::FilePatch| netsplit_backend::Patch {
-                edits: patch.encoded_edits(),
-                path: patch.path.to_string_lossy().into_owned(),
-                place: patch.place,
-            };
-            direct.launched(init, patches.into_iter().map(patch).collect(), sidecars, grace, has_ceremony)
+        Start::Launched { init, patches, grace, has_ceremony, accepts_join } => {
+            let patches = patches.into_iter().map(patch).collect();
+            direct.launched(
+                Launch { init, patches, sidecars, grace, accepts_join, ..Launch::default() },
+                has_ceremony,
+            )
         }
+    }
+}
+
+/// Encodes a node's additions for [`Backend::offer_join`].
+pub(crate) fn encode_join(JoinAdditions { args, environment, files, patches }: JoinAdditions) -> Vec<u8> {
+    let files = files.into_iter().map(file).map(Into::into).collect();
+    let patches = patches.into_iter().map(patch).collect();
+    Launch { files, environment, patches, command: args, ..Launch::default() }.encode()
+}
+
+fn file(ArtifactFile { path, bytes, mode }: ArtifactFile) -> NodeFile {
+    NodeFile { path, contents: bytes.to_vec(), mode }
+}
+
+fn patch(patch: FilePatch) -> netsplit_backend::Patch {
+    netsplit_backend::Patch {
+        edits: patch.encoded_edits(),
+        path: patch.path.to_string_lossy().into_owned(),
+        place: patch.place,
     }
 }

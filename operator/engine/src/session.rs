@@ -28,7 +28,7 @@ use tokio::{
 use crate::{
     Obstacle, RunView,
     adapters::network,
-    faults::FaultTable,
+    faults::{FaultTable, Joiners},
     genesis::Startup,
     hangs::HangWatch,
     identities::Identities,
@@ -133,8 +133,12 @@ impl Session {
         let clients = plan.nodes.iter().map(|node| chain.client(&node.name, &network)).collect();
         let extras = chain.extras(&plan, &network)?;
         let book = LinkBook::new(&spec);
+        let faults = FaultTable::new(Arc::clone(&backend), book, lease);
+        if let Some(joining) = extras.joining.clone() {
+            faults.set_joiners(Joiners { plan: plan.clone(), joining });
+        }
         Ok(Arc::new(Self {
-            faults: FaultTable::new(Arc::clone(&backend), book, lease),
+            faults,
             load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
             extras,
             notes: chain.notes()?,
@@ -191,6 +195,7 @@ impl Session {
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock();
         self.faults.observe(observer);
+        tasks.spawn(Arc::clone(&self.faults).offer_joins());
         if let Some(spies) = self.extras.spies.clone() {
             tasks.spawn(spies.follow());
         }
@@ -439,6 +444,8 @@ impl Session {
                     .is_some_and(|fault| fault.is_down() || (fault == ProcessFault::MayExit && has_ended));
             }
             seen.loss_bound = self.plan.declaration_of(planned).and_then(|chain| chain.loss_bound());
+            seen.must_skip_blocks =
+                self.extras.joining.as_ref().is_some_and(|it| it.skips_blocks(planned.index));
             seen.crash_in_shutdown = crashes.remove(&seen.name);
             seen.restarts_by_hand = by_hand.get(&seen.name).copied().unwrap_or_default();
             seen.conduct = match planned.role {

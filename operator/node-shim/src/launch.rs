@@ -67,6 +67,8 @@ pub struct Launch {
     pub command: Vec<String>,
     /// Whether the backend has already prepared the node's folder, which may then be read-only.
     pub is_laid_out: bool,
+    /// Whether the node gets [additions](crate::join) after a `join`.
+    pub accepts_join: bool,
     /// The time that each process has between SIGTERM and SIGKILL, or `None` for the default.
     pub grace: Option<Duration>,
 }
@@ -134,6 +136,9 @@ impl Launch {
         if self.is_laid_out {
             record("laid-out", &[]);
         }
+        if self.accepts_join {
+            record("accepts-join", &[]);
+        }
         if let Some(grace) = self.grace {
             record("grace-ms", grace.as_millis().to_string().as_bytes());
         }
@@ -189,6 +194,7 @@ impl Launch {
                 "patch-place" => launch.patches.last_mut()?.place = text()?.into(),
                 "patch-edits" => launch.patches.last_mut()?.edits = bytes.to_vec(),
                 "laid-out" => launch.is_laid_out = true,
+                "accepts-join" => launch.accepts_join = true,
                 "grace-ms" => launch.grace = Some(Duration::from_millis(text()?.parse::<u32>().ok()?.into())),
                 "sidecar" => {
                     let (port, name) = text()?.split_once(' ')?;
@@ -222,6 +228,17 @@ impl Launch {
             }
         }
         self.environment.extend(upgrade.environment);
+    }
+
+    /// Applies the additions of the node's last `join`, which may be the one that this start completes.
+    pub(crate) fn take_join(&mut self, shared: Option<&Path>, folder: &Path) -> io::Result<()> {
+        if !self.accepts_join {
+            return Ok(());
+        }
+        if let Some(shared) = shared.filter(|_| folder.join(WIPE_MARKER).exists()) {
+            crate::join::accept_offer(shared, folder)?;
+        }
+        self.add_join(folder)
     }
 
     /// Prepares the folder, so that the node can start in it.
@@ -417,8 +434,11 @@ pub fn forget(folder: &Path) -> io::Result<()> {
 /// raises the same signal. Otherwise, the node's exit code is returned.
 pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
     let mut launch = Launch::read(file)?;
-    launch.upgrade(Upgrade::from_environment()?);
     let folder = current_folder()?;
+    launch
+        .take_join(shared_folder().as_deref(), &folder)
+        .map_err(|error| format!("cannot read what the node has got for its `join`: {error}"))?;
+    launch.upgrade(Upgrade::from_environment()?);
     if !launch.is_laid_out {
         launch.prepare(&folder, patcher)?;
     }
@@ -440,8 +460,12 @@ pub fn run_command(words: &[String]) -> Result<u8, LaunchError> {
 }
 
 fn supervise(members: Vec<Member>, grace: Duration) -> Result<u8, LaunchError> {
-    let folder = std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from);
-    launcher::run(members, grace, folder.as_deref()).map(exit_like)
+    launcher::run(members, grace, shared_folder().as_deref()).map(exit_like)
+}
+
+/// Returns the folder that the launcher shares with its backend.
+fn shared_folder() -> Option<PathBuf> {
+    std::env::var_os(processes::FOLDER_VARIABLE).map(PathBuf::from)
 }
 
 /// Mirrors the node's exit status, so that the launcher's parent sees what it would have seen of the node.

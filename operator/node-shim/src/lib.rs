@@ -34,6 +34,7 @@ mod fault;
 pub mod frame;
 mod home;
 pub mod interposition;
+pub mod join;
 pub mod kernel;
 pub mod launch;
 pub mod launch_error;

@@ -20,7 +20,7 @@ const SUSPENSIONS: &str = "holds";
 const STATES: &str = "processes";
 const ESCAPES: [(&str, &str); 4] = [("%", "%25"), (" ", "%20"), ("\n", "%0A"), ("\r", "%0D")];
 /// The maximum number of bytes read from a file. The largest file is that of the [exits](crate::exits).
-const MAX_BYTES: u64 = 64 << 10;
+pub(crate) const MAX_BYTES: u64 = 64 << 10;
 
 /// The suspension of one process by a fault. The launcher ends it when its lease has expired.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -154,7 +154,11 @@ fn unescape(field: &str) -> String {
 /// Replaces a file atomically, and lets every user read it. The node can write to the folder, so symbolic
 /// links are not followed.
 pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
-    if read(folder, name).is_ok_and(|there| there == text) {
+    replace_bytes(folder, name, text.as_bytes())
+}
+
+pub(crate) fn replace_bytes(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    if read_bytes(folder, name).is_ok_and(|there| there == bytes) {
         return Ok(());
     }
     let new = folder.join(format!("{name}.new"));
@@ -164,17 +168,22 @@ pub fn replace(folder: &Path, name: &str, text: &str) -> io::Result<()> {
     }
     let mut file = fs::File::create_new(&new)?;
     file.set_permissions(fs::Permissions::from_mode(0o644))?;
-    file.write_all(text.as_bytes())?;
+    file.write_all(bytes)?;
     fs::rename(new, folder.join(name))
 }
 
 /// Reads a file in the folder. A missing file counts as empty.
 pub(crate) fn read(folder: &Path, name: &str) -> io::Result<String> {
+    String::from_utf8(read_bytes(folder, name)?)
+        .map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+}
+
+pub(crate) fn read_bytes(folder: &Path, name: &str) -> io::Result<Vec<u8>> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     match fs::File::options().read(true).custom_flags(flags.bits()).open(folder.join(name)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(text),
-        opened => opened?.take(MAX_BYTES).read_to_string(&mut text).map(|_| text),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(bytes),
+        opened => opened?.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes),
     }
 }
 

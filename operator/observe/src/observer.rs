@@ -323,6 +323,7 @@ impl Watch {
                 fall: news.fall,
                 peers: news.view.peers,
                 joined_height: news.view.joined_height,
+                lowest_height: news.view.lowest_height,
                 name: news.view.name,
                 ..NodeObserved::default()
             }

@@ -130,6 +130,9 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[field(form = patches(), or = Vec::new())]
     pub patches: Vec<Patch>,
+    /// How a node starts after a `join` fault, for example from a snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub join: Option<crate::Join>,
     /// A template for the command that runs the node. It is split into words and run without a shell.
     #[field(need = "command: my-node --port 26600", form = source(), or = String::new())]
     pub command: String,
@@ -165,7 +168,7 @@ pub struct Declaration {
     #[field(need = "height: rpc('getblockcount')", form = source(), or = String::new())]
     pub height: String,
     /// An expression for the height of the oldest block that the node has. With this field, a node may prune or skip
-    /// older blocks, and a newer final block that it no longer shows fails the run.
+    /// older blocks, and a newer final block that it no longer shows fails the run. `none` means that it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub lowest_height: Option<String>,

@@ -87,7 +87,8 @@ fn files_of(document: &Node) -> Vec<String> {
     let Some(spec) = field(document, "spec") else { return Vec::new() };
     let matrix = field(spec, "links").and_then(|links| field(links, "matrix"));
     let parameters = groups_and_spec(spec).filter_map(|owner| field(field(owner, "chain")?, "parameters"));
-    let maps = groups_and_spec(spec).filter_map(|owner| field(owner, "files")).chain(parameters);
+    let owners = groups_and_spec(spec).chain(field(spec, "join"));
+    let maps = owners.filter_map(|owner| field(owner, "files")).chain(parameters);
     let files = maps.flat_map(|map| match &map.value {
         Value::Map(entries) => entries.as_slice(),
         _ => &[],

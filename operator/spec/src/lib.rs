@@ -38,6 +38,7 @@ mod form;
 mod genesis;
 mod implementations;
 mod interpose;
+mod join;
 pub mod lifecycle;
 mod links;
 pub mod misbehaviour;
@@ -78,6 +79,7 @@ pub use experiment::{Abort, Cut, Experiment, Fault, FaultKind, NodeFault, Ramp, 
 pub use fault_id::FaultId;
 pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, is_spec, named_chains, named_files};
 pub use interpose::{DiskErrors, Interpose, Renames};
+pub use join::Join;
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
 pub use overrides::{Override, OverrideError, Overrides};
 pub use parameters::{Parameter, ParameterType, ParameterValue};

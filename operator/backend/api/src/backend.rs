@@ -388,6 +388,12 @@ pub trait Backend: Send + Sync + fmt::Debug {
         Err(BackendError::Refused("these nodes cannot be upgraded".to_owned()))
     }
 
+    /// Offers a node [additions](netsplit_node_shim::join) for its next start without data. The caller keeps the node
+    /// down during the call.
+    async fn offer_join(&self, _node: &str, _additions: Vec<u8>) -> Result<(), BackendError> {
+        Err(BackendError::Refused("these nodes get no additions for a `join`".to_owned()))
+    }
+
     /// Shuts down all nodes (SIGTERM, then SIGKILL at the deadline), the network and the backend itself.
     async fn stop(&self) -> Result<(), BackendError>;
 }

@@ -403,6 +403,10 @@ impl Backend for KubernetesBackend {
         }
     }
 
+    async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
+        self.links()?.offer_join(node, additions.into())
+    }
+
     /// Deletes what [`start`](Backend::start) applied, without waiting for the pods to terminate.
     async fn stop(&self) -> Result<(), BackendError> {
         let KubernetesConfig { namespace, owner, .. } = &self.config();

@@ -90,7 +90,7 @@ pub struct Objects {
 
 /// The files of a group's nodes, by the object that contains them.
 struct GroupFiles<'a> {
-    /// Whether the launcher applies patches after `init`.
+    /// Whether the launcher may apply patches, after `init` or after a `join`.
     has_patches: bool,
     /// The name and the image of each sidecar that has its own container.
     sidecar_images: Vec<(String, String)>,
@@ -218,7 +218,7 @@ fn group_files<'a>(
     let admin_socket = first.admin_socket.as_deref();
     let shutdown_limit =
         first.launch().filter(|launch| launch.grace.is_some()).map(|launch| launch.shutdown_limit());
-    let has_patches = first.launch().is_some_and(|launch| !launch.patches.is_empty());
+    let has_patches = first.launch().is_some_and(|launch| !launch.patches.is_empty() || launch.accepts_join);
     Ok(Some(GroupFiles {
         has_patches,
         sidecar_images,

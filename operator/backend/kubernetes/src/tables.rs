@@ -154,6 +154,11 @@ impl TestnetLinks {
         self.with(|testnet| testnet.set_upgrades(upgrades, Instant::now()))
     }
 
+    /// See [`Backend::offer_join`](netsplit_backend::Backend::offer_join).
+    pub fn offer_join(&self, node: &str, additions: bytes::Bytes) -> Result<(), BackendError> {
+        self.with(|testnet| testnet.offer_join(node, additions, Instant::now()))
+    }
+
     /// See [`Desired::processes`](netsplit_backend::Desired::processes).
     pub fn set_processes(
         &self,

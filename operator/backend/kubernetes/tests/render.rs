@@ -366,7 +366,7 @@ fn a_sidecar_with_an_image_shares_the_processes_the_user_and_the_folders_of_its_
                 image: image(&node.node),
                 ..Default::default()
             };
-            node.launched(Vec::new(), Vec::new(), vec![sidecar], None, false)
+            node.launched(netsplit_backend::Launch { sidecars: vec![sidecar], ..Default::default() }, false)
         };
         let nodes: Vec<_> = nodes(&config).into_iter().map(launched).collect();
         render(&config, &nodes).map(|mut objects| objects.stateful_sets.remove(0).spec.template.spec.unwrap())

@@ -481,6 +481,10 @@ impl Backend for LocalBackend {
         self.done(Request::Upgrade { nodes: nodes.to_vec(), to: to.clone() }).await
     }
 
+    async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
+        self.software.offer_join(node, &additions)
+    }
+
     async fn stop(&self) -> Result<(), BackendError> {
         if let Ok(own) = self.uplink
             && let Err(error) = uplink::close(own).await

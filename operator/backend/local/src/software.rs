@@ -175,6 +175,13 @@ impl Software {
         write().map_err(io_error(format!("record the upgrade of {node}")))
     }
 
+    pub(super) fn offer_join(&self, node: &str, additions: &[u8]) -> Result<(), BackendError> {
+        let folder = self.nodes.lock().get(node).map(|placed| placed.directory.join(RECORDS));
+        let folder = folder.ok_or_else(|| BackendError::UnknownNode(node.to_owned()))?;
+        netsplit_node_shim::join::offer(&folder, additions)
+            .map_err(io_error(format!("prepare the join of {node}")))
+    }
+
     /// Replaces the set of suspended processes, with a lease that starts now.
     pub(super) fn set_suspensions(
         &self,

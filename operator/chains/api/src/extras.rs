@@ -19,6 +19,7 @@ use crate::{ClientError, LoadSource};
 pub struct Extras {
     pub load: Option<LoadSource>,
     pub hooks: Option<Arc<dyn LifecycleHooks>>,
+    pub joining: Option<Arc<dyn crate::Joining>>,
     pub spies: Option<Arc<dyn Spies>>,
     pub sharing: Option<Arc<dyn Sharing>>,
     pub explorer: Option<Arc<dyn Explorer>>,

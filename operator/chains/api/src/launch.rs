@@ -189,6 +189,8 @@ pub enum Start {
         grace: Option<Duration>,
         /// Whether a ceremony's result replaces the files. Those that the node deletes then stay deleted.
         has_ceremony: bool,
+        /// Whether the node gets [`JoinAdditions`](crate::JoinAdditions) after a `join`.
+        accepts_join: bool,
     },
 }
 

@@ -12,6 +12,7 @@ mod ceremony;
 pub mod client;
 pub mod extras;
 mod inspect;
+mod join;
 pub mod keys;
 pub mod launch;
 pub mod load;
@@ -28,6 +29,7 @@ pub use extras::{
     Complaint, Explorer, Extras, LifecycleHooks, NotShown, Process, SharedFile, Sharing, Spies,
 };
 pub use inspect::Inspector;
+pub use join::{JoinAdditions, JoinError, Joining};
 pub use launch::{
     Additions, AdminPlace, ArtifactFile, ArtifactsError, Launch, NodeArtifacts, NodeHost, Pods, Port, Ports,
     Program, Protocol, Sidecar, Start,

@@ -125,7 +125,7 @@ impl Renderer<'_> {
                 CeremonyStep::Run(CeremonyCommand {
                     folder: folder.to_owned(),
                     words,
-                    environment: environment(variables, templates, &scope)?,
+                    environment: environment("env", variables, templates, &scope)?,
                     template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
                     image: match optional("image", step.image.as_deref())? {
                         None => self.default_image(node)?,

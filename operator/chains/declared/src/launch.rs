@@ -163,15 +163,16 @@ impl Declared {
             let template = file.template.as_deref().unwrap_or_default();
             let differs = variables.has_group_parameters() && template.contains(PARAMETERS);
             if !differs && templates.is_common(&format!("files.{path}"), template, &without_node)? {
-                common.insert(path, render_file(templates, path, file, &without_node)?);
+                common.insert(path, render_file(templates, "files", path, file, &without_node)?);
             }
         }
         let of = |node: &PlannedNode| {
             let scope = variables.scope(Some(node.index), &[]);
             let file = |(path, file): (&String, &ChainFile)| {
-                common
-                    .get(path)
-                    .map_or_else(|| render_file(templates, path, file, &scope), |file| Ok(file.clone()))
+                common.get(path).map_or_else(
+                    || render_file(templates, "files", path, file, &scope),
+                    |file| Ok(file.clone()),
+                )
             };
             let init =
                 |(n, command): (usize, &String)| templates.command(&format!("init[{n}]"), command, &scope);
@@ -184,9 +185,10 @@ impl Declared {
                     patches: patches::of_node(After::Init, chain, plan, node, templates, &scope)?,
                     grace: chain.grace_period,
                     has_ceremony: plan.declaration.as_ref().is_some_and(|chain| chain.setup.is_some()),
+                    accepts_join: crate::join::applies(chain, templates, &scope)?,
                 },
                 command: templates.command("command", &chain.command, &scope)?,
-                environment: environment(&chain.env, templates, &scope)?,
+                environment: environment("env", &chain.env, templates, &scope)?,
                 admin_socket: None,
                 sidecars: sidecars(&chain.sidecars, templates, &scope)?,
             };
@@ -229,11 +231,11 @@ pub(crate) fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
 
 fn additions(own: &Software, templates: &Templates<'_>, scope: &Scope) -> Result<Additions, ArtifactsError> {
     let argument = |(n, word): (usize, &String)| templates.text(&format!("args[{n}]"), word, scope);
-    let file = |(path, file): (&String, &ChainFile)| render_file(templates, path, file, scope);
+    let file = |(path, file): (&String, &ChainFile)| render_file(templates, "files", path, file, scope);
     Ok(Additions {
         program: own.program.clone(),
         args: own.args.iter().enumerate().map(argument).collect::<Result<_, _>>()?,
-        environment: environment(&own.env, templates, scope)?,
+        environment: environment("env", &own.env, templates, scope)?,
         files: own.files.iter().map(file).collect::<Result<_, _>>()?,
         sidecars: sidecars(&own.sidecars, templates, scope)?,
     })
@@ -258,23 +260,26 @@ fn sidecars(
 }
 
 pub(crate) fn environment<'a>(
+    field: &str,
     written: impl IntoIterator<Item = (&'a String, &'a String)>,
     templates: &Templates<'_>,
     scope: &Scope,
 ) -> Result<Vec<(String, String)>, ArtifactsError> {
     let variable = |(name, value): (&String, &String)| {
-        Ok((name.clone(), templates.text(&format!("env.{name}"), value, scope)?))
+        Ok((name.clone(), templates.text(&format!("{field}.{name}"), value, scope)?))
     };
     written.into_iter().map(variable).collect()
 }
 
-fn render_file(
+/// Renders a file of the map `field`.
+pub(crate) fn render_file(
     templates: &Templates<'_>,
+    field: &str,
     path: &str,
     file: &ChainFile,
     scope: &Scope,
 ) -> Result<ArtifactFile, ArtifactsError> {
-    let field = format!("files.{path}");
+    let field = format!("{field}.{path}");
     let text = match (&file.template, &file.text) {
         (Some(template), _) => templates.text(&field, template, scope)?,
         (None, Some(text)) => text.clone(),

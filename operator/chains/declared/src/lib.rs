@@ -24,6 +24,7 @@ mod genesis;
 mod hooks;
 mod images;
 mod implementations;
+mod join;
 mod keys;
 mod language;
 mod launch;
@@ -224,6 +225,7 @@ impl Chain for Declared {
         self.start_within()?;
         self.notes()?;
         self.validate_hooks()?;
+        self.validate_joins()?;
         self.validate_stake()?;
         self.validate_topology()
     }
@@ -258,6 +260,11 @@ impl Chain for Declared {
     fn extras(&self, plan: &TestnetPlan, network: &Network) -> Result<Extras, ArtifactsError> {
         let nodes = (0..plan.nodes.len()).map(|index| self.node(index, network)).collect();
         let hooks = Arc::new(Hooks::new(Arc::clone(&self.0), nodes));
-        Ok(Extras { load: self.load(network)?, hooks: Some(hooks), ..Extras::default() })
+        Ok(Extras {
+            load: self.load(network)?,
+            hooks: Some(hooks),
+            joining: self.joining(network)?,
+            ..Extras::default()
+        })
     }
 }

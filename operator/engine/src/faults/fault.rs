@@ -54,6 +54,8 @@ pub struct Fault {
     pub(crate) awaits_kubelet: BTreeMap<String, Instant>,
     /// How each node crashed, if it did so when this fault asked it to shut down.
     pub(super) crashes: BTreeMap<String, ExitStatus>,
+    /// The nodes of a join that have not been offered their additions, each with the reason.
+    pub(super) without_offer: BTreeMap<String, String>,
     pub(crate) interposed: Interposed,
     pub(super) aftermath: Aftermath,
     pub since_ms: u64,
@@ -98,6 +100,7 @@ impl Fault {
             awaits_versions: false,
             awaits_kubelet: BTreeMap::new(),
             crashes: BTreeMap::new(),
+            without_offer: BTreeMap::new(),
             interposed: Interposed::default(),
             aftermath: Aftermath::default(),
             since_ms,

@@ -12,6 +12,7 @@ mod evidence;
 mod failing_disks;
 mod fault;
 mod interposed;
+mod joins;
 mod nodes;
 mod process_watch;
 mod processes;
@@ -30,6 +31,7 @@ use std::{
 pub use adopt::Adopted;
 use anyhow::{Result, bail};
 pub use fault::Fault;
+pub(crate) use joins::Joiners;
 use netsplit_backend::{Backend, CutRequest, Desired, LinkSet, LinksEvidence};
 use netsplit_observe::Observer;
 use netsplit_plan::{
@@ -99,6 +101,8 @@ pub struct FaultTable {
     book: RwLock<Arc<LinkBook>>,
     /// The observer, which is set once the nodes are followed.
     observer: OnceLock<Arc<Observer>>,
+    /// The nodes that get additions when they join, if there are any.
+    joiners: OnceLock<Joiners>,
     /// A fault expires this long after its last renewal.
     lease: Duration,
     /// The faults. They stay locked while the backend applies a change, so that changes are applied in order.
@@ -121,13 +125,19 @@ impl FaultTable {
         let links_seen = watch::Sender::default();
         let (entries, observer) = (Mutex::default(), OnceLock::new());
         let book = RwLock::new(Arc::new(book));
-        Arc::new(Self { backend, book, observer, lease, entries, seen, links_seen })
+        Arc::new(Self { backend, book, observer, joiners: OnceLock::new(), lease, entries, seen, links_seen })
     }
 
     /// Sets the observer of the nodes. Call this before [`Self::keep`].
     pub fn observe(&self, observer: Arc<Observer>) {
         // A session sets it once.
         self.observer.set(observer).ok();
+    }
+
+    /// Makes each `join` of these nodes wait for their additions. Call this before [`Self::offer_joins`].
+    pub(crate) fn set_joiners(&self, joiners: Joiners) {
+        // A session sets them once.
+        self.joiners.set(joiners).ok();
     }
 
     /// Applies the base quality of the links. Call this before the nodes are used.
@@ -241,6 +251,9 @@ impl FaultTable {
             fault.change = self.change(&fault.effect)?;
             fault.earlier_faults = is_known.then(|| entries.links.faults.clone());
             fault.advance_ramp(unix_ms());
+            if let Some(joiners) = self.joiners.get() {
+                joiners.prepare(fault);
+            }
         }
         if faults.iter().any(|fault| fault.effect.upgrade().is_some() || self.needs_listeners(&fault.effect))
         {

@@ -10,7 +10,7 @@ use netsplit_backend::{CutState, NodeState, NodeStatus, NodeSuspension, ProcessF
 use netsplit_observe::NodeView;
 use netsplit_plan::{NodeFault, SuspensionFault, seed_of};
 
-use super::{Entries, Fault, evidence::evidence, interposed, processes, upgrades};
+use super::{Entries, Fault, evidence::evidence, interposed, joins, processes, upgrades};
 use crate::unix_ms;
 
 /// A node counts as silent after this time without an answer. It is polled twice within this time.
@@ -121,6 +121,7 @@ pub(super) fn judge_nodes(entries: &mut Entries, nodes: &[NodeStatus], views: &[
         let (proof, measured) = seen.judge(&suspension, since_ms, is_settled);
         fault.measured = measured;
         let proof = interposed::require_power_losses(fault, nodes, proof);
+        let proof = joins::require_offers(fault, proof);
         fault.take(evidence(fault, CutState::Active, proof));
     }
     for fault in entries.healed.iter_mut().filter(|fault| !fault.is_open()) {

@@ -15,6 +15,7 @@ fn launch(config: &str, init: &str) -> Launch {
         }],
         patches: Vec::new(),
         is_laid_out: false,
+        accepts_join: true,
         grace: Some(Duration::from_secs(90)),
         command: ["node", "", "two\nlines"].map(str::to_owned).to_vec(),
     }

@@ -77,6 +77,9 @@ impl State {
             self.falls.see(self.started_ms, self.finality.depth, &self.nodes, observed);
         }
         self.acceptance.see(observed.accepted.as_ref());
+        if !self.has_no_expectations() {
+            self.see_joins(log, observed);
+        }
         let height_before = self.nodes.height;
         self.see_misbehaviour(log, observed);
         self.note_head(log.now_ms, observed);

@@ -243,6 +243,7 @@ impl State {
         invalid.extend(self.closing.doubt.clone());
         invalid.extend(self.lost_blocks.doubt.clone().filter(|_| !self.has_no_expectations()));
         invalid.extend(self.misbehaviour.doubt.clone());
+        invalid.extend(self.joins.doubt.clone());
         for node in self.nodes.list.iter().filter(|_| !self.has_no_expectations()) {
             match node.attack_acts {
                 None => {}
@@ -267,7 +268,8 @@ impl State {
             needs.extend([Need::Blocks, Need::CaughtUp, Need::Load]);
         }
         needs.push(Need::Halts);
-        let evidence = record.evidence(&needs);
+        let evidence =
+            record.evidence(&needs).and_then(|evidence| self.unproven_skip().map_or(Ok(evidence), Err));
         self.end(loss.into_iter().chain(invalid.into_iter().map(|doubt| (Weight::Doubt, doubt))));
         let ending = self.ending.get_or_insert_default();
         match evidence {

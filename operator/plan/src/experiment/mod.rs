@@ -38,6 +38,7 @@ mod gaps;
 mod halt;
 mod height_regressions;
 pub(crate) mod history;
+mod joins;
 mod late_links;
 mod latency_histogram;
 pub mod legacy;
@@ -112,6 +113,7 @@ use final_audit::FinalAudit;
 use gaps::Gaps;
 use height_regressions::HeightRegressions;
 use history::{Condition, History};
+use joins::Joins;
 use late_links::LateLinks;
 use listeners::Listeners;
 use load::LoadSeen;
@@ -185,6 +187,7 @@ pub struct State {
     lost_blocks: LostBlocks,
     misbehaviour: Misbehaviour,
     powers: VotingPowers,
+    joins: Joins,
     listeners: Listeners,
     power_losses: PowerLosses,
     ending: Option<Ending>,

@@ -149,6 +149,10 @@ pub struct NodeObserved {
     /// The height at which its stream has continued, because the node had skipped or pruned the blocks below. Those
     /// do not count as lost.
     pub joined_height: u64,
+    /// The height of the node's oldest block at `answered_at_ms`, if it has a final block and its Chain reports that.
+    pub lowest_height: Option<u64>,
+    /// Whether its Chain says that it skips old blocks when it joins.
+    pub must_skip_blocks: bool,
     pub conduct: ConductObserved,
     /// The node's voting power, if it is among [`Observed::validators`].
     pub power: u64,

@@ -284,7 +284,8 @@ impl State {
         let record = self.record(now_ms, false);
         let has_blocks = record.evidence(&[Need::Blocks, Need::CaughtUp, Need::Load]).is_ok()
             && self.closing.lost_blocks(&record).is_none()
-            && !self.awaits_voting_powers();
+            && !self.awaits_voting_powers()
+            && self.unproven_skip().is_none();
         let may_catch_up = self.stops.may_catch_up(&record, self.longest_limit_ms());
         let gives_up = self.closing.gives_up(&record) && !may_catch_up;
         let awaits_longer_limit =

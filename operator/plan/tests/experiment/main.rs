@@ -11,6 +11,7 @@ mod facts;
 mod forks;
 mod halts;
 mod hangs;
+mod joins;
 mod laggards;
 mod late_reads;
 mod links;

@@ -22,6 +22,14 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     software::identifiers(report, "spec.keys", chain.keys.keys());
     software::identifiers(report, "spec.env", chain.env.keys());
     software::files(report, "spec.files", &chain.files);
+    if let Some(join) = &chain.join {
+        software::identifiers(report, "spec.join.values", join.values.keys());
+        software::identifiers(report, "spec.join.env", join.env.keys());
+        software::files(report, "spec.join.files", &join.files);
+        if !join.args.is_empty() && super::shell::drops_arguments(&chain.command) {
+            report.problem("spec.join.args", super::shell::ARGS_DROPPED);
+        }
+    }
     software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
     bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
     if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {
@@ -50,7 +58,9 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     if let Some(blocks) = chain.max_lost_blocks {
         between(report, "spec.maxLostBlocks", blocks.into(), 1, i32::MAX as u64);
     }
+    let skips_blocks = chain.join.as_ref().is_some_and(|join| join.skips_blocks);
     let companions = [
+        ("join.skipsBlocks", skips_blocks, "lowestHeight", chain.lowest_height.is_some()),
         ("block.batch", chain.block.batch.is_some(), "block.get", chain.block.get.is_some()),
         ("maxLostBlocks", chain.max_lost_blocks.is_some(), "losesRecentBlocks", chain.loses_recent_blocks),
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),

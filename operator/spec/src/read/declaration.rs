@@ -23,6 +23,9 @@ pub(crate) fn read(
 ) -> Declaration {
     let mut declaration = Declaration { name, ..super::spec(report, spec) };
     fill(report, "spec.files", &mut declaration.files, files);
+    if let Some(join) = &mut declaration.join {
+        fill(report, "spec.join.files", &mut join.files, files);
+    }
     declaration
 }
 

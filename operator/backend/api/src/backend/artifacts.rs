@@ -3,7 +3,6 @@
 use std::{
     fmt,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use netsplit_node_shim::{interposition::Interposition, launch};
@@ -22,6 +21,12 @@ impl fmt::Debug for NodeFile {
     /// Omits the contents, which may be a key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "NodeFile({}, {} bytes, {:o})", self.path.display(), self.contents.len(), self.mode)
+    }
+}
+
+impl From<NodeFile> for launch::File {
+    fn from(NodeFile { path, contents, mode }: NodeFile) -> Self {
+        Self { path: path.to_string_lossy().into_owned(), mode, contents }
     }
 }
 
@@ -46,36 +51,14 @@ pub struct NodeArtifacts {
 pub const LAUNCH_FILE: &str = ".netsplit/launch";
 
 impl NodeArtifacts {
-    /// Converts the node into one that the launcher starts. If the node's directory is new, the launcher runs
-    /// the `init` commands first, and then applies the `patches`.
+    /// Converts the node into one that the launcher starts. `launch` gets the node's files, variables and command.
     #[must_use]
-    pub fn launched(
-        self,
-        init: Vec<Vec<String>>,
-        patches: Vec<launch::Patch>,
-        sidecars: Vec<launch::Sidecar>,
-        grace: Option<Duration>,
-        has_ceremony: bool,
-    ) -> Self {
-        let file = |file: NodeFile| launch::File {
-            path: file.path.to_string_lossy().into_owned(),
-            mode: file.mode,
-            contents: file.contents,
-        };
+    pub fn launched(self, launch: launch::Launch, has_ceremony: bool) -> Self {
         let mut environment = self.environment;
         environment.push(("NETSPLIT_NODE".to_owned(), self.node.clone()));
         let marker = has_ceremony.then(launch::File::end_of_result);
-        let files = self.files.into_iter().map(file).chain(marker).collect();
-        let launch = launch::Launch {
-            files,
-            environment,
-            init,
-            patches,
-            sidecars,
-            command: self.command,
-            is_laid_out: false,
-            grace,
-        };
+        let files = self.files.into_iter().map(launch::File::from).chain(marker).collect();
+        let launch = launch::Launch { files, environment, command: self.command, ..launch };
         Self {
             files: vec![launch_file(&launch)],
             command: Vec::new(),

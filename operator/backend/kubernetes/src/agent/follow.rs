@@ -318,7 +318,7 @@ impl Follower {
             |(name, suspension): (&String, _)| Ok((name.clone(), wire::node::read_suspension(suspension)?));
         let of_processes =
             message.process_holds.iter().map(of_process).collect::<Result<_, _>>().map_err(unread)?;
-        let instructed = self.shim.instruct(table.version, &message.upgrade, of_processes);
+        let instructed = self.shim.instruct(table.version, &message.upgrade, &message.join, of_processes);
         instructed.map_err(|error| End::Stream(format!("cannot write to the shim's folder: {error}")))?;
         // The suspension and the setting are applied before the node may start, even if the links cannot be
         // cut.

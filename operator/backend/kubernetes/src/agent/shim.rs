@@ -105,12 +105,13 @@ impl NodeShim {
         }
     }
 
-    /// Writes a table's upgrade and its suspensions of individual processes to the files that the shim and
+    /// Writes a table's upgrade, join and suspensions of individual processes to the files that the shim and
     /// the launcher read. This must be called before [`Self::apply`], which may start the node.
     pub(super) fn instruct(
         &mut self,
         version: Version,
         upgrade: &str,
+        join: &[u8],
         suspensions: Vec<(String, (ProcessFault, Duration))>,
     ) -> io::Result<()> {
         if self.applied.is_some_and(|applied| version <= applied) {
@@ -123,6 +124,10 @@ impl NodeShim {
         let suspensions: Vec<_> = suspensions.into_iter().map(suspension).collect();
         self.suspends_processes = !suspensions.is_empty();
         processes::replace(&self.folder, upgrade::FILE, upgrade)?;
+        // The table of a new operator has no offer, but the launcher may not have read the old one yet.
+        if !join.is_empty() {
+            netsplit_node_shim::join::offer(&self.folder, join)?;
+        }
         processes::write_suspensions(&self.folder, &suspensions)
     }
 

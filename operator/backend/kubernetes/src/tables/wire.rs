@@ -70,6 +70,7 @@ pub(crate) fn table(table: &Table, node: &str, peers: Vec<wire::Peer>) -> wire::
         hold: None,
         scripts: std::collections::HashMap::new(),
         upgrade: String::new(),
+        join: bytes::Bytes::new(),
         process_holds: std::collections::HashMap::new(),
         moment: table.moment.map(|moment| wire::Moment {
             unix_ms: moment.unix_ms,

@@ -77,7 +77,18 @@ impl Expression {
         text: &str,
         own: &[&str],
     ) -> Result<Self, ArtifactsError> {
-        let place = chain.place_of(field);
+        Self::at(chain, field, field, text, own)
+    }
+
+    /// Works like [`Self::new`] for an entry of the map `field`, whose own path is `path`.
+    pub fn at(
+        chain: &Declaration,
+        field: &'static str,
+        path: &str,
+        text: &str,
+        own: &[&str],
+    ) -> Result<Self, ArtifactsError> {
+        let place = chain.place_of(path);
         let own = [own, chain.start.as_ref().map(|_| crate::genesis::VARIABLE).as_slice()].concat();
         let compiled = Self::compile(field, text, &own).and_then(|it| it.check_ports(chain).map(|()| it));
         let compiled =
@@ -130,6 +141,10 @@ impl Expression {
 
     pub fn has_call(&self) -> bool {
         self.analysis.has_call()
+    }
+
+    pub fn uses(&self, variable: &str) -> bool {
+        self.analysis.uses(variable)
     }
 
     pub(super) fn dialect(&self) -> Dialect {

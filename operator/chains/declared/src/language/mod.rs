@@ -17,7 +17,7 @@ mod templates;
 pub(crate) mod worker;
 
 pub(crate) use self::numbers::number;
-use std::sync::LazyLock;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use minijinja::{
     AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Value, escape_formatter,
@@ -150,6 +150,7 @@ pub(crate) struct Expressions {
     pub voting_power: Option<Expression>,
     pub send: Option<Expression>,
     pub senders: Option<Expression>,
+    pub join_values: BTreeMap<String, Expression>,
 }
 
 impl Expressions {
@@ -162,6 +163,12 @@ impl Expressions {
         let reported = match &chain.finality {
             netsplit_spec::declaration::FinalityRule::Told(text) => Some(text.clone()),
             _ => None,
+        };
+        let join_value = |(name, text): (&String, &String)| {
+            Ok((
+                name.clone(),
+                Expression::at(chain, "join.values", &format!("join.values.{name}"), text, &[])?,
+            ))
         };
         Ok(Self {
             height: Expression::new(chain, "height", &chain.height, &[])?,
@@ -192,6 +199,12 @@ impl Expressions {
             voting_power: optional("votingPower", &chain.voting_power, &[])?,
             send: optional("send", &chain.send, &["unique", "sequence", "account"])?,
             senders: optional("senders", &chain.senders, &[])?,
+            join_values: chain
+                .join
+                .iter()
+                .flat_map(|join| &join.values)
+                .map(join_value)
+                .collect::<Result<_, ArtifactsError>>()?,
         })
     }
 
@@ -229,6 +242,7 @@ impl Expressions {
             send,
             senders,
             sidecar_versions,
+            join_values,
         } = self;
         let optional = [
             final_height,
@@ -254,7 +268,9 @@ impl Expressions {
         ];
         let required =
             [height, id].into_iter().chain(batch.iter().flat_map(|batch| [&batch.get, &batch.height]));
-        for expression in required.chain(optional.into_iter().chain(sidecar_versions).flatten()) {
+        let named = join_values.values();
+        for expression in required.chain(named).chain(optional.into_iter().chain(sidecar_versions).flatten())
+        {
             expression.validate().map_err(|problem| expression.error(problem))?;
         }
         let templates = Templates::validating(chain);

@@ -70,11 +70,16 @@ impl Node {
         Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 
-    /// Evaluates `lowestHeight`. Returns `None` if the Chain lacks that field, or the node has no final block.
+    /// Evaluates `lowestHeight`. Returns `None` if the Chain lacks that field, its value is `none`, or the node has
+    /// no final block.
     pub(super) async fn lowest_height(&self, heights: Heights) -> Result<Option<u64>, ClientError> {
         let expression = self.chain.expressions.lowest_height.as_ref().filter(|_| heights.last_final > 0);
         let Some(expression) = expression else { return Ok(None) };
-        let (lowest, _) = self.read(expression, With::default(), values::number).await?;
+        let convert =
+            |value: &Value| if value.is_none() { Ok(None) } else { values::number(value).map(Some) };
+        let (Some(lowest), _) = self.read(expression, With::default(), convert).await? else {
+            return Ok(None);
+        };
         // The node may have advanced since `heights` were read. After a snapshot, its first block may be the next one.
         if lowest > heights.newest + 1 && lowest > self.heights().await?.newest + 1 {
             return Err(

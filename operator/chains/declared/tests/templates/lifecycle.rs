@@ -1,4 +1,4 @@
-//! Tests the genesis time, the options of `connect`, and a finality depth that grows with the validators.
+//! Tests the genesis time, `join`, the options of `connect`, and a finality depth that grows with the validators.
 
 use netsplit_chain_api::Chain as _;
 use netsplit_declared::Declared;
@@ -21,6 +21,14 @@ fn a_field_that_cannot_work_is_refused_before_a_node_starts() {
         ("start: {within: soon}", "spec.start.within: `soon`"),
         ("start: {within: 2h}", "write 1s to 1h"),
         ("reconnect: {afterHeal: true}", "needs `connect`"),
+        ("join: {skipsBlocks: true}", "needs `lowestHeight`"),
+        ("join: {if: parameters.absent}", "spec.join.if: undefined"),
+        ("join: {values: {top: tpo}}", "spec.join.values.top: `tpo` is not known"),
+        ("join: {args: ['{{ values.top | nubmer }}']}", "spec.join.args[0]: unknown filter `nubmer`"),
+        (
+            "join: {patches: [{file: a.json, set: {a: '{{ values. }}'}}]}",
+            "spec.join.patches[0].set.a: syntax error",
+        ),
         ("connect: get('/') or get(peer.identity)", "needs `identity`"),
     ] {
         let found = validate(&chain(fields), "mine").unwrap_err();

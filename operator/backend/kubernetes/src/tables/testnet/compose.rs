@@ -35,6 +35,7 @@ pub(super) struct SentTable {
     suspension: Option<ProcessFault>,
     setting: Option<Setting>,
     upgrade: String,
+    join: bytes::Bytes,
     processes: BTreeMap<String, ProcessFault>,
     awaits_image: bool,
     scripts: Vec<u64>,
@@ -96,6 +97,7 @@ impl TestnetState {
                 suspension: suspensions.of(&name),
                 setting: settings.of(&name),
                 upgrade: self.software.upgrade_message(&name),
+                join: self.software.joins.get(&name).cloned().unwrap_or_default(),
                 processes: self.software.suspensions_of(&name),
                 awaits_image: self.software.awaits_image(&name),
                 scripts: agent.scripts.ids(),
@@ -129,6 +131,7 @@ impl TestnetState {
                     .then(until_image)
                     .or_else(|| suspensions.message(&name, end, now)),
                 upgrade: sent_table.upgrade.clone(),
+                join: sent_table.join.clone(),
                 process_holds: self.software.suspensions_message(&name, end, now),
                 setting: settings.message(&name, end, now),
                 scripts: agent.scripts.message(),

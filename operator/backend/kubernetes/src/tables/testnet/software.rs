@@ -26,6 +26,8 @@ pub(super) struct Software {
     pub(super) upgrades: BTreeMap<String, NodeUpgrade>,
     /// The upgrades of single processes, by node and process.
     process_upgrades: BTreeMap<String, BTreeMap<String, NodeUpgrade>>,
+    /// The newest additions for the `join` of each node.
+    pub(super) joins: BTreeMap<String, bytes::Bytes>,
     suspensions: Vec<ProcessSuspension>,
     lease: Duration,
     renewed: Option<Instant>,
@@ -92,6 +94,12 @@ impl TestnetState {
             self.software.process_upgrades = of_processes;
             self.publish(now, false);
         }
+    }
+
+    /// Adds the additions to each later table of the node, and so to the one that releases it.
+    pub(in super::super) fn offer_join(&mut self, node: &str, additions: bytes::Bytes, now: Instant) {
+        self.software.joins.insert(node.to_owned(), additions);
+        self.publish(now, false);
     }
 
     /// Replaces the set of suspended processes. No agent confirms the change, since the launchers'
