@@ -53,7 +53,8 @@ impl Declaration {
         let step = |command: &crate::SetupCommand| {
             let step = command.to_step();
             let run = step.run.as_deref().map(|run| arguments(run).to_owned());
-            json!(crate::SetupStep { run, image: None, hint: None, ..step })
+            let otherwise = step.otherwise.as_deref().map(|run| arguments(run).to_owned());
+            json!(crate::SetupStep { run, otherwise, image: None, hint: None, ..step })
         };
         let steps: Vec<Json> = self.setup.iter().flat_map(|setup| &setup.commands).map(step).collect();
         let fields = [

@@ -87,7 +87,7 @@ pub use patch::{FileFormat, Patch};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
 pub use series::{Series, SeriesValue};
-pub use setup::{Bech32Step, Setup, SetupCommand, SetupStep, StepFolders};
+pub use setup::{Bech32Step, ReplaceStep, Setup, SetupCommand, SetupStep, StepFolders};
 pub use sharing::{Download, FileLimits};
 pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use suggest::{nearest, typo_hint};

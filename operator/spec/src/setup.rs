@@ -11,7 +11,7 @@ use crate::read::declaration::source;
 #[serde(rename_all = "camelCase")]
 pub struct Setup {
     /// The steps, which run in the folder that contains the folders of all nodes. A step is a command,
-    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write`, `patch` and `bech32`.
+    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`.
     #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
     pub commands: Vec<SetupCommand>,
     /// A template for the name of a node's folder. The default is the node's name.
@@ -54,7 +54,7 @@ impl SetupCommand {
     }
 }
 
-/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write`, `patch` and `bech32`.
+/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct SetupStep {
@@ -62,6 +62,10 @@ pub struct SetupStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub run: Option<String>,
+    /// A template for a command that runs if `run` fails, such as the spelling of an older version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub otherwise: Option<String>,
     /// A template for the container image in which the command runs on Kubernetes. The default is the image
     /// of the first validator.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,13 +83,20 @@ pub struct SetupStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub write: Option<String>,
-    /// A template for the path that `copy` or `write` creates.
+    /// A template for the path of a JSON file, whose values are added to those of another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub merge: Option<String>,
+    /// A template for the path that `copy` or `write` creates, or that `merge` changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub to: Option<String>,
     /// Changes to a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub patch: Option<Patch>,
+    /// Replaces each occurrence of a text in a file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replace: Option<ReplaceStep>,
     /// Changes the prefix of the Bech32 addresses in a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bech32: Option<Bech32Step>,
@@ -97,6 +108,19 @@ pub struct SetupStep {
     #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
     #[field(name = "if", form = source())]
     pub condition: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+pub struct ReplaceStep {
+    /// A template for the path of the file.
+    #[field(need = "file: config/genesis.json", form = source())]
+    pub file: String,
+    /// A template for the text to find. The file does not have to contain it.
+    #[field(need = "text: stake", form = source())]
+    pub text: String,
+    /// A template for the new text.
+    #[field(need = "by: coin", form = source())]
+    pub by: String,
 }
 
 /// Gives addresses the prefix of one that the chain's program has written.

@@ -42,6 +42,18 @@ pub enum CeremonyStep {
         prefix_from: PathBuf,
         key: KeyPath,
     },
+    /// Runs only if the command of the step before it has failed, and then decides in its place.
+    Fallback(CeremonyCommand),
+    /// Adds the values of one JSON file to another.
+    Merge {
+        from: PathBuf,
+        to: PathBuf,
+    },
+    Replace {
+        file: PathBuf,
+        text: String,
+        by: String,
+    },
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +88,7 @@ impl Ceremony {
     /// Returns the commands among the steps.
     pub fn commands(&mut self) -> impl Iterator<Item = &mut Vec<String>> {
         self.steps.iter_mut().filter_map(|step| match step {
-            CeremonyStep::Run(command) => Some(&mut command.words),
+            CeremonyStep::Run(command) | CeremonyStep::Fallback(command) => Some(&mut command.words),
             _ => None,
         })
     }

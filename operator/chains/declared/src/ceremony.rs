@@ -7,7 +7,7 @@ use netsplit_chain_api::{
     launch::{hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
-use netsplit_spec::{Bech32Step, Declaration, Setup, SetupStep, StepFolders};
+use netsplit_spec::{Bech32Step, Declaration, ReplaceStep, Setup, SetupStep, StepFolders};
 
 use crate::{
     Declared, Shared,
@@ -95,51 +95,50 @@ impl Renderer<'_> {
         Ok(folders)
     }
 
-    /// Renders a step for one folder, or returns `None` if it has nothing to do there.
+    /// Renders a step for one folder. The result is empty if it has nothing to do there.
     fn step(
         &self,
         field: &str,
         step: &SetupStep,
         node: Option<&PlannedNode>,
         folder: &Path,
-    ) -> Result<Option<CeremonyStep>, ArtifactsError> {
+    ) -> Result<Vec<CeremonyStep>, ArtifactsError> {
         let templates = self.templates;
         let scope = self.scope(node);
         let at = |key: &str| format!("{field}.{key}");
         let path = |key, template| path(&at(key), template, folder, templates, &scope);
         if !templates.holds(&at("if"), step.condition.as_deref(), &scope)? {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        Ok(Some(match step {
+        Ok(vec![match step {
             SetupStep { run: Some(template), .. } => {
-                let mut words = templates.command(field, template, &scope)?;
-                self.use_group_program(field, &mut words[0], node)?;
-                let mut variables = Vec::new();
-                for (name, value) in &self.chain.env {
-                    if node.is_some() || templates.is_common(&format!("env.{name}"), value, &scope)? {
-                        variables.push((name, value));
-                    }
+                let mut steps =
+                    vec![CeremonyStep::Run(self.command(field, field, template, step, node, folder)?)];
+                if let Some(template) = &step.otherwise {
+                    let fallback = self.command(field, &at("otherwise"), template, step, node, folder)?;
+                    steps.push(CeremonyStep::Fallback(fallback));
                 }
-                let optional =
-                    |key, template: Option<&str>| optional_text(&at(key), template, templates, &scope);
-                CeremonyStep::Run(CeremonyCommand {
-                    folder: folder.to_owned(),
-                    words,
-                    environment: environment("env", variables, templates, &scope)?,
-                    template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
-                    image: match optional("image", step.image.as_deref())? {
-                        None => self.default_image(node)?,
-                        own => own,
-                    },
-                    hint: optional("hint", step.hint.as_deref())?,
-                })
+                return Ok(steps);
+            }
+            SetupStep { merge: Some(from), to: Some(to), .. } => {
+                CeremonyStep::Merge { from: path("merge", from)?, to: path("to", to)? }
+            }
+            SetupStep { replace: Some(ReplaceStep { file, text, by }), .. } => {
+                let text = templates.text(&at("replace.text"), text, &scope)?;
+                if text.is_empty() {
+                    return Err(
+                        templates.error_at(&at("replace.text"), "is empty: write the text to replace")
+                    );
+                }
+                let by = templates.text(&at("replace.by"), by, &scope)?;
+                CeremonyStep::Replace { file: path("replace.file", file)?, text, by }
             }
             SetupStep { copy: Some(from), to: Some(to), .. } => {
                 let from = path("copy", from)?;
                 let to = path("to", to)?;
                 // This lets a step copy one node's file to all nodes.
                 if from == to {
-                    return Ok(None);
+                    return Ok(Vec::new());
                 }
                 if to.starts_with(&from) {
                     return Err(templates.error_at(&at("to"), "is inside the folder that is copied"));
@@ -153,7 +152,7 @@ impl Renderer<'_> {
             SetupStep { patch: Some(patch), .. } => {
                 let place = self.chain.place_of(&at("patch"));
                 let patch = patches::render(place, &at("patch"), patch, folder, templates, &scope)?;
-                return Ok(patch.map(CeremonyStep::Patch));
+                return Ok(Vec::from_iter(patch.map(CeremonyStep::Patch)));
             }
             SetupStep { bech32: Some(Bech32Step { file, prefix_from, key }), .. } => CeremonyStep::Bech32 {
                 file: path("bech32.file", file)?,
@@ -161,10 +160,46 @@ impl Renderer<'_> {
                 key: patches::key_path(&at("bech32.key"), key, templates)?,
             },
             _ => {
-                let problem = "needs one of `run`, `copy`, `write`, `patch` and `bech32`";
+                let problem = "needs one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`";
                 return Err(templates.error_at(field, problem));
             }
-        }))
+        }])
+    }
+
+    /// Renders one command of a step. `field` is the path of the step, and `own_field` that of the template.
+    fn command(
+        &self,
+        field: &str,
+        own_field: &str,
+        template: &str,
+        step: &SetupStep,
+        node: Option<&PlannedNode>,
+        folder: &Path,
+    ) -> Result<CeremonyCommand, ArtifactsError> {
+        let templates = self.templates;
+        let scope = self.scope(node);
+        let mut words = templates.command(own_field, template, &scope)?;
+        self.use_group_program(own_field, &mut words[0], node)?;
+        let mut variables = Vec::new();
+        for (name, value) in &self.chain.env {
+            if node.is_some() || templates.is_common(&format!("env.{name}"), value, &scope)? {
+                variables.push((name, value));
+            }
+        }
+        let optional = |key, template: Option<&str>| {
+            optional_text(&format!("{field}.{key}"), template, templates, &scope)
+        };
+        Ok(CeremonyCommand {
+            folder: folder.to_owned(),
+            words,
+            environment: environment("env", variables, templates, &scope)?,
+            template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
+            image: match optional("image", step.image.as_deref())? {
+                None => self.default_image(node)?,
+                own => own,
+            },
+            hint: optional("hint", step.hint.as_deref())?,
+        })
     }
 
     /// Returns the first validator's image, or that of the node if the Chain has opted in.

@@ -113,6 +113,14 @@ pub fn json_value(file: &[u8], path: &KeyPath) -> Result<String, Error> {
     Ok(json::write(value))
 }
 
+/// Returns a JSON file with the values of another. Maps are merged, lists are concatenated, and any other value is
+/// replaced.
+pub fn merge_json(file: &[u8], other: &[u8]) -> Result<String, Error> {
+    let mut tree = json::read(utf8(file)?)?;
+    tree.merge(json::read(utf8(other)?)?);
+    Ok(json::write(&tree))
+}
+
 fn utf8(file: &[u8]) -> Result<&str, Error> {
     str::from_utf8(file).map_err(|error| Error::Syntax { format: "UTF-8", why: error.to_string() })
 }

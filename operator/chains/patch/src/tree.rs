@@ -64,6 +64,22 @@ impl<S> Tree<S> {
         Ok(())
     }
 
+    /// Adds another document: maps are merged key by key, lists are concatenated, and any other value is replaced.
+    pub fn merge(&mut self, other: Self) {
+        match (self, other) {
+            (Self::List(items), Self::List(more)) => items.extend(more),
+            (Self::Map(entries), Self::Map(more)) => {
+                for (key, value) in more {
+                    match entries.iter_mut().find(|(known, _)| known.name == key.name) {
+                        Some((_, known)) => known.merge(value),
+                        None => entries.push((key, value)),
+                    }
+                }
+            }
+            (this, other) => *this = other,
+        }
+    }
+
     fn child(&mut self, key: &str) -> Result<&mut Self, String> {
         match self {
             Self::Scalar(_) => Err(below_scalar(key)),

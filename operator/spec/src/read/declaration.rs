@@ -190,16 +190,19 @@ fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep>
         step.write.is_some(),
         step.patch.is_some(),
         step.bech32.is_some(),
+        step.merge.is_some(),
+        step.replace.is_some(),
     ];
-    let why = match (step.copy.is_some() || step.write.is_some(), &step.to) {
+    let why = match (step.copy.is_some() || step.write.is_some() || step.merge.is_some(), &step.to) {
         _ if actions.into_iter().filter(|is_given| *is_given).count() != 1 => {
-            "needs exactly one of `run`, `each`, `copy`, `write`, `patch` and `bech32`"
+            "needs exactly one of `run`, `each`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`"
         }
         (true, None) => "needs a destination: write for example `to: config/genesis.json`",
-        (false, Some(_)) => "only `copy` and `write` have a `to`: remove it",
+        (false, Some(_)) => "only `copy`, `write` and `merge` have a `to`: remove it",
         _ if step.run.is_none() && (step.image.is_some() || step.hint.is_some()) => {
             "only `run` has an `image` or a `hint`: remove it"
         }
+        _ if step.run.is_none() && step.otherwise.is_some() => "only `run` has an `otherwise`: remove it",
         _ => return Some(step),
     };
     report.problem(path, why);

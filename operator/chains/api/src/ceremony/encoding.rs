@@ -35,6 +35,13 @@ impl CeremonyJob {
                 CeremonyStep::Run(CeremonyCommand { folder, words, environment, .. }) => {
                     postcard::to_io(&("run", folder, words.get(1..), environment), hasher)
                 }
+                CeremonyStep::Fallback(CeremonyCommand { words, .. }) => {
+                    postcard::to_io(&("otherwise", words.get(1..)), hasher)
+                }
+                CeremonyStep::Merge { from, to } => postcard::to_io(&("merge", from, to), hasher),
+                CeremonyStep::Replace { file, text, by } => {
+                    postcard::to_io(&("replace", file, text, by), hasher)
+                }
                 CeremonyStep::Copy { from, to } => postcard::to_io(&("copy", from, to), hasher),
                 CeremonyStep::Write(file) => postcard::to_io(&("write", file), hasher),
                 CeremonyStep::Patch(patch) => add_patch(patch, hasher),

@@ -72,9 +72,24 @@ impl CeremonyJob {
     /// Runs all steps in the folder `root`, which it empties first.
     pub async fn run(&self, root: &Path, runner: &mut dyn CommandRunner) -> Result<(), CeremonyError> {
         self.lay_out(root).map_err(cannot(format!("prepare {}", root.display())))?;
-        for step in &self.ceremony.steps {
+        for (n, step) in self.ceremony.steps.iter().enumerate() {
             match step {
-                CeremonyStep::Run(command) => run_command(command, root, runner).await?,
+                CeremonyStep::Run(command) => {
+                    let fallback = match self.ceremony.steps.get(n + 1) {
+                        Some(CeremonyStep::Fallback(fallback)) => Some(fallback),
+                        _ => None,
+                    };
+                    run_step(command, fallback, root, runner).await?;
+                }
+                CeremonyStep::Fallback(_) => {}
+                CeremonyStep::Merge { from, to } => merge(&root.join(from), &root.join(to))
+                    .map_err(cannot(format!("merge {} into {}", from.display(), to.display())))?,
+                CeremonyStep::Replace { file, text, by } => {
+                    let path = root.join(file);
+                    fs::read_to_string(&path)
+                        .and_then(|contents| fs::write(&path, contents.replace(text, by)))
+                        .map_err(cannot(format!("replace a text in {}", file.display())))?;
+                }
                 CeremonyStep::Copy { from, to } => copy(&root.join(from), &root.join(to))
                     .map_err(cannot(format!("copy {} to {}", from.display(), to.display())))?,
                 CeremonyStep::Write(file) => {
@@ -124,12 +139,17 @@ impl CeremonyJob {
             self.nodes.iter().flat_map(|(_, files)| files).map(|file| &file.bytes[..]).collect();
         for step in &self.ceremony.steps {
             match step {
-                CeremonyStep::Run(CeremonyCommand { words, environment, .. }) => {
+                CeremonyStep::Run(CeremonyCommand { words, environment, .. })
+                | CeremonyStep::Fallback(CeremonyCommand { words, environment, .. }) => {
                     let values = environment.iter().map(|(_, value)| value);
                     inputs.extend(words.iter().chain(values).map(String::as_bytes));
                 }
                 CeremonyStep::Write(file) => inputs.push(&file.bytes[..]),
-                CeremonyStep::Copy { .. } | CeremonyStep::Patch(_) | CeremonyStep::Bech32 { .. } => {}
+                CeremonyStep::Replace { by, .. } => inputs.push(by.as_bytes()),
+                CeremonyStep::Copy { .. }
+                | CeremonyStep::Merge { .. }
+                | CeremonyStep::Patch(_)
+                | CeremonyStep::Bech32 { .. } => {}
             }
         }
         inputs
@@ -183,19 +203,35 @@ impl CeremonyJob {
     }
 }
 
+async fn run_step(
+    command: &CeremonyCommand,
+    fallback: Option<&CeremonyCommand>,
+    root: &Path,
+    runner: &mut dyn CommandRunner,
+) -> Result<(), CeremonyError> {
+    let Err(mut why) = run_command(command, root, runner).await else { return Ok(()) };
+    if let Some(fallback) = fallback {
+        let Err(second) = run_command(fallback, root, runner).await else { return Ok(()) };
+        why = format!("{why}\nits alternative {} has failed too: {second}", runner.describe(fallback));
+    }
+    let hint = command.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
+    Err(CeremonyError::Command { command: runner.describe(command), why: why + &hint })
+}
+
+/// Runs one command. The error says how it has ended.
 async fn run_command(
     command: &CeremonyCommand,
     root: &Path,
     runner: &mut dyn CommandRunner,
-) -> Result<(), CeremonyError> {
-    let why =
-        match tokio::time::timeout(COMMAND_LIMIT, runner.run(command, &root.join(&command.folder))).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("it did not end within {COMMAND_LIMIT:?}"),
-        };
-    let hint = command.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
-    Err(CeremonyError::Command { command: runner.describe(command), why: why + &hint })
+) -> Result<(), String> {
+    match tokio::time::timeout(COMMAND_LIMIT, runner.run(command, &root.join(&command.folder))).await {
+        Ok(ended) => ended.map_err(|error| error.to_string()),
+        Err(_) => Err(format!("it did not end within {COMMAND_LIMIT:?}")),
+    }
+}
+
+fn merge(from: &Path, to: &Path) -> io::Result<()> {
+    fs::write(to, netsplit_patch::merge_json(&fs::read(to)?, &fs::read(from)?).map_err(io::Error::other)?)
 }
 
 /// Writes a file below `folder`. A file that already exists keeps its permissions.

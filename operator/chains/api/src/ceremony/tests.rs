@@ -79,6 +79,39 @@ async fn a_command_that_fails_or_hangs_is_named_with_its_hint() {
 }
 
 #[tokio::test]
+async fn an_alternative_runs_only_after_a_failure() {
+    let root = tempfile::tempdir().unwrap();
+    let run = async |first: &str, second: &str| {
+        let mut job = job("node", first);
+        let words = vec!["node".to_owned(), second.to_owned()];
+        let fallback = CeremonyCommand { words, template: "other".to_owned(), ..CeremonyCommand::default() };
+        job.ceremony.steps.insert(1, CeremonyStep::Fallback(fallback));
+        job.run(root.path(), &mut Mock).await.map_err(|error| error.to_string())
+    };
+    assert_eq!((run("x", "fail").await, run("fail", "x").await), (Ok(()), Ok(())));
+    let error = run("fail", "fail").await.unwrap_err();
+    assert!(
+        error.ends_with("7\nits alternative other has failed too: exit code 7\nhint: try again"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_merge_keeps_the_other_values_and_a_replacement_applies_everywhere() {
+    let root = tempfile::tempdir().unwrap();
+    let mut job = job("node", "x");
+    job.ceremony.steps = vec![
+        CeremonyStep::Write(file("g", br#"{"a": {"list": ["old"], "n": 1, "kept": "old"}}"#)),
+        CeremonyStep::Write(file("more", br#"{"a": {"list": [2], "n": 18446744073709551616}, "b": null}"#)),
+        CeremonyStep::Merge { from: "more".into(), to: "g".into() },
+        CeremonyStep::Replace { file: "g".into(), text: "old".to_owned(), by: "new".to_owned() },
+    ];
+    job.run(root.path(), &mut Mock).await.unwrap();
+    let merged = std::fs::read_to_string(root.path().join("g")).unwrap().replace(char::is_whitespace, "");
+    assert_eq!(merged, r#"{"a":{"list":["new",2],"n":18446744073709551616,"kept":"new"},"b":null}"#);
+}
+
+#[tokio::test]
 async fn addresses_get_the_prefix_of_one_in_another_file() {
     let address = |prefix, byte| {
         bech32::encode::<bech32::Bech32>(bech32::Hrp::parse(prefix).unwrap(), &[byte; 20]).unwrap()
