@@ -15,6 +15,10 @@ pub struct Outcome {
     #[serde(default)]
     pub power_losses: Vec<PowerLoss>,
     pub timeline: Vec<serde_json::Value>,
+    #[serde(default)]
+    pub background: serde_json::Value,
+    #[serde(default)]
+    pub load: serde_json::Value,
 }
 
 /// What one node lost in one power loss.

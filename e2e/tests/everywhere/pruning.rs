@@ -1,4 +1,4 @@
-//! A group whose parameter makes it prune its blocks.
+//! Groups whose parameters make them prune their blocks or join from a snapshot, under background calls.
 
 use std::fs;
 
@@ -15,16 +15,32 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     let chain = json!({
         "image": image,
         "note": "the small node keeps {{ nodes[1].parameters.keep }} blocks",
-        "parameters": { "keep": { "type": "integer", "default": 0 } },
-        "files": { "node.pl": { "text": include_str!("pruning_node.pl") } },
+        "parameters": { "keep": { "type": "integer", "default": 0 }, "snapshot": { "type": "boolean", "default": false } },
+        "files": { "node.pl": { "text": include_str!("pruning_node.pl") }, "first.json": "[1]" },
+        "join": {
+            "if": "parameters.snapshot",
+            "skipsBlocks": true,
+            "values": { "top": "get('/top')" },
+            "patches": [{ "file": "first.json", "set": { "0": "{{ values.top }}" } }],
+        },
+        "background": {
+            "polls": { "call": "get('/top')", "every": "1h" },
+            "misses": { "call": "get('/block/0')", "every": "200ms" },
+            "unasked": { "call": "get('/top')", "every": "1ms" },
+        },
         "command": format!("{perl} node.pl {uptime} {{{{ parameters.keep }}}}"),
         "height": "get('/top')",
-        "lowestHeight": "get('/lowest') if parameters.keep else 1",
+        "lowestHeight": "get('/lowest') if parameters.keep or parameters.snapshot else 1",
         "block": { "id": "get('/block/' ~ height)" },
     });
     let small = json!({ "name": "small", "role": "full", "chain": { "parameters": { "keep": 10 } } });
-    let testnet =
-        json!({ "chain": { "name": "pruning" }, "blockTime": "200ms", "nodes": [{ "name": "v" }, small] });
+    let late = json!({ "name": "late", "role": "full", "chain": { "parameters": { "snapshot": true } } });
+    let testnet = json!({
+        "chain": { "name": "pruning" },
+        "blockTime": "200ms",
+        "nodes": [{ "name": "v" }, small, late],
+        "background": [{ "name": "polls", "every": "100ms" }, { "name": "misses" }],
+    });
     let documents = document("Chain", "pruning", &chain) + &document("Testnet", "pruning", &testnet);
     lab.ok(&["up", "-f", &lab.write("pruning.yaml", &documents), "--detach"]);
 
@@ -32,16 +48,24 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
         let spec = json!({ "testnet": "pruning", "baseline": "1s", "settle": "1s", "faults": faults, "expect": expect });
         lab.experiment(&lab.write("experiment.yaml", &document("Experiment", name, &spec)))
     };
-    let kill = json!([{ "at": "1s", "for": "3s", "kill": ["small"] }]);
-    let (code, outcome) = experiment("returns", kill, json!([{ "agreement": {} }]));
+    let faults = json!([{ "at": "1s", "for": "3s", "kill": ["small"] }, { "at": "1s", "for": "3s", "join": ["late"] }]);
+    let (code, outcome) = experiment("returns", faults, json!([{ "agreement": {} }]));
     let words = outcome.words();
     assert!(code == exit::PASSED && words.contains("skipped or pruned: "), "{words}");
-    assert_eq!(
-        outcome.timeline.iter().filter(|event| event["text"] == "the small node keeps 10 blocks").count(),
-        1
+    for start in ["the small node keeps 10 blocks", "late-0 has joined without blocks 1 to "] {
+        let is_note = |event: &&Value| event["text"].as_str().is_some_and(|text| text.starts_with(start));
+        assert_eq!(outcome.timeline.iter().filter(is_note).count(), 1, "{start}");
+    }
+    let calls = &outcome.background;
+    assert!(calls["polls"]["calls"].as_u64() > Some(10) && calls["unasked"].is_null(), "{calls}");
+    assert!(
+        calls["misses"]["errors"].as_u64() > Some(0) && calls["misses"]["errors"] == calls["misses"]["calls"],
+        "{calls}"
     );
     let status = lab.ok(&["status"]);
-    assert!(status.contains("small-0 has skipped or pruned the blocks below "), "{status}");
+    for node in ["small-0", "late-0"] {
+        assert!(status.contains(&format!("{node} has skipped or pruned the blocks below ")), "{status}");
+    }
     assert!(!status.contains("v-0 has skipped"), "{status}");
 
     let lose =

@@ -1,6 +1,9 @@
 # A mock node that makes five blocks a second: pruning_node.pl UPTIME_AT_GENESIS KEEP
-# It keeps its newest KEEP blocks, or all if that is 0. Once the file `data/lose` exists, it also lacks block 2.
+# It keeps its newest KEEP blocks, or all from the height in `first.json` on if that is 0. Once the file `data/lose`
+# exists, it also lacks block 2.
 my ($genesis, $keep) = @ARGV;
+open(my $config, '<', 'first.json') or die $!;
+my ($first) = join('', <$config>) =~ /(\d+)/;
 $SIG{PIPE} = 'IGNORE';
 
 # The image has no modules, so this reads the fractions of a second from the kernel.
@@ -18,7 +21,7 @@ $/ = "\r\n\r\n";
 while (accept(my $client, $server)) {
     my ($call, $height) = <$client> =~ m{^GET /(\w+)/?(\d*)};
     my $top = int(5 * (uptime() - $genesis));
-    my $lowest = $keep && $top > $keep ? $top - $keep + 1 : 1;
+    my $lowest = $keep && $top > $keep ? $top - $keep + 1 : $first;
     my $is_missing = $call eq 'block' && ($height < $lowest || $height == 2 && -e 'data/lose');
     my $status = $is_missing ? '404 Not Found' : '200 OK';
     my $body = $call eq 'block' ? qq("block-$height") : $call eq 'lowest' ? $lowest : $top;

@@ -110,7 +110,7 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         ("links" | "faults" | "storage", ..) | ("load", "transfersPerSecond", _) => Takes::Nothing,
         (
             "topology" | "discovery" | "dandelion" | "retention" | "snapshotLag" | "files" | "ipFamily"
-            | "folder" | "loadScript" | "interpose",
+            | "folder" | "loadScript" | "background" | "interpose",
             ..,
         )
         | ("load", "mix" | "offers", _)

@@ -89,6 +89,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(crate::kubelet_waits::KubeletWaits::default()),
         Box::new(crate::listeners::Listeners::default()),
         Box::new(Load),
+        Box::new(crate::background::CallsOfRun::default()),
         Box::new(UnusableAnswers),
         Box::new(crate::load_script::UnderLoadScript),
         Box::<EarlierBlocks>::default(),
@@ -145,6 +146,7 @@ impl Collector for Load {
         observed.load = snapshot.load.as_ref().map(|load| LoadObserved {
             committed: load.committed,
             failed: load.failed,
+            failed_as_intended: load.transactions.failed_as_intended,
             latencies: load.latencies.clone(),
             offered: load.offered,
             not_sent: load.not_sent(),

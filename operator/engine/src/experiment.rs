@@ -385,6 +385,7 @@ fn outcome(
         graph: None,
         cost: None,
         mining: None,
+        background: std::collections::BTreeMap::new(),
         pace: state.measured_pace(),
         power_losses: state.power_losses().to_vec(),
         scripts: Vec::new(),

@@ -32,6 +32,7 @@ mod actions;
 mod adapters;
 mod attacks;
 mod audit;
+mod background;
 pub mod changes;
 mod checks;
 mod collectors;

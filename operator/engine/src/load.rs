@@ -1,6 +1,6 @@
 //! The testnet's load. One generator runs at a time, since two would use the same nonces.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result};
 use netsplit_chain_api::{LoadConfig, LoadGenerator, LoadReport, LoadSource, load::Finals};
@@ -50,7 +50,24 @@ pub struct LoadSlot {
     /// A lock that is taken while a manual load runs.
     by_hand: Mutex<()>,
     /// The reports of the load that was started last.
-    newest: SyncMutex<Option<watch::Receiver<LoadReport>>>,
+    newest: Arc<SyncMutex<Option<watch::Receiver<LoadReport>>>>,
+}
+
+/// Says which blocks the loads of a testnet still have to read, or `durability` has to read again.
+pub(crate) struct LoadHeights {
+    finals: Finals,
+    newest: Arc<SyncMutex<Option<watch::Receiver<LoadReport>>>>,
+}
+
+impl LoadHeights {
+    pub fn lowest_needed(&self) -> Option<u64> {
+        // A load that has ended has dropped its sender.
+        let running = self.newest.lock().clone().filter(|reports| reports.has_changed().is_ok());
+        // This comes first, so that a transaction which is recorded in between is in a later block.
+        let read =
+            running.map(|reports| reports.borrow().committed_by_height.last().map_or(0, |last| last.height));
+        read.into_iter().chain(self.finals.lowest_height()).min()
+    }
 }
 
 impl std::fmt::Debug for LoadSlot {
@@ -67,8 +84,12 @@ impl LoadSlot {
             finals: Finals::default(),
             background: Mutex::new(None),
             by_hand: Mutex::new(()),
-            newest: SyncMutex::default(),
+            newest: Arc::default(),
         }
+    }
+
+    pub(crate) fn heights(&self) -> LoadHeights {
+        LoadHeights { finals: self.finals.clone(), newest: Arc::clone(&self.newest) }
     }
 
     /// Starts the spec's load at `rate` transfers per second, unless it is already running.
@@ -165,6 +186,7 @@ impl LoadSlot {
             has_success: report.committed > 0,
             failed_in_a_row: report.failed_in_a_row,
             most_frequent_error: report.most_frequent_error.clone(),
+            wrong_success: report.wrong_success.clone(),
         })
     }
 

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::processes::{ProcessOutcome, mebibytes};
+pub use crate::background::BackgroundCalls;
 use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, software::Ran, table};
 
 /// The outcome of one run. The JSON keys are stable: you may add keys, but never rename one.
@@ -45,6 +46,9 @@ pub struct RunOutcome {
     /// The figures of the testnet's load while the experiment ran. They are absent if there was no load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Value>,
+    /// The background calls during the run, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub background: BTreeMap<String, BackgroundCalls>,
     pub timeline: Vec<TimelineEvent>,
     /// The exits of the nodes' processes, with `atMs` as in the timeline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -257,6 +261,7 @@ impl RunOutcome {
             graph: None,
             cost: None,
             mining: None,
+            background: BTreeMap::new(),
             pace: None,
             load: None,
             timeline: Vec::new(),
@@ -388,6 +393,10 @@ impl RunOutcome {
             }
             out.push('\n');
         }
+        if !self.background.is_empty() {
+            out += &table::render(&Self::BACKGROUND_COLUMNS, &self.background_rows());
+            out.push('\n');
+        }
         for log in self.logs.iter().filter(|log| !log.lines.is_empty()) {
             let lines = log.lines.join("\n  ");
             let text = format!("{} ({}) logged:\n  {lines}\n\n", log.node, log.state);
@@ -426,6 +435,9 @@ fn transactions(load: &Value) -> Option<String> {
         ("notSent", "not sent"),
     ];
     let counts = states.map(|(key, state)| format!("{} {state}", counts[key].as_u64().unwrap_or(0)));
+    let intended =
+        load["transactions"]["failedAsIntended"].as_u64().map(|count| format!("{count} failed as intended"));
+    let counts: Vec<String> = counts.into_iter().chain(intended).collect();
     let error = load["mostFrequentError"].as_str().map(|error| format!("most frequent error: {error}\n"));
     let earlier = load["finalBeforeRestart"].as_u64().map(|count| {
         format!(" since a loss of blocks restarted the load; about {count} more had been final before")

@@ -28,6 +28,7 @@ use tokio::{
 use crate::{
     Obstacle, RunView,
     adapters::network,
+    background,
     faults::{FaultTable, Joiners},
     genesis::Startup,
     hangs::HangWatch,
@@ -86,6 +87,7 @@ pub struct Session {
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
     pub load: LoadSlot,
+    pub(crate) background: background::Counts,
     /// The client of each node, in the order of the plan's nodes.
     pub(crate) clients: Vec<Arc<dyn ChainClient>>,
     pub(crate) identities: Identities,
@@ -139,6 +141,7 @@ impl Session {
         }
         Ok(Arc::new(Self {
             faults,
+            background: background::Counts::default(),
             load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
             extras,
             notes: chain.notes()?,
@@ -180,8 +183,8 @@ impl Session {
         futures::future::join_all(self.clients.iter().map(ask)).await
     }
 
-    /// Starts following the nodes' blocks at `from_height`, which is at least 1, and starts renewing the
-    /// leases of faults. Call this once per session.
+    /// Starts following the nodes' blocks at `from_height`, which is at least 1, and starts the background calls
+    /// and the renewal of leases. Call this once per session.
     pub fn follow(&self, from_height: u64) -> Result<()> {
         let followed =
             self.clients.iter().map(|client| (client.node().to_owned(), Arc::clone(client))).collect();
@@ -194,6 +197,14 @@ impl Session {
         let observer = Arc::new(Observer::start_with(config, followed));
         self.observer.set(Arc::clone(&observer)).ok().context("the session follows its nodes already")?;
         let mut tasks = self.tasks.lock();
+        for kind in self.extras.background.iter().cloned() {
+            tasks.spawn(background::run(
+                kind,
+                Arc::clone(&observer),
+                self.load.heights(),
+                self.background.clone(),
+            ));
+        }
         self.faults.observe(observer);
         tasks.spawn(Arc::clone(&self.faults).offer_joins());
         if let Some(spies) = self.extras.spies.clone() {

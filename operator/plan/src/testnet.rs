@@ -43,6 +43,8 @@ pub struct TestnetPlan {
     pub links: Option<BaseLinks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub background: Vec<netsplit_spec::BackgroundRequest>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -242,6 +244,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         seed_nodes: testnet.discovery.iter().flat_map(|found| found.seed_nodes(testnet)).flatten().collect(),
         links: testnet.links.clone(),
         load: testnet.load,
+        background: testnet.background.clone(),
         retention: testnet.retention,
         snapshot_lag: testnet.snapshot_lag,
         rules: testnet.rules,

@@ -46,6 +46,9 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
         @if !outcome.kinds().is_empty() {
             section { h2 { "Time to finality, by kind" } (table(&RunOutcome::KIND_COLUMNS, &outcome.kinds())) }
         }
+        @if !outcome.background.is_empty() {
+            section { h2 { "Background calls" } (table(&RunOutcome::BACKGROUND_COLUMNS, &outcome.background_rows())) }
+        }
         @if let Some(cost) = outcome.cost { p.note { (cost) } }
         @if let Some(cost) = outcome.cost_of_load() { p.note { (cost) } }
         @if let Some(mining) = &outcome.mining { (forks::render(mining)) }

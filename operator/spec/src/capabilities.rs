@@ -19,8 +19,6 @@ pub enum Feature {
     /// The chain has light and Byzantine nodes, Dandelion++, snapshots and shared files.
     PeerProtocol,
     Discovery,
-    /// The chain has contracts and a market, which a load's `mix` needs.
-    Contracts,
     Retention,
     /// The chain's rules have revisions.
     Rules,
@@ -41,13 +39,12 @@ const DECLARABLE: [(Feature, &str); 4] = [
     (Feature::FixedStake, "staked"),
 ];
 
-const BUILT_IN: [Feature; 11] = [
+const BUILT_IN: [Feature; 10] = [
     Feature::Admin,
     Feature::Validators,
     Feature::OtherConsensus,
     Feature::PeerProtocol,
     Feature::Discovery,
-    Feature::Contracts,
     Feature::Retention,
     Feature::Rules,
     Feature::Load,

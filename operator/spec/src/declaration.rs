@@ -221,6 +221,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub signed: bool,
+    /// Calls that a testnet can ask netsplit to make in the background, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(crate::BackgroundCall::form), or = BTreeMap::new())]
+    pub background: BTreeMap<String, crate::BackgroundCall>,
     /// The folder of the Chain's file, against which a program such as `./my-node` is resolved. Users cannot
     /// set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]

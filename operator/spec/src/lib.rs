@@ -20,6 +20,7 @@
 
 mod allowance;
 mod attack;
+mod background;
 pub mod batch;
 pub mod bundled;
 mod capabilities;
@@ -42,6 +43,7 @@ mod join;
 pub mod lifecycle;
 mod links;
 pub mod misbehaviour;
+mod mix;
 mod overrides;
 mod parameters;
 mod parse;
@@ -69,6 +71,7 @@ mod valid;
 pub mod wan;
 
 pub use attack::{Attack, Conduct};
+pub use background::{BackgroundCall, BackgroundRequest};
 pub use capabilities::{Capabilities, Feature};
 pub use check::{CommandError, MAX_VALIDATORS, Place, Standing, fits, select, split_command};
 pub use consensus::{Consensus, Timeouts};
@@ -81,6 +84,7 @@ pub use files::{Files, MAX_NAMED_BYTES, NamedFile, declared_chains, is_spec, nam
 pub use interpose::{DiskErrors, Interpose, Renames};
 pub use join::Join;
 pub use links::{BaseLinks, LinkChange, Links, Matrix, MatrixRow};
+pub use mix::{Mix, TransactionKind};
 pub use overrides::{Override, OverrideError, Overrides};
 pub use parameters::{Parameter, ParameterType, ParameterValue};
 pub use patch::{FileFormat, Patch};
@@ -91,7 +95,7 @@ pub use setup::{Bech32Step, ReplaceStep, Setup, SetupCommand, SetupStep, StepFol
 pub use sharing::{Download, FileLimits};
 pub use software::{MAIN_PROCESS, Sidecar, Software, Upgrade};
 pub use suggest::{nearest, typo_hint};
-pub use testnet::{Chain, IpFamily, Load, Mix, NodeGroup, Retention, Role, Testnet, seed_of};
+pub use testnet::{Chain, IpFamily, Load, NodeGroup, Retention, Role, Testnet, seed_of};
 pub use topology::{LARGEST_MESH, Layer, Topology, neighbours};
 pub use trigger::{Halt, LogTrigger, Milestone};
 pub use units::{

@@ -14,6 +14,7 @@ use crate::discovery::Discovery;
 use crate::form::{HasForm as _, Written, at_least, between, label, rate, share, switch, text, words};
 use crate::interpose::{Interpose, is_default};
 use crate::links::BaseLinks;
+use crate::mix::Mix;
 use crate::parameters::ParameterValue;
 use crate::pods::PodFields;
 use crate::problem::Origin;
@@ -82,6 +83,10 @@ pub struct Testnet {
     /// A program of your own that sends load while the testnet runs. It is restarted when it exits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_script: Option<crate::checks::Script>,
+    /// The calls from the Chain's `background` that netsplit makes while the testnet runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[field(form = crate::form::list("calls", 16, crate::BackgroundRequest::form), or = Vec::new())]
+    pub background: Vec<crate::BackgroundRequest>,
     /// The seed that determines all randomness, including the keys. By default, it is derived from the name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
@@ -406,28 +411,6 @@ pub struct Load {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, 100_000))]
     pub offers: Option<u32>,
-}
-
-/// The weight of each kind of transaction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
-pub struct Mix {
-    /// The weight of coin transfers.
-    #[field(or = 0)]
-    pub transfers: u32,
-    /// The weight of calls to a counter contract.
-    #[field(or = 0)]
-    pub calls: u32,
-    /// The weight of trades, each of which partly fills an offer.
-    #[field(or = 0)]
-    pub trades: u32,
-}
-
-impl Mix {
-    pub const KINDS: [&str; 3] = ["transfers", "calls", "trades"];
-
-    pub fn weights(self) -> [u64; 3] {
-        [self.transfers, self.calls, self.trades].map(u64::from)
-    }
 }
 
 impl Load {

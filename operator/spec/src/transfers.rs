@@ -35,7 +35,8 @@ pub struct CosmosTransfers {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub gas: Option<String>,
-    /// A template for the fee of one transfer, as a whole number of `denom`. The default is "0".
+    /// A template for the fee of one transfer, as a whole number of `denom`, or `auto` to find one that the
+    /// nodes accept. The default is "0".
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub fee: Option<String>,

@@ -20,6 +20,7 @@ pub struct Extras {
     pub load: Option<LoadSource>,
     pub hooks: Option<Arc<dyn LifecycleHooks>>,
     pub joining: Option<Arc<dyn crate::Joining>>,
+    pub background: Vec<crate::Background>,
     pub spies: Option<Arc<dyn Spies>>,
     pub sharing: Option<Arc<dyn Sharing>>,
     pub explorer: Option<Arc<dyn Explorer>>,

@@ -8,6 +8,7 @@
 //! The errors with which a node refuses a transaction are classified in `load/submit.rs`, and counted in
 //! `load/errors.rs`.
 
+mod background;
 mod ceremony;
 pub mod client;
 pub mod extras;
@@ -20,6 +21,7 @@ mod patch;
 
 use std::sync::Arc;
 
+pub use background::{Background, BackgroundCaller};
 pub use ceremony::{Ceremony, CeremonyCommand, CeremonyError, CeremonyJob, CeremonyStep, CommandRunner};
 pub use client::{
     BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Connector, ConsensusState, ErrorAnswer,

@@ -66,6 +66,7 @@ impl Chain for Netsplit {
         let nodes = plan.nodes.iter().filter(|node| node.serves_honestly()).map(loaded).collect();
         Ok(Extras {
             joining: None,
+            background: Vec::new(),
             load: Some(LoadSource::Signed { wallet: load_wallet(plan)?, nodes }),
             spies: Some(spies),
             sharing: Some(Arc::new(Swarm::of(plan, network))),

@@ -10,7 +10,7 @@ use netsplit_core::ledger::{
 };
 use netsplit_core::{Address, Operation, SecretKey};
 use netsplit_plan::TestnetPlan;
-use netsplit_spec::{Load, Mix};
+use netsplit_spec::{Load, Mix, TransactionKind};
 
 use super::keys::{Purpose, derive};
 
@@ -73,26 +73,30 @@ impl Mixed {
     /// Chooses the kind of a transaction. Unless it is a transfer, this also returns its operation and fuel
     /// limit.
     pub fn draw(&self, signer: &Address, nonce: u64) -> (&'static str, Option<(Operation, u64)>) {
-        let (random, [transfers, calls, trades]) = (created_by(signer, nonce).short(), self.mix.weights());
-        let lot = random % (transfers + calls + trades);
-        if lot < transfers {
-            (Mix::KINDS[0], None)
-        } else if lot < transfers + calls {
-            let call = Call {
-                contract: Contract::address(&self.address, 0),
-                method: "add".to_owned(),
-                arguments: vec![Value::Number(1)],
-                send: None,
-            };
-            (Mix::KINDS[1], Some((Operation::Contract(ContractAction::Call(call)), CALL_FUEL)))
-        } else {
-            let price = FIRST_OFFER + (random >> 40) % self.offers.min(TRADED);
-            let fill = MarketAction::Fill {
-                offer: created_by(&self.address, price),
-                gets: Amount::new(1, SYMBOL),
-                pays: Amount::new(price, COIN),
-            };
-            (Mix::KINDS[2], Some((Operation::Market(fill), 0)))
-        }
+        let random = created_by(signer, nonce).short();
+        let kind = self.mix.kind_of(random);
+        let operation = match kind {
+            TransactionKind::Calls => {
+                let call = Call {
+                    contract: Contract::address(&self.address, 0),
+                    method: "add".to_owned(),
+                    arguments: vec![Value::Number(1)],
+                    send: None,
+                };
+                Some((Operation::Contract(ContractAction::Call(call)), CALL_FUEL))
+            }
+            TransactionKind::Trades => {
+                let price = FIRST_OFFER + (random >> 40) % self.offers.min(TRADED);
+                let fill = MarketAction::Fill {
+                    offer: created_by(&self.address, price),
+                    gets: Amount::new(1, SYMBOL),
+                    pays: Amount::new(price, COIN),
+                };
+                Some((Operation::Market(fill), 0))
+            }
+            // Validation refuses the kinds that this chain lacks.
+            _ => None,
+        };
+        (kind.as_str(), operation)
     }
 }

@@ -13,12 +13,14 @@
 //! * `implementations.rs` finds the Chain of each node, if groups name their own.
 //! * `node/client.rs` polls the nodes, and `node/batch.rs` fetches many blocks in one request.
 //! * `transfers.rs` and `node/sequenced.rs` sign and submit the transfers of a signed load.
+//! * `join.rs` renders what a node gets after a `join`, and `background.rs` makes the background calls.
 //! * `node/misbehaviour.rs` reads the evidence in a block.
 //! * `node/history.rs` reads blocks again for the final audit.
 //!
 //! The fields of a Chain are defined in `operator/spec/src/declaration.rs`. If you change them, update
 //! `docs/reference/chain.md`.
 
+mod background;
 mod ceremony;
 mod genesis;
 mod hooks;
@@ -226,6 +228,7 @@ impl Chain for Declared {
         self.notes()?;
         self.validate_hooks()?;
         self.validate_joins()?;
+        self.validate_background()?;
         self.validate_stake()?;
         self.validate_topology()
     }
@@ -264,6 +267,7 @@ impl Chain for Declared {
             load: self.load(network)?,
             hooks: Some(hooks),
             joining: self.joining(network)?,
+            background: self.background(network),
             ..Extras::default()
         })
     }

@@ -14,7 +14,7 @@ type Map = BTreeMap<String, Value>;
 
 pub(crate) const PARAMETERS: &str = "parameters";
 /// The names that every template and expression may use.
-pub(crate) const GLOBALS: [&str; 10] = [
+pub(crate) const GLOBALS: [&str; 11] = [
     "testnet",
     "seed",
     "nodes",
@@ -24,6 +24,7 @@ pub(crate) const GLOBALS: [&str; 10] = [
     "blockSeconds",
     "timeouts",
     "farthestMs",
+    "background",
     PARAMETERS,
 ];
 
@@ -120,6 +121,10 @@ impl Variables {
             ("blockSeconds", millis(plan.block_time).div_ceil(1_000).into()),
             ("timeouts", Value::from_pairs(timeouts.map(|(name, time)| (name, time.map(millis))))),
             ("farthestMs", millis(plan.farthest()).into()),
+            (
+                "background",
+                plan.background.iter().map(|request| request.name.clone()).collect::<Vec<_>>().into(),
+            ),
             (
                 PARAMETERS,
                 leading.map_or_else(|| parameters(&BTreeMap::new()), |node| parameters(&node.parameters)),

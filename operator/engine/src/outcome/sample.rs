@@ -96,6 +96,7 @@ pub fn passed() -> RunOutcome {
         graph: None,
         cost: None,
         mining: None,
+        background: std::collections::BTreeMap::new(),
         pace: None,
         power_losses: Vec::new(),
         scripts: Vec::new(),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     load::Window,
-    observed::Accepted,
+    observed::{Accepted, WrongSuccess},
     reason::{Problem, Reason},
     record::Record,
 };
@@ -17,6 +17,13 @@ impl Accepted {
     fn is_failing(&self) -> bool {
         let least = if self.has_success { FAILING_AFTER } else { 1 };
         self.failed_in_a_row >= least
+    }
+
+    /// Returns the failure for a transaction that no correct chain can execute.
+    pub(super) fn failure(&self) -> Option<Problem> {
+        let WrongSuccess { id, height } = self.wrong_success.as_ref()?;
+        let text = format!("transaction {id} was meant to fail, but has succeeded in block {height}");
+        Some(Problem::new(Reason::InvalidTransactionSucceeded, text))
     }
 }
 
@@ -93,12 +100,7 @@ mod tests {
         let steps =
             [(false, 1, true), (true, 0, false), (true, 19, false), (true, 20, true), (true, 0, false)];
         for (count, (has_success, failed_in_a_row, is_missing)) in (1..).zip(steps) {
-            acceptance.see(Some(&Accepted {
-                count,
-                has_success,
-                failed_in_a_row,
-                most_frequent_error: None,
-            }));
+            acceptance.see(Some(&Accepted { count, has_success, failed_in_a_row, ..Accepted::default() }));
             assert_eq!(acceptance.missing_evidence().is_some(), is_missing, "step {count}");
         }
     }

@@ -78,6 +78,7 @@ impl State {
         }
         self.acceptance.see(observed.accepted.as_ref());
         if !self.has_no_expectations() {
+            self.wrong_success = self.wrong_success.take().or_else(|| observed.accepted.as_ref()?.failure());
             self.see_joins(log, observed);
         }
         let height_before = self.nodes.height;

@@ -76,8 +76,8 @@ impl State {
         }
     }
 
-    /// Returns the exits or the lost blocks that fail the run. The list is empty while the machine may still turn out to
-    /// be the cause of an exit.
+    /// Returns the exits, the lost blocks or the transaction that fail the run. The list is empty while the machine may
+    /// still turn out to be the cause of an exit.
     fn failures_of_nodes(&self, now_ms: u64) -> Option<Vec<Problem>> {
         if let Some(first_ms) = self.exits().map(|(_, exit)| exit.at_ms).min() {
             let exits = self.exits().filter(|_| now_ms >= first_ms + EXIT_GRACE_MS);
@@ -85,7 +85,8 @@ impl State {
         }
         let loss = || self.lost_blocks.failure.clone().filter(|_| !self.has_no_expectations());
         let fall = self.falls.problem(&self.record(now_ms, false));
-        fall.or_else(loss).or_else(|| self.closing.loss.clone()).map(|problem| vec![problem])
+        let others = || self.closing.loss.clone().or_else(|| self.wrong_success.clone());
+        fall.or_else(loss).or_else(others).map(|problem| vec![problem])
     }
 
     /// Ends the run if two nodes have different blocks or states, or if a node has changed a final block. That also

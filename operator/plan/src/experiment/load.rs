@@ -93,7 +93,8 @@ pub(crate) struct Window {
     pub is_by_made_blocks: bool,
     /// Transfers that failed in their blocks. They count neither as committed nor among the latencies.
     pub failed: u64,
-    /// Transfers that the chain received, or would have received if it had finalized the earlier ones.
+    /// Transfers that the chain received, or would have received if it had finalized the earlier ones. Those that
+    /// were meant to fail do not count.
     pub offered: u64,
     /// Transfers that are not final yet. Each counts among the latencies, with its age.
     pub waiting: u64,
@@ -274,7 +275,8 @@ impl LoadSeen {
             unusable += open_calls + failed_calls;
         }
         spread.add(&stragglers);
-        let offered = |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent);
+        let offered =
+            |seen: &LoadObserved| seen.offered.saturating_sub(seen.not_sent + seen.failed_as_intended);
         let slow_failures = last.slow_failures.total().saturating_sub(first.slow_failures.total());
         let in_made_blocks = self.made_blocks.as_ref().map(MadeBlocks::transfers);
         Ok(Window {

@@ -92,7 +92,7 @@ pub use misbehaviour::{Accusation, MisbehaviourObserved};
 pub use observed::{
     Accepted, Audited, BlockField, BranchBlock, Branches, CommittedAt, ConductObserved, CpuWait, Downloaded,
     Fall, FaultObserved, FinalBlock, Guesses, HostPressure, Lateness, LoadObserved, MissingBlocks,
-    NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds,
+    NodeObserved, Observed, OtherFault, Replaced, SendErrors, Speeds, WrongSuccess,
 };
 pub use power_losses::{LostFile, LostKind, PowerLoss};
 pub use reason::{Problem, Reason};
@@ -172,6 +172,8 @@ pub struct State {
     genesis_difference: Option<String>,
     load: LoadSeen,
     acceptance: Acceptance,
+    /// The failure for a transaction of the load that should not have succeeded.
+    wrong_success: Option<Problem>,
     abort: Option<Abort>,
     validators: Vec<String>,
     allow_exits: bool,

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::load::{Accepted, CommittedAt, LoadObserved, SendErrors};
+pub use self::load::{Accepted, CommittedAt, LoadObserved, SendErrors, WrongSuccess};
 use super::exit_status::ExitStatus;
 use super::exits::ExitObserved;
 use super::reason::Problem;

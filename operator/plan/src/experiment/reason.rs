@@ -43,6 +43,7 @@ pub enum Reason {
     ScriptTimedOut,
     TransactionLost,
     TransactionRepeated,
+    InvalidTransactionSucceeded,
     // What the nodes did.
     NodeNotReady,
     NoProgressInBaseline,

@@ -1,6 +1,8 @@
 //! The states that nodes report, and how they end a run.
 
-use netsplit_plan::experiment::{ConductObserved, Outcome, Phase, TimelineKind};
+use netsplit_plan::experiment::{
+    Accepted, ConductObserved, Observed, Outcome, Phase, Reason, TimelineKind, WrongSuccess,
+};
 
 use crate::world::{Run, World, experiment};
 
@@ -85,4 +87,20 @@ fn the_state_of_a_light_or_byzantine_node_does_not_count_and_an_attack_must_be_s
         let run = run(&mut World { conduct, state_root: Box::new(root), ..World::default() });
         assert_eq!(run.verdict.phase, phase, "{:#?}", run.verdict);
     }
+}
+
+#[test]
+fn a_transaction_that_was_meant_to_fail_and_succeeds_fails_the_run() {
+    let edit = Box::new(|now, observed: &mut Observed| {
+        // A load that is restarted begins with new counts.
+        let wrong_success = (now == 3_000).then(|| WrongSuccess { id: "ab".to_owned(), height: 15 });
+        observed.accepted =
+            Some(Accepted { count: now, has_success: true, wrong_success, ..Accepted::default() });
+    });
+    let verdict =
+        World { edit, ..World::default() }.run(&experiment("expect: [agreement]"), &|_| false).verdict;
+    assert_eq!(
+        (verdict.phase, verdict.reason_codes()),
+        (Phase::Failed, vec![Reason::InvalidTransactionSucceeded])
+    );
 }

@@ -30,6 +30,8 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
             report.problem("spec.join.args", super::shell::ARGS_DROPPED);
         }
     }
+    software::identifiers(report, "spec.background", chain.background.keys());
+    crate::background::check_chain(report, chain);
     software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
     bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
     if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {

@@ -200,7 +200,7 @@ fn times(report: &mut Report, draft: &Draft) {
     }
 }
 
-pub(super) fn bounded(
+pub(crate) fn bounded(
     report: &mut Report,
     path: &str,
     value: Option<Duration>,

@@ -74,6 +74,7 @@ pub(crate) fn check(
     if let Some(size) = &testnet.storage {
         storage(report, size);
     }
+    crate::background::check_testnet(report, testnet);
     crate::interpose::check_testnet(report, testnet);
     pods::check(report, testnet);
     software::groups(report, testnet);
@@ -107,13 +108,8 @@ pub(crate) fn region_name(name: &str) -> Result<(), String> {
 }
 
 fn mix(report: &mut Report, load: &crate::Load, testnet: &Testnet) {
-    if load.mix.is_some_and(|mix| mix.weights() == [0; 3]) {
-        report.problem(
-            "spec.load.mix",
-            "has no weight above 0: write `{transfers: 70, calls: 20, trades: 10}`",
-        );
-    } else if load.mix.is_some() && !testnet.capabilities().has(Feature::Contracts) {
-        report.problem("spec.load.mix", "only the built-in chain has contracts and a market: remove it");
+    if let Some(mix) = load.mix {
+        crate::mix::check(report, mix, testnet);
     }
     match load.offers {
         Some(offers) if load.mix.is_some_and(|mix| mix.trades > 0) => {

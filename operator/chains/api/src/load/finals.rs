@@ -65,6 +65,13 @@ impl Finals {
         }
     }
 
+    /// Returns the lowest height at which a recorded transaction can be.
+    pub fn lowest_height(&self) -> Option<u64> {
+        let kept = self.0.lock();
+        let Kept { finals, acknowledged, .. } = kept.as_ref()?;
+        finals.iter().map(|one| one.height).chain(acknowledged.values().copied()).min()
+    }
+
     /// Forgets the transactions of the blocks from this height on.
     pub fn forget_from(&self, height: u64) {
         if let Some(kept) = &mut *self.0.lock() {

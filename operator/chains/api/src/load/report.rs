@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, SendErrors};
+use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, SendErrors, WrongSuccess};
 use serde::Serialize;
 
 use super::RefusalKind;
@@ -53,6 +53,9 @@ pub struct LoadReport {
     pub committed: u64,
     /// The number of transactions that are in a final block but failed there.
     pub failed: u64,
+    /// The first transaction that was meant to fail, and has succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wrong_success: Option<WrongSuccess>,
     /// `committed`, divided by the time from the start of the load to its end, or to the last commit if that
     /// was later.
     pub committed_per_second: f64,
@@ -121,6 +124,9 @@ pub struct Transactions {
     pub finalized: u64,
     /// The transactions that are in a final block but failed there.
     pub failed: u64,
+    /// The `failures` of a mix that have failed in a final block. They are not among `failed`.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub failed_as_intended: u64,
     pub refused: u64,
     /// The transactions that a node accepted, but that the chain has left out of its blocks for a long time.
     pub lost: u64,
@@ -251,6 +257,8 @@ pub(super) struct Counters {
     pub last_error: Option<String>,
     pub committed: u64,
     pub failed: u64,
+    pub failed_as_intended: u64,
+    pub wrong_success: Option<WrongSuccess>,
     pub failed_calls: u64,
     pub errors: Errors,
     pub final_before_answer: LatencyHistogram,
@@ -281,6 +289,8 @@ impl Counters {
             last_error: None,
             committed: 0,
             failed: 0,
+            failed_as_intended: 0,
+            wrong_success: None,
             failed_calls: 0,
             errors: Errors::default(),
             final_before_answer: LatencyHistogram::default(),
@@ -347,8 +357,10 @@ impl Counters {
     pub fn transactions(&self, offered: u64, pending: u64) -> Transactions {
         let (finalized, failed, refused, lost) =
             (self.committed, self.failed, self.rejected, self.lost.total());
-        let not_sent = offered.saturating_sub(finalized + failed + refused + lost + pending);
-        Transactions { finalized, failed, refused, lost, pending, not_sent }
+        let failed_as_intended = self.failed_as_intended;
+        let not_sent =
+            offered.saturating_sub(finalized + failed + failed_as_intended + refused + lost + pending);
+        Transactions { finalized, failed, failed_as_intended, refused, lost, pending, not_sent }
     }
 
     pub fn drop_credit(&mut self, why: Dropped, count: u64) {
@@ -397,6 +409,7 @@ impl Counters {
             dropped: self.dropped.iter().map(|(why, count)| (why.label().to_owned(), *count)).collect(),
             committed: self.committed,
             failed: self.failed,
+            wrong_success: self.wrong_success.clone(),
             committed_per_second: if over > 0.0 { self.committed as f64 / over } else { 0.0 },
             latency: Latency::of(&self.latency),
             kinds: self.kinds.iter().map(|(kind, latency)| (*kind, Latency::of(latency))).collect(),

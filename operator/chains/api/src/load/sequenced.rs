@@ -56,6 +56,9 @@ pub trait SequencedNode: Send + Sync {
     /// Signs the transfer of an account that is in this state. The bytes are always the same.
     fn sign(&self, account: usize, state: AccountState) -> SignedTransfer;
 
+    /// Announces that the node has accepted the transfer that [`Self::sign`] gives for these arguments.
+    fn note_accepted(&self, _account: usize, _state: AccountState) {}
+
     /// Submits a transfer. After any error except [`ClientError::Refused`], the node may have accepted it.
     async fn submit(&self, transfer: &SignedTransfer) -> Result<Admission, ClientError>;
 }
@@ -135,7 +138,7 @@ impl Sequencer {
         let mut skips = 0;
         let ended = loop {
             let transfer = self.sign(&slot, sequence);
-            self.tracker.signed(call, sent, transfer.id, account, sequence);
+            self.tracker.signed(call, sent, &transfer, account, sequence);
             let admission = match self.deliver(&mut slot, sequence, &transfer).await {
                 Ok(admission) => admission,
                 Err(error) => {
@@ -160,6 +163,7 @@ impl Sequencer {
                 }
                 _ => {
                     self.tracker.count(|counters| counters.accepted += 1);
+                    self.node.note_accepted(account, AccountState { number: slot.number_on_chain, sequence });
                     break Ok(());
                 }
             }
@@ -348,6 +352,9 @@ impl Sequencer {
         }
         let may_lack_one = slot.failures != Some(self.failures.load(Ordering::Relaxed));
         if self.has_pending(&slot) && (is_stuck || may_lack_one) {
+            if self.is_down.load(Ordering::Relaxed) {
+                self.note_reach(self.node.account(account).await)?;
+            }
             slot.account.checks_without_progress = 0;
             let newest = slot.account.next - 1;
             let transfer = self.sign(&slot, newest);

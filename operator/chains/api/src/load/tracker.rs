@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use netsplit_plan::experiment::{CommittedAt, LatencyHistogram};
+use netsplit_plan::experiment::{CommittedAt, LatencyHistogram, WrongSuccess};
+use netsplit_spec::TransactionKind;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -257,10 +258,10 @@ impl Tracker {
     }
 
     /// Records the transfer that was signed for a call, before it is sent. Its latency counts from `sent`.
-    pub fn signed(&self, call: Call, sent: Instant, id: Id, account: usize, nonce: u64) {
+    pub fn signed(&self, call: Call, sent: Instant, transfer: &SignedTransfer, account: usize, nonce: u64) {
         let mut state = self.state.lock();
         state.open_calls.remove(&call);
-        state.flights.insert(id, Flight::new(Place::Nonce { account, nonce }, sent, None));
+        state.flights.insert(transfer.id, Flight::new(Place::Nonce { account, nonce }, sent, transfer.kind));
     }
 
     /// Forgets a refused transfer. Returns false if a block has shown it in the meantime.
@@ -324,6 +325,14 @@ impl Tracker {
             if let Place::Nonce { account, nonce } = flight.place {
                 self.confirm(account, nonce + 1);
             }
+            if flight.kind == Some(TransactionKind::Failures.as_str()) {
+                if has_failed {
+                    state.counters.failed_as_intended += 1;
+                    continue;
+                }
+                let wrong = || WrongSuccess { id: id.to_string(), height: block.height };
+                state.counters.wrong_success.get_or_insert_with(wrong);
+            }
             if has_failed {
                 state.counters.failed += 1;
                 continue;
@@ -364,6 +373,21 @@ impl Tracker {
 mod tests {
     use super::*;
 
+    fn block(height: u64, transaction_ids: Vec<Id>, failed: Vec<u32>) -> BlockSeen {
+        BlockSeen {
+            height,
+            id: Id([0; 32]),
+            time_ms: 0,
+            final_at_ms: None,
+            poll_lag_ms: 0,
+            state_root: None,
+            accusations: Vec::new(),
+            transactions: transaction_ids.len() as u32,
+            transaction_ids,
+            failed,
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn a_transaction_that_no_block_has_for_a_long_time_is_lost_and_was_sent() {
         let source =
@@ -388,23 +412,27 @@ mod tests {
         let ids = [1, 2, 3].map(|byte| Id([byte; 32]));
         let calls = ids.map(|_| tracker.calling(Instant::now()));
         tracker.sent(calls[0], ids[0]);
-        let block = BlockSeen {
-            height: 1,
-            id: Id([0; 32]),
-            time_ms: 0,
-            final_at_ms: None,
-            poll_lag_ms: 0,
-            state_root: None,
-            accusations: Vec::new(),
-            transactions: 3,
-            transaction_ids: ids.into(),
-            failed: vec![0, 2],
-        };
-        tracker.block(&block, Instant::now());
+        tracker.block(&block(1, ids.into(), vec![0, 2]), Instant::now());
         tracker.sent(calls[1], ids[1]);
         tracker.sent(calls[2], ids[2]);
         let report = tracker.report(3, LATE);
         assert_eq!((report.committed, report.failed, report.latency.samples), (1, 2, 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn intended_failures_are_counted_apart_and_one_that_succeeds_is_named() {
+        let source = LoadSource::Sequenced { nodes: Vec::new(), followed: Vec::new(), accounts: 1 };
+        let tracker = Tracker::new(&source, Finals::default());
+        let ids = [1, 2, 3].map(|byte| Id([byte; 32]));
+        for (nonce, (id, kind)) in (0..).zip(ids.into_iter().zip(["failures", "transfers", "failures"])) {
+            let transfer = SignedTransfer { id, bytes: Vec::new().into(), kind: Some(kind) };
+            tracker.signed(tracker.calling(Instant::now()), Instant::now(), &transfer, 0, nonce);
+        }
+        tracker.block(&block(7, ids.into(), vec![0, 1]), Instant::now());
+        let report = tracker.report(3, LATE);
+        let counts = report.transactions;
+        assert_eq!((counts.failed_as_intended, counts.failed, counts.not_sent), (1, 1, 0));
+        assert_eq!(report.wrong_success, Some(WrongSuccess { id: ids[2].to_string(), height: 7 }));
     }
 
     #[tokio::test(start_paused = true)]
@@ -414,19 +442,8 @@ mod tests {
         let tracker = Tracker::new(&source, Finals::default());
         tracker.sent(tracker.calling(Instant::now()), Id([1; 32]));
         for height in 1..=COUNTED_HEIGHTS as u64 + 1 {
-            let block = BlockSeen {
-                height,
-                id: Id([0; 32]),
-                time_ms: 0,
-                final_at_ms: None,
-                poll_lag_ms: 0,
-                state_root: None,
-                accusations: Vec::new(),
-                transactions: u32::from(height == 3),
-                transaction_ids: if height == 3 { vec![Id([1; 32])] } else { Vec::new() },
-                failed: Vec::new(),
-            };
-            tracker.block(&block, Instant::now());
+            let ids = if height == 3 { vec![Id([1; 32])] } else { Vec::new() };
+            tracker.block(&block(height, ids, Vec::new()), Instant::now());
         }
         let counts = tracker.report(1, LATE).committed_by_height;
         assert_eq!(counts.len(), COUNTED_HEIGHTS);

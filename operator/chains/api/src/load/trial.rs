@@ -15,6 +15,8 @@ pub enum TrialError {
     NotAccepted(String),
     #[error("a transfer failed in its block: check the gas, the accounts' balances and `block.success`")]
     Failed,
+    #[error("a transaction that was meant to fail has succeeded: check `block.results` and `block.success`")]
+    NotFailed,
     #[error(
         "no transfer was seen in a final block within {0} s: check `block.transactions` and `block.results`"
     )]
@@ -33,7 +35,10 @@ pub async fn finish_trial(load: LoadGenerator, limit: Duration) -> Result<(), Tr
     match report.most_frequent_error {
         Some(error) => Err(TrialError::NotAccepted(error)),
         None if report.failed > 0 => Err(TrialError::Failed),
-        None if report.committed == 0 => Err(TrialError::NotFinal(limit.as_secs())),
+        None if report.wrong_success.is_some() => Err(TrialError::NotFailed),
+        None if report.committed + report.transactions.failed_as_intended == 0 => {
+            Err(TrialError::NotFinal(limit.as_secs()))
+        }
         None => Ok(()),
     }
 }

@@ -38,6 +38,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         ip_family: None,
         links: None,
         load_script: None,
+        background: Vec::new(),
         folder: None,
         load: Some(Load { transfers_per_second: 100, accounts, mix: None, offers: None }),
         retention: None,

@@ -151,6 +151,7 @@ pub(crate) struct Expressions {
     pub send: Option<Expression>,
     pub senders: Option<Expression>,
     pub join_values: BTreeMap<String, Expression>,
+    pub background: BTreeMap<String, Expression>,
 }
 
 impl Expressions {
@@ -168,6 +169,13 @@ impl Expressions {
             Ok((
                 name.clone(),
                 Expression::at(chain, "join.values", &format!("join.values.{name}"), text, &[])?,
+            ))
+        };
+        let background = |(name, call): (&String, &netsplit_spec::BackgroundCall)| {
+            let path = format!("background.{name}.call");
+            Ok((
+                name.clone(),
+                Expression::at(chain, "background", &path, &call.call, &crate::background::VARIABLES)?,
             ))
         };
         Ok(Self {
@@ -205,6 +213,7 @@ impl Expressions {
                 .flat_map(|join| &join.values)
                 .map(join_value)
                 .collect::<Result<_, ArtifactsError>>()?,
+            background: chain.background.iter().map(background).collect::<Result<_, ArtifactsError>>()?,
         })
     }
 
@@ -243,6 +252,7 @@ impl Expressions {
             senders,
             sidecar_versions,
             join_values,
+            background,
         } = self;
         let optional = [
             final_height,
@@ -268,7 +278,7 @@ impl Expressions {
         ];
         let required =
             [height, id].into_iter().chain(batch.iter().flat_map(|batch| [&batch.get, &batch.height]));
-        let named = join_values.values();
+        let named = join_values.values().chain(background.values());
         for expression in required.chain(named).chain(optional.into_iter().chain(sidecar_versions).flatten())
         {
             expression.validate().map_err(|problem| expression.error(problem))?;

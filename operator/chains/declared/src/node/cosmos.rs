@@ -1,14 +1,20 @@
 //! Reads accounts and broadcasts signed transfers through CometBFT's RPC.
 
+mod emptying;
+#[cfg(test)]
+mod tests;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use minijinja::Value;
 use netsplit_chain_api::{
-    ClientError, Refusal, RefusalKind, SignedTransfer,
+    ClientError, Refusal, RefusalKind,
     load::{AccountState, Admission},
 };
-use netsplit_signing::cosmos::{ACCOUNT_QUERY, AccountInfo, PREFIX_QUERY, Prefix};
+use netsplit_signing::cosmos::{
+    self, ACCOUNT_QUERY, Account, AccountInfo, PREFIX_QUERY, Prefix, VALIDATORS_QUERY,
+};
 
-use super::{Node, SEND_LIMIT, With, sequenced::broadcast, shorten, values};
+use super::{Node, SEND_LIMIT, START_POLL, With, sequenced::broadcast, shorten, values};
 use crate::transfers::cosmos::Wallet;
 
 /// The code with which the SDK answers a query before the first block.
@@ -51,13 +57,17 @@ impl Response {
             // From a restart until its next block, the SDK checks signatures as at the genesis, where every
             // account has the number 0.
             ("sdk", 4) if self.log.contains("account number (0)") => return Admission::NotReady,
+            // The account has been read from this node, which therefore must have lost its state since.
+            ("sdk", 9) => return Admission::NotReady,
             // A wrong chain ID shows as a wrong signature.
             ("sdk", 4 | 8) => RefusalKind::Signature,
             ("sdk", 5) => RefusalKind::Funds,
             // The transaction cannot be decoded, or has an invalid address, coin or gas limit.
             ("sdk", 2 | 7 | 10 | 41) => RefusalKind::Malformed,
-            // The gas or the fee is too low.
-            ("sdk", 11 | 13) => RefusalKind::Fee,
+            // The gas or the fee is too low. The module `feemarket` has a code of its own for a missing fee,
+            // and none for a wrong denomination.
+            ("sdk", 11 | 13) | ("feemarket", 1) => RefusalKind::Fee,
+            ("undefined", 1) if self.log.contains("error resolving denom") => RefusalKind::Fee,
             ("sdk", 19) => RefusalKind::Duplicate,
             ("sdk", 20) => RefusalKind::Full,
             ("sdk", 32) => {
@@ -92,22 +102,68 @@ async fn read_prefix(node: &Node, wallet: &Wallet) -> Result<Prefix, ClientError
     })
 }
 
+async fn read_validators(node: &Node, wallet: &Wallet) -> Result<Vec<String>, ClientError> {
+    let response = query(node, wallet, VALIDATORS_QUERY, Vec::new()).await?;
+    let validators = STANDARD.decode(&response.value).ok().and_then(|bytes| cosmos::validators(&bytes).ok());
+    validators.filter(|validators| !validators.is_empty()).ok_or_else(|| {
+        let why =
+            format!("the node lists no validators ({}): remove `staking` from the mix", response.error());
+        node.inconsistent(wallet.read_account.field, why)
+    })
+}
+
+/// Sends a transfer with rising fees until the node accepts it, unless the fee is already fixed. A node's price
+/// cannot be queried in one way for all chains, and a simulation does not check it.
+pub(super) async fn find_fee(node: &Node, wallet: &Wallet) -> Result<(), ClientError> {
+    let fees = wallet.fees_to_try();
+    if fees.is_empty() {
+        return Ok(());
+    }
+    let index = node.index % netsplit_chain_api::load::account_count(&node.chain.plan);
+    let mut state = account(node, wallet, index).await?;
+    for fee in fees {
+        loop {
+            match submit(node, wallet, &wallet.transfer(index, fee, state).bytes).await? {
+                Admission::Accepted => {
+                    wallet.note_needed_fee(fee);
+                    return Ok(());
+                }
+                Admission::NotReady => tokio::time::sleep(START_POLL).await,
+                // An earlier load has left transfers in the mempool.
+                Admission::Refused { expected: Some(expected), .. } if expected > state.sequence => {
+                    state.sequence = expected;
+                }
+                Admission::Refused { .. } => break,
+            }
+        }
+    }
+    Ok(())
+}
+
 pub(super) async fn account(
     node: &Node,
     wallet: &Wallet,
     account: usize,
 ) -> Result<AccountState, ClientError> {
-    let expression = &wallet.read_account;
     if wallet.prefix.get().is_none() {
         let prefix = read_prefix(node, wallet).await?;
         wallet.prefix.get_or_init(|| prefix);
     }
-    let account = wallet.account(account);
+    if wallet.needs_validators() {
+        let validators = read_validators(node, wallet).await?;
+        wallet.validators.get_or_init(|| validators);
+    }
+    read_account(node, wallet, wallet.account(account)).await
+}
+
+async fn read_account(node: &Node, wallet: &Wallet, account: &Account) -> Result<AccountState, ClientError> {
+    let expression = &wallet.read_account;
     let response = query(node, wallet, ACCOUNT_QUERY, account.query()).await?;
     let unusable =
         |why: String| node.inconsistent(expression.field, format!("account {}: {why}", account.address()));
     if response.code == NO_BLOCK_YET {
-        return Err(unusable(response.error()));
+        // The load treats a node that is still restoring a snapshot like one that is down.
+        return Err(ClientError::unreachable(node.name(), expression.field, "it has no block yet"));
     }
     if response.code != 0 {
         let remedy = "check `addressPrefix`, and that the genesis has each of `loadAccounts`";
@@ -126,7 +182,7 @@ pub(super) async fn account(
 pub(super) async fn submit(
     node: &Node,
     wallet: &Wallet,
-    transfer: &SignedTransfer,
+    transaction: &[u8],
 ) -> Result<Admission, ClientError> {
-    Ok(broadcast(node, &wallet.broadcast, STANDARD.encode(&transfer.bytes), Response::of).await?.admission())
+    Ok(broadcast(node, &wallet.broadcast, transaction, Response::of).await?.admission())
 }

@@ -49,8 +49,7 @@ pub(super) async fn submit(
     wallet: &Wallet,
     transfer: &SignedTransfer,
 ) -> Result<Admission, ClientError> {
-    let transaction = format!("0x{}", hex::encode(&transfer.bytes));
-    match broadcast(node, &wallet.broadcast, transaction, values::id).await {
+    match broadcast(node, &wallet.broadcast, &transfer.bytes, values::id).await {
         Ok(hash) if hash == transfer.id => Ok(Admission::Accepted),
         Ok(_) => {
             let what = "the answer is not the Keccak-256 hash of the transfer, by which netsplit finds it";

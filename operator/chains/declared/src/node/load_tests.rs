@@ -61,9 +61,13 @@ pub(super) fn chain(spec: &str) -> Result<Declared, String> {
 }
 
 pub(super) fn node(spec: &str, answer: Json) -> Node {
+    node_with(spec, Arc::new(Always(answer)))
+}
+
+pub(super) fn node_with(spec: &str, rpc: Arc<dyn Rpc>) -> Node {
     let no_port: Connector = Arc::new(|| Box::pin(async { Err(io::Error::other("only `rpc` is called")) }));
     let network: Network = Arc::new(move |_, _| Arc::clone(&no_port));
-    Node::new(chain(spec).unwrap().0, 0, &network).with_rpc(Some(Arc::new(Always(answer)))).with_results()
+    Node::new(chain(spec).unwrap().0, 0, &network).with_rpc(Some(rpc)).with_results()
 }
 
 #[test]
@@ -107,12 +111,16 @@ async fn the_code_of_a_successful_call_decides_whether_a_transfer_is_accepted() 
     assert_eq!(submit(json!({ "code": 0 })).await.unwrap(), Admission::Accepted);
     let restarted = json!({ "codespace": "sdk", "code": 4, "log": "please verify account number (0)" });
     assert_eq!(submit(restarted).await.unwrap(), Admission::NotReady);
+    let erased = json!({ "codespace": "sdk", "code": 9, "log": "unknown address" });
+    assert_eq!(submit(erased).await.unwrap(), Admission::NotReady);
     assert!(matches!(submit(json!({ "hash": "AB" })).await, Err(ClientError::Unusable { .. })));
     for (codespace, code, log, kind, sequence) in [
         ("sdk", 32, "account sequence mismatch, expected 3, got 5", RefusalKind::FutureNonce, Some(3)),
         ("sdk", 32, "account sequence mismatch, expected 12, got 5", RefusalKind::StaleNonce, Some(12)),
         ("sdk", 32, "expected 18446744073709551615", RefusalKind::StaleNonce, None),
         ("sdk", 13, "insufficient fee, expected 9", RefusalKind::Fee, None),
+        ("feemarket", 1, "no fee coin provided", RefusalKind::Fee, None),
+        ("undefined", 1, "unable to get min gas price: error resolving denom", RefusalKind::Fee, None),
         ("sdk", 20, "", RefusalKind::Full, None),
         ("wasm", 5, "insufficient funds", RefusalKind::Other, None),
     ] {
@@ -144,6 +152,8 @@ async fn an_account_that_the_genesis_lacks_is_not_the_fault_of_the_chain() {
     let answer = json!({ "response": { "code": 22, "log": "key not found", "value": null } });
     let error = node(SPEC, answer).account(0).await.unwrap_err();
     assert!(matches!(&error, ClientError::Unusable { what, .. } if what.contains("loadAccounts")), "{error}");
+    let syncing = node(SPEC, json!({ "response": { "code": 26, "log": "invalid height", "value": null } }));
+    assert!(matches!(syncing.account(0).await, Err(ClientError::Unreachable { .. })));
 }
 
 #[tokio::test]

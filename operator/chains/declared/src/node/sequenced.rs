@@ -3,10 +3,9 @@
 use async_trait::async_trait;
 use minijinja::Value;
 use netsplit_chain_api::{
-    ClientError, Id, Sender as _, SignedTransfer,
+    ClientError, Sender as _, SignedTransfer,
     load::{AccountState, Admission, SequencedNode},
 };
-use netsplit_signing::cosmos::AccountInfo;
 
 use super::{Node, SEND_LIMIT, START_POLL, With, cosmos, ethereum};
 use crate::{language::Expression, transfers::Wallet};
@@ -30,6 +29,12 @@ impl SequencedNode for Node {
         while !self.heights().await.is_ok_and(|heights| heights.last_final > 0 || !needs_block) {
             tokio::time::sleep(START_POLL).await;
         }
+        // The load itself meets the same error, and reports it.
+        if let Wallet::Cosmos(wallet) = self.wallet()
+            && let Err(error) = cosmos::find_fee(self, wallet).await
+        {
+            tracing::debug!(%error, "cannot find a fee");
+        }
     }
 
     fn accepts_gaps(&self) -> bool {
@@ -43,36 +48,30 @@ impl SequencedNode for Node {
         }
     }
 
-    fn sign(&self, account: usize, AccountState { number, sequence }: AccountState) -> SignedTransfer {
-        let (hash, bytes) = match self.wallet() {
-            Wallet::Cosmos(wallet) => {
-                let signed = wallet.transfer(account, AccountInfo { number, sequence });
-                (signed.hash, signed.bytes)
-            }
-            Wallet::Ethereum(wallet) => {
-                let signed = wallet.transfer(account, sequence);
-                (signed.hash, signed.bytes)
-            }
-        };
-        SignedTransfer { id: Id(hash), bytes: bytes.into(), kind: None }
+    fn sign(&self, account: usize, state: AccountState) -> SignedTransfer {
+        self.wallet().sign(account, state)
+    }
+
+    fn note_accepted(&self, account: usize, state: AccountState) {
+        self.wallet().note_accepted(self.index, account, state);
     }
 
     async fn submit(&self, transfer: &SignedTransfer) -> Result<Admission, ClientError> {
         match self.wallet() {
-            Wallet::Cosmos(wallet) => cosmos::submit(self, wallet, transfer).await,
+            Wallet::Cosmos(wallet) => cosmos::submit(self, wallet, &transfer.bytes).await,
             Wallet::Ethereum(wallet) => ethereum::submit(self, wallet, transfer).await,
         }
     }
 }
 
-/// Evaluates the expression that sends an encoded transaction.
+/// Evaluates the expression that sends a transaction.
 pub(super) async fn broadcast<T>(
     node: &Node,
     expression: &Expression,
-    transaction: String,
+    transaction: &[u8],
     convert: fn(&Value) -> Result<T, &'static str>,
 ) -> Result<T, ClientError> {
-    let own = [("transaction", transaction.into())];
+    let own = [("transaction", node.wallet().encode(transaction).into())];
     match node.read(expression, With { own: &own, limit: SEND_LIMIT, ..With::default() }, convert).await {
         Ok((answer, _)) => Ok(answer),
         // Leave out the request, whose transaction would make each error look like a new kind.

@@ -3,21 +3,25 @@
 use minijinja::Value;
 use netsplit_chain_api::ArtifactsError;
 use netsplit_plan::TestnetPlan;
-use netsplit_signing::ethereum::{Account, Fee, Settings, Transaction};
-use netsplit_spec::{Declaration, transfers::EthereumTransfers};
+use netsplit_signing::ethereum::{Account, Address, Fee, Settings, Transaction, contracts};
+use netsplit_spec::{Declaration, TransactionKind, transfers::EthereumTransfers};
 
-use super::{Accounts, BROADCAST, FUNDED_TRANSFERS, Fields, READ_ACCOUNT};
+use super::{Accounts, BROADCAST, FUNDED_TRANSFERS, Fields, READ_ACCOUNT, Traffic};
 use crate::language::Expression;
 
 const DEFAULT_GAS: &str = "21000";
 /// This is 1,000 times the usual base fee of a genesis, and stays below geth's cap of 1 ether for a transfer.
 const DEFAULT_MAX_FEE: &str = "1000000000000";
 const DEFAULT_TIP: &str = "1000000000";
+/// An account deploys its contracts anew within each span of this many nonces. Their addresses therefore follow
+/// from the nonce, and no setup has to precede the load.
+const GENERATION: u64 = 64;
 
 pub(crate) struct Wallet {
     settings: Settings,
     accounts: Accounts<Account>,
     balance: u128,
+    pub(super) traffic: Traffic,
     pub read_account: Expression,
     pub broadcast: Expression,
     pub base_fee: Expression,
@@ -49,6 +53,7 @@ impl Wallet {
             settings,
             accounts: Accounts::of(plan),
             balance,
+            traffic: Traffic::of(plan),
             read_account: Expression::new(chain, READ_ACCOUNT, read_account, &["address"])?,
             broadcast: Expression::new(chain, BROADCAST, broadcast, &["transaction"])?,
             base_fee: Expression::new(chain, "transfers (base fee)", base_fee, &["height"])?,
@@ -59,9 +64,45 @@ impl Wallet {
         self.accounts.get(index, Account::new)
     }
 
-    pub fn transfer(&self, index: usize, nonce: u64) -> Transaction {
-        let to = self.account(self.accounts.payee_of(index)).address();
-        self.account(index).transfer(&self.settings, to, nonce)
+    pub(super) fn sign(&self, kind: TransactionKind, index: usize, nonce: u64) -> Transaction {
+        let account = self.account(index);
+        let message = match kind {
+            TransactionKind::Failures => contracts::failure(),
+            TransactionKind::Calls => match self.contract(kind, index, nonce) {
+                None => contracts::deploy_store(),
+                // Each slot is set by one call, and cleared by the next.
+                Some((store, uses)) => {
+                    contracts::store(store, uses / 2, if uses % 2 == 0 { nonce } else { 0 })
+                }
+            },
+            TransactionKind::Accounts => match self.contract(kind, index, nonce) {
+                None => contracts::deploy_purse(),
+                Some((purse, uses)) if uses % 3 == 1 => contracts::empty_purse(purse),
+                Some((purse, uses)) if uses % 3 == 0 => contracts::pay(purse),
+                Some(_) => contracts::pay(Address(self.traffic.draw(index, nonce).new_address())),
+            },
+            _ => {
+                return account.transfer(
+                    &self.settings,
+                    self.account(self.accounts.payee_of(index)).address(),
+                    nonce,
+                );
+            }
+        };
+        account.sign(
+            &Settings { gas: self.settings.gas.max(contracts::GAS), ..self.settings },
+            &message,
+            nonce,
+        )
+    }
+
+    /// Returns the contract that the first transaction of this kind in the nonce's generation has deployed, and the
+    /// number of such transactions before the nonce.
+    fn contract(&self, kind: TransactionKind, index: usize, nonce: u64) -> Option<(Address, u64)> {
+        let mut earlier =
+            (nonce - nonce % GENERATION..nonce).filter(|it| self.traffic.kind(index, *it) == Some(kind));
+        let contract = self.account(index).address().of_contract(earlier.next()?);
+        Some((contract, 1 + earlier.count() as u64))
     }
 
     /// Returns the highest base fee that a transfer can pay, and the field that sets it.

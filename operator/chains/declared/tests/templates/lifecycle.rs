@@ -29,6 +29,11 @@ fn a_field_that_cannot_work_is_refused_before_a_node_starts() {
             "join: {patches: [{file: a.json, set: {a: '{{ values. }}'}}]}",
             "spec.join.patches[0].set.a: syntax error",
         ),
+        (
+            "background: {ping: {call: get(height), every: 1s}}",
+            "spec.background.ping.call: `height` is not known",
+        ),
+        ("background: {ping: {call: get('/'), every: 2h}}", "spec.background.ping.every"),
         ("connect: get('/') or get(peer.identity)", "needs `identity`"),
     ] {
         let found = validate(&chain(fields), "mine").unwrap_err();

@@ -1,4 +1,4 @@
-//! Bank transfers of the Cosmos SDK, signed with secp256k1 in direct mode.
+//! Bank and staking transactions of the Cosmos SDK, signed with secp256k1 in direct mode.
 
 mod wire;
 
@@ -16,6 +16,10 @@ pub const ACCOUNT_QUERY: &str = "/cosmos.auth.v1beta1.Query/Account";
 /// The path of the ABCI query that [`Prefix::query`] encodes. The query `Bech32Prefix` is less reliable,
 /// because it returns a separate setting instead of using the application's address codec.
 pub const PREFIX_QUERY: &str = "/cosmos.auth.v1beta1.Query/AddressBytesToString";
+/// The path of the ABCI query that [`Account::balance_query`] encodes.
+pub const BALANCE_QUERY: &str = "/cosmos.bank.v1beta1.Query/Balance";
+/// The path of the ABCI query whose answer [`validators`] decodes. Its request is empty.
+pub const VALIDATORS_QUERY: &str = "/cosmos.staking.v1beta1.Query/Validators";
 const BASE_ACCOUNT: &str = "/cosmos.auth.v1beta1.BaseAccount";
 
 /// The part of an address before the separator `1`.
@@ -31,6 +35,10 @@ impl Prefix {
         Hrp::parse(text).ok().filter(|_| !text.contains(char::is_uppercase)).map(Self)
     }
 
+    pub fn address(self, bytes: [u8; 20]) -> String {
+        bech32::encode::<Bech32>(self.0, &bytes).expect("20 bytes fit behind any prefix")
+    }
+
     /// Encodes a request to spell out an arbitrary address.
     pub fn query() -> Vec<u8> {
         wire::AddressBytesToStringRequest { bytes: vec![1; 20] }.encode_to_vec()
@@ -43,12 +51,35 @@ impl Prefix {
     }
 }
 
-/// The values that all transfers on one chain share.
-#[derive(Debug)]
-pub struct Settings {
-    pub chain_id: String,
-    /// The denomination of both the amount and the fee.
-    pub denom: String,
+/// Decodes the operator addresses in the answer to [`VALIDATORS_QUERY`].
+pub fn validators(answer: &[u8]) -> Result<Vec<String>, prost::DecodeError> {
+    let validators = wire::QueryValidatorsResponse::decode(answer)?.validators;
+    Ok(validators.into_iter().map(|validator| validator.operator_address).collect())
+}
+
+/// Decodes the answer to [`Account::balance_query`].
+pub fn balance(answer: &[u8]) -> Option<u128> {
+    wire::QueryBalanceResponse::decode(answer).ok()?.balance.amount.parse().ok()
+}
+
+/// One message of a transaction.
+#[derive(Clone, Copy, Debug)]
+pub enum Message<'a> {
+    Send {
+        to: &'a str,
+        amount: u128,
+    },
+    /// Delegates [`AMOUNT`] to the validator with this operator address.
+    Delegate(&'a str),
+    Undelegate(&'a str),
+}
+
+/// The values of a transaction that do not depend on its messages or its account.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings<'a> {
+    pub chain_id: &'a str,
+    /// The denomination of both the amounts and the fee.
+    pub denom: &'a str,
     pub gas: u64,
     pub fee: u64,
 }
@@ -91,8 +122,7 @@ impl Account {
         let key = Key::new(secret);
         let public = key.public();
         let hash = <Ripemd160 as ripemd::Digest>::digest(Sha256::digest(&public));
-        let address = bech32::encode::<Bech32>(prefix.0, &hash).expect("20 bytes fit behind any prefix");
-        Self { key, public, address }
+        Self { key, public, address: prefix.address(hash.into()) }
     }
 
     pub fn address(&self) -> &str {
@@ -117,13 +147,31 @@ impl Account {
         Ok(AccountInfo { number: account.account_number, sequence: account.sequence })
     }
 
-    /// Signs a transfer of [`AMOUNT`] to the address `to`. The same arguments always give the same bytes.
-    pub fn transfer(&self, settings: &Settings, to: &str, info: AccountInfo) -> Transaction {
-        let coin = |amount: u64| wire::Coin { denom: settings.denom.clone(), amount: amount.to_string() };
-        let send = wire::MsgSend {
-            from_address: self.address.clone(),
-            to_address: to.to_owned(),
-            amount: coin(AMOUNT),
+    pub fn balance_query(&self, denom: &str) -> Vec<u8> {
+        wire::QueryBalanceRequest { address: self.address.clone(), denom: denom.to_owned() }.encode_to_vec()
+    }
+
+    /// Signs a transaction. The same arguments always give the same bytes.
+    pub fn sign(&self, settings: &Settings<'_>, messages: &[Message<'_>], info: AccountInfo) -> Transaction {
+        let coin = |amount: u128| wire::Coin { denom: settings.denom.to_owned(), amount: amount.to_string() };
+        let delegation = |validator: &str| wire::MsgDelegation {
+            delegator_address: self.address.clone(),
+            validator_address: validator.to_owned(),
+            amount: coin(AMOUNT.into()),
+        };
+        let encode = |message: &Message<'_>| match *message {
+            Message::Send { to, amount } => {
+                let send = wire::MsgSend {
+                    from_address: self.address.clone(),
+                    to_address: to.to_owned(),
+                    amount: coin(amount),
+                };
+                wire::Any::of("/cosmos.bank.v1beta1.MsgSend", &send)
+            }
+            Message::Delegate(to) => wire::Any::of("/cosmos.staking.v1beta1.MsgDelegate", &delegation(to)),
+            Message::Undelegate(from) => {
+                wire::Any::of("/cosmos.staking.v1beta1.MsgUndelegate", &delegation(from))
+            }
         };
         let public = wire::PubKey { key: self.public.clone() };
         let signer_info = wire::SignerInfo {
@@ -132,13 +180,12 @@ impl Account {
             sequence: info.sequence,
         };
         // In the SDK, a valid list of coins has no amount of zero.
-        let amount = if settings.fee == 0 { Vec::new() } else { vec![coin(settings.fee)] };
+        let amount = if settings.fee == 0 { Vec::new() } else { vec![coin(settings.fee.into())] };
         let fee = wire::Fee { amount, gas_limit: settings.gas };
         let signed = wire::SignDoc {
-            body: wire::TxBody { message: wire::Any::of("/cosmos.bank.v1beta1.MsgSend", &send) }
-                .encode_to_vec(),
+            body: wire::TxBody { messages: messages.iter().map(encode).collect() }.encode_to_vec(),
             auth_info: wire::AuthInfo { signer_info, fee }.encode_to_vec(),
-            chain_id: settings.chain_id.clone(),
+            chain_id: settings.chain_id.to_owned(),
             account_number: info.number,
         };
         let Signature { r, s, .. } = self.key.sign(Sha256::digest(signed.encode_to_vec()).into());

@@ -18,8 +18,8 @@ fn account(byte: u8) -> Account {
 }
 
 fn transfer(fee: u64, info: AccountInfo) -> Transaction {
-    let settings = Settings { chain_id: "ours".to_owned(), denom: "stake".to_owned(), gas: 200_000, fee };
-    account(1).transfer(&settings, account(2).address(), info)
+    let settings = Settings { chain_id: "ours", denom: "stake", gas: 200_000, fee };
+    account(1).sign(&settings, &[Message::Send { to: account(2).address(), amount: 1 }], info)
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The Cosmos SDK's protobuf messages, with only the fields that a transfer needs. A list that always has one
+//! The Cosmos SDK's protobuf messages, with only the fields that the load needs. A list that always has one
 //! item is a plain field here, which has the same encoding.
 
 use prost::Message;
@@ -39,8 +39,8 @@ pub(super) struct MsgSend {
 
 #[derive(Message)]
 pub(super) struct TxBody {
-    #[prost(message, required, tag = "1")]
-    pub message: Any,
+    #[prost(message, repeated, tag = "1")]
+    pub messages: Vec<Any>,
 }
 
 #[derive(Message)]
@@ -141,4 +141,41 @@ pub(super) struct AddressBytesToStringRequest {
 pub(super) struct AddressBytesToStringResponse {
     #[prost(string, tag = "1")]
     pub address: String,
+}
+
+/// `MsgDelegate` or `MsgUndelegate`, which have the same fields.
+#[derive(Message)]
+pub(super) struct MsgDelegation {
+    #[prost(string, tag = "1")]
+    pub delegator_address: String,
+    #[prost(string, tag = "2")]
+    pub validator_address: String,
+    #[prost(message, required, tag = "3")]
+    pub amount: Coin,
+}
+
+#[derive(Message)]
+pub(super) struct QueryBalanceRequest {
+    #[prost(string, tag = "1")]
+    pub address: String,
+    #[prost(string, tag = "2")]
+    pub denom: String,
+}
+
+#[derive(Message)]
+pub(super) struct QueryBalanceResponse {
+    #[prost(message, required, tag = "1")]
+    pub balance: Coin,
+}
+
+#[derive(Message)]
+pub(super) struct Validator {
+    #[prost(string, tag = "1")]
+    pub operator_address: String,
+}
+
+#[derive(Message)]
+pub(super) struct QueryValidatorsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub validators: Vec<Validator>,
 }

@@ -1,4 +1,6 @@
-//! Transfers of ether, or of the native coin of another EVM chain. All amounts are in wei.
+//! Transactions of Ethereum, or of another EVM chain. All amounts are in wei.
+
+pub mod contracts;
 
 use std::fmt;
 
@@ -9,11 +11,31 @@ use crate::secp256k1::{Key, Signature};
 
 /// The first byte of an EIP-1559 transaction.
 const DYNAMIC_FEE_TYPE: u8 = 2;
-const NO_DATA: [u8; 0] = [];
 
 /// An account's address. It is displayed as `0x` and 40 hex digits in lower case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Address([u8; 20]);
+pub struct Address(pub [u8; 20]);
+
+impl Address {
+    fn of_hash(hash: [u8; 32]) -> Self {
+        Self(*hash.last_chunk().expect("a hash is longer than an address"))
+    }
+
+    /// Returns the address of the contract that this account deploys with this nonce.
+    #[must_use]
+    pub fn of_contract(self, nonce: u64) -> Self {
+        Self::of_hash(keccak(&envelope(None, &encode(&[&self.0, &nonce]), &[])))
+    }
+}
+
+/// What a transaction does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Message {
+    /// The recipient, or `None` to create a contract by running `data`.
+    pub to: Option<Address>,
+    pub amount: u128,
+    pub data: Vec<u8>,
+}
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -67,8 +89,7 @@ impl Account {
     /// Creates the account of a private key, which should be the output of a hash function.
     pub fn new(secret: [u8; 32]) -> Self {
         let key = Key::new(secret);
-        let hash = keccak(&key.coordinates());
-        let address = Address(*hash.last_chunk().expect("a hash is longer than an address"));
+        let address = Address::of_hash(keccak(&key.coordinates()));
         Self { key, address }
     }
 
@@ -78,10 +99,17 @@ impl Account {
 
     /// Signs a transfer. The same arguments always give the same bytes.
     pub fn transfer(&self, settings: &Settings, to: Address, nonce: u64) -> Transaction {
-        let Settings { chain_id, amount, gas, fee } = settings;
+        self.sign(settings, &Message { to: Some(to), amount: settings.amount, data: Vec::new() }, nonce)
+    }
+
+    /// Signs any transaction. The same arguments always give the same bytes.
+    pub fn sign(&self, settings: &Settings, message: &Message, nonce: u64) -> Transaction {
+        let Settings { chain_id, gas, fee, .. } = settings;
+        let to: &[u8] = message.to.as_ref().map_or(&[], |to| &to.0);
+        let (amount, data) = (&message.amount, message.data.as_slice());
         let bytes = match fee {
             Fee::Legacy { gas_price } => {
-                let fields = encode(&[&nonce, gas_price, gas, &to.0, amount, &NO_DATA]);
+                let fields = encode(&[&nonce, gas_price, gas, &to, amount, &data]);
                 let replay_protection = encode(&[chain_id, &0_u8, &0_u8]);
                 let signature = self.key.sign(keccak(&envelope(None, &fields, &replay_protection)));
                 envelope(None, &fields, &encode_signature(&signature, 35 + 2 * u128::from(*chain_id)))
@@ -89,7 +117,7 @@ impl Account {
             Fee::Dynamic { max_fee, max_priority_fee } => {
                 let kind = Some(DYNAMIC_FEE_TYPE);
                 let mut fields =
-                    encode(&[chain_id, &nonce, max_priority_fee, max_fee, gas, &to.0, amount, &NO_DATA]);
+                    encode(&[chain_id, &nonce, max_priority_fee, max_fee, gas, &to, amount, &data]);
                 // The access list is empty.
                 fields.push(EMPTY_LIST_CODE);
                 let signature = self.key.sign(keccak(&envelope(kind, &fields, &[])));

@@ -23,6 +23,14 @@ pub struct Accepted {
     /// How many have failed in their blocks since the last success.
     pub failed_in_a_row: u64,
     pub most_frequent_error: Option<String>,
+    pub wrong_success: Option<WrongSuccess>,
+}
+
+/// A transaction that was meant to fail, and has succeeded in a final block.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrongSuccess {
+    pub id: String,
+    pub height: u64,
 }
 
 /// Counts of a load since its start.
@@ -33,6 +41,8 @@ pub struct LoadObserved {
     pub committed: u64,
     /// The number of transfers that failed in their blocks.
     pub failed: u64,
+    /// The number of transactions that failed in their blocks, and were meant to.
+    pub failed_as_intended: u64,
     /// The times from submission to finality.
     pub latencies: LatencyHistogram,
     /// The number of transfers that were due at the load's rate.

@@ -42,6 +42,7 @@ pub fn testnet(chain: Chain, validators: u32, full: u32, topology: Topology) -> 
         ip_family: None,
         links: None,
         load_script: None,
+        background: Vec::new(),
         folder: None,
         load: Some(Load { transfers_per_second: 100, accounts: 3, mix: None, offers: None }),
         retention: None,

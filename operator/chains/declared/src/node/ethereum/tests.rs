@@ -52,6 +52,23 @@ async fn only_its_own_hash_accepts_a_transfer() {
 }
 
 #[test]
+fn a_call_goes_to_the_contract_that_the_account_has_deployed_last() {
+    let node = node(&spec("").replace("accounts: 2", "accounts: 2, mix: {calls: 1}"), json!(null));
+    let Some(transfers::Wallet::Ethereum(wallet)) = node.chain.wallet() else { unreachable!() };
+    let calls = |nonce, deployment| {
+        let contract = wallet.account(0).address().of_contract(deployment).0;
+        node.sign(0, AccountState { sequence: nonce, ..FIRST })
+            .bytes
+            .windows(20)
+            .any(|bytes| bytes == contract)
+    };
+    assert_eq!(
+        [calls(0, 0), calls(1, 0), calls(63, 0), calls(65, 0), calls(65, 64)],
+        [false, true, true, false, true]
+    );
+}
+
+#[test]
 fn a_full_pool_is_not_blamed_on_the_load() {
     for (message, kind) in [
         ("transaction underpriced", RefusalKind::Full),
