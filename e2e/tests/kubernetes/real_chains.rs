@@ -49,9 +49,10 @@ fn the_cluster_commands_of_the_cosmos_guide_pass() {
     let lab = place.lab();
     lab.write("cosmos.yaml", include_str!("../../../examples/cosmos.yaml"));
     lab.write("cosmos-upgrade.yaml", include_str!("../../../examples/cosmos-upgrade.yaml"));
+    lab.write("cosmos-state-sync.yaml", include_str!("../../../examples/cosmos-state-sync.yaml"));
     let commands: Vec<_> =
         GUIDE.lines().filter_map(|line| line.strip_prefix("    netsplit --on kubernetes ")).collect();
-    assert_eq!(commands, ["run cosmos.yaml", "run cosmos-upgrade.yaml"]);
+    assert_eq!(commands, ["run cosmos.yaml", "run cosmos-upgrade.yaml", "run cosmos-state-sync.yaml"]);
     for command in commands {
         let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
         println!("{}{}", ended.stderr, ended.stdout);

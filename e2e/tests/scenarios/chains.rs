@@ -25,8 +25,11 @@ pub fn passes(lab: &Lab, text: &str) -> Outcome {
 fn etcd_goes_on_without_its_leader() {
     // Each transfer is a block, and a busy machine may not let netsplit read twenty of them a second.
     let example = read("examples/etcd.yaml").edited("transfersPerSecond: 20", "transfersPerSecond: 1");
-    let outcome = passes(&Lab::new(), &example);
+    let calls = "background: [{name: compaction, every: 500ms}, {name: defragmentation}]\n  load:";
+    let outcome = passes(&Lab::new(), &example.edited("load:", calls));
     assert_eq!(outcome.faults.len(), 3);
+    let compactions = &outcome.background["compaction"];
+    assert!(compactions["calls"].as_u64() > compactions["errors"].as_u64(), "{compactions}");
 }
 
 /// Writes a testnet of three nodes that each run e2e/chains/node.py under a start script, and an experiment

@@ -47,7 +47,9 @@ fn assert_names_both_app_hashes(lab: &Lab, printed: &str) {
 fn the_commands_of_the_cosmos_guide_end_as_it_says() {
     let lab = lab();
     let commands = local_commands("docs/guides/cosmos.md");
-    for example in ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty", "cosmos-pruning"] {
+    for example in
+        ["cosmos", "cosmos-stake", "cosmos-upgrade", "cosmos-faulty", "cosmos-pruning", "cosmos-state-sync"]
+    {
         assert!(commands.iter().any(|command| command.starts_with(&format!("run {example}.yaml"))));
     }
     for command in commands {
@@ -113,14 +115,68 @@ spec: {testnet: twins, settle: 2m, expect: [agreement]}
 }
 
 #[test]
-fn voting_power_that_differs_from_the_stakes_makes_the_run_invalid() {
+fn a_delegation_during_a_split_changes_no_verdict() {
     let lab = lab();
-    // The SDK rounds down to millions, so the stakes 10 and 1 become the powers 15 and 1.
-    let spec = read("examples/cosmos-stake.yaml")
-        .edited("denom: stake", "denom: stake, tokensPerStake: 1500000")
-        .edited("for: 20s", "for: 11s");
-    let (code, outcome) = lab.experiment(&lab.write("rounded.yaml", &spec));
-    assert!(code == exit::INVALID && outcome.words().contains("voting power 15"), "{}", outcome.words());
+    let spec = r#"
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: power}
+spec:
+  chain: {name: cosmos, parameters: {binary: wasmd, denom: stake}}
+  blockTime: 500ms
+  consensus: {bft: {timeouts: {propose: 1s}}}
+  nodes: [{name: v, count: 4}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: delegate}
+spec:
+  testnet: power
+  faults: [{at: 1s, for: 15s, partition: [[v-0, v-1, v-2], [v-3]]}]
+  expect:
+    - script:
+        at: 3s
+        in: [v-0]
+        run: >-
+          sh -c 'wasmd tx staking delegate $(wasmd keys show v-0 --bech val -a --home . --keyring-backend test) 8000000000stake
+          --gas 400000 --from v-0 --chain-id power --home . --keyring-backend test --yes | grep "^code: 0"'
+    - query: {holds: "rpc('validators').validators[0].voting_power | number == 9000"}
+    - progress: {within: 20s}
+    - recover: {within: 60s}
+"#;
+    let (code, outcome) = lab.experiment(&lab.write("power.yaml", spec));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+}
+
+#[test]
+fn a_node_with_a_minimum_price_gets_a_fee_and_each_kind_of_a_mix() {
+    let lab = lab();
+    let price = "patches: [{file: config/app.toml, set: {minimum-gas-prices: 0.5stake}}]";
+    let spec = read("examples/cosmos-state-sync.yaml").edited("count: 2,", &format!("count: 2, {price},"));
+    let (code, outcome) = lab.experiment(&lab.write("priced.yaml", &spec));
+    assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    let (load, calls) = (&outcome.load, &outcome.background);
+    let counts = &load["transactions"];
+    assert!(counts["failed"] == 0 && counts["refused"] == 0, "{load}");
+    assert!(counts["failedAsIntended"].as_u64() > Some(0), "{load}");
+    assert_eq!(load["kinds"].as_object().unwrap().len(), 3, "{load}");
+    for name in ["queries", "simulations", "emptying accounts"] {
+        assert!(
+            calls[name]["calls"].as_u64() > calls[name]["errors"].as_u64().map(|errors| 4 * errors),
+            "{calls}"
+        );
+    }
+}
+
+#[test]
+fn state_sync_without_snapshots_is_refused() {
+    let lab = lab();
+    let spec = read("examples/cosmos-state-sync.yaml").edited("snapshotInterval: 10", "pruning: nothing");
+    let ended = lab.run(&["run", &lab.write("none.yaml", &spec)]);
+    assert!(
+        ended.code == Some(exit::INVALID) && ended.stdout.contains("no node takes snapshots"),
+        "{ended:#?}"
+    );
 }
 
 #[test]

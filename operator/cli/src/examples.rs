@@ -54,6 +54,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "cosmos-upgrade.yaml", "upgrades a Cosmos SDK chain by governance, while one validator is cut off"),
     example!("examples", "cosmos-faulty.yaml", "gives a Cosmos SDK validator a release with another app hash; the run fails"),
     example!("examples", "cosmos-pruning.yaml", "restarts Cosmos SDK nodes that prune differently, and cuts their power"),
+    example!("examples", "cosmos-state-sync.yaml", "lets a Cosmos SDK node join from a snapshot, under a mixed load and queries"),
     example!("examples", "ethereum.yaml", "splits four Ethereum nodes (geth and Lodestar) in half, under signed load"),
     example!("examples", "ethereum-restart.yaml", "kills and restarts only the execution client of an Ethereum node", "ethereum.yaml"),
     example!("examples", "ethereum-slashing.yaml", "gets an Ethereum validator slashed; the run fails", "ethereum.yaml"),

@@ -320,6 +320,8 @@ mod tests {
             chain.send = Some(format!("{put} and unique | base64"));
             chain.block.get = Some(format!("post('/v3/kv/range', {range}).kvs[0]"));
             chain.block.batch = None;
+            chain.lowest_height = None;
+            chain.background.clear();
         });
         let edited = etcd(|chain| chain.version = None);
         assert_eq!(between(&earlier, &etcd(|_| ())), []);

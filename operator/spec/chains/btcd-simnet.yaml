@@ -26,6 +26,7 @@ spec:
     or rpc('node', 'connect', peer.ip | at(peer.ports.peer[0]), 'perm')
   produce: rpc('generate', 1)
   height: rpc('getblockcount')
+  lowestHeight: none if node.customized else 1
   block:
     get: rpc('getblock', rpc('getblockhash', height), 1)
     id: it.hash

@@ -41,6 +41,7 @@ spec:
     or [rpc('admin_removePeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600)),
     rpc('admin_addPeer', 'enode://' ~ peer.key.public ~ '@' ~ peer.ip | at(26600))]
   height: rpc('eth_blockNumber') | number
+  lowestHeight: none if node.customized else 1
   block:
     get: rpc('eth_getBlockByNumber', height | hex, false)
     id: it.hash

@@ -19,6 +19,7 @@ spec:
     folder: node{{ node.index }}
   command: cometbft start --proxy_app persistent_kvstore --p2p.pex=false --rpc.laddr tcp://{{ node.bind | at(26657) }}
   height: rpc('status').sync_info.latest_block_height | number
+  lowestHeight: rpc('status').sync_info.earliest_block_height | number if node.customized else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash

@@ -98,6 +98,7 @@ spec:
       text: '{"height": "0", "round": 0, "step": 0}'
   command: cometbft start
   height: rpc('status').sync_info.latest_block_height | number
+  lowestHeight: rpc('status').sync_info.earliest_block_height | number if node.customized else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash

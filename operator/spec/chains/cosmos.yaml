@@ -14,7 +14,7 @@ spec:
     genesis: {type: string, default: "", about: "a genesis without validators to start from, usually as {from: FILE}"}
     tokensPerStake: {type: integer, default: 1000000000, about: "the tokens that a validator bonds for each unit of its stake"}
     gas: {type: integer, default: 200000, about: the gas limit of each transfer of the load}
-    fee: {type: integer, default: 0, about: the fee of each transfer of the load}
+    fee: {type: integer, default: 0, about: "the fee of each transfer of the load, or 0 to find one that the nodes accept"}
     pruning:
       type: string
       default: ""
@@ -23,6 +23,11 @@ spec:
     retainBlocks: {type: integer, default: 0, about: "the number of blocks that the node keeps, or 0 for all"}
     snapshotInterval: {type: integer, default: 0, about: "the number of blocks between two snapshots, or 0 for none"}
     database: {type: string, default: "", about: "the application's database, such as goleveldb or pebbledb"}
+    sync:
+      type: string
+      default: blocks
+      values: [blocks, state]
+      about: how the node catches up after a `join`; `state` needs another node with `snapshotInterval`
   note: >-
     {% if nodes | map(attribute='parameters.retainBlocks') | max > 0 %}evidence of misbehaviour expires after 10 blocks
     in this testnet, because a node with `retainBlocks` prunes only older blocks{% endif %}
@@ -55,12 +60,19 @@ spec:
         hint: >-
           the `initial_height` of `chain.parameters.genesis` is above 1, but a testnet must begin at height 1:
           export the genesis with `--for-zero-height`, or set its `initial_height` to 1
+      # A group's own settings may turn on snapshots, too.
+      - if: >-
+          nodes | selectattr('parameters.sync', 'eq', 'state') | list
+          and not nodes | selectattr('parameters.snapshotInterval') | list and not nodes | selectattr('customized') | list
+        run: "false"
+        hint: "a group has `sync: state`, but no node takes snapshots: give another group the parameter `snapshotInterval`"
       - in: nodes
-        run: >-
-          {{ parameters.binary }} init {{ node.name }} --home .
-          --chain-id {{ parameters.chainId or testnet }} --default-denom {{ parameters.denom }}
+        run: "{{ parameters.binary }} init {{ node.name }} --home . --chain-id {{ parameters.chainId or testnet }}"
       # The genesis is assembled in the folder `shared`, which no node gets.
       - {copy: "{{ validators[0].name }}/config/genesis.json", to: shared/config/genesis.json}
+      # Any module may use the SDK's default denomination, and `init --default-denom` is missing or leaves some out.
+      - replace: {file: shared/config/genesis.json, text: '"stake"', by: "{{ parameters.denom | tojson }}"}
+      - patch: {file: shared/config/genesis.json, set: {app_state.staking.params.bond_denom: "{{ parameters.denom }}"}}
       - {if: parameters.genesis, write: "{{ parameters.genesis }}", to: shared/config/genesis.json}
       # Verdicts count on the declared stakes, so no validator may be left out, or be jailed for downtime.
       - patch:
@@ -73,33 +85,56 @@ spec:
       - if: nodes | map(attribute='parameters.retainBlocks') | max > 0
         patch:
           file: shared/config/genesis.json
-          set: {consensus.params.evidence.max_age_num_blocks: "10", consensus.params.evidence.max_age_duration: "1000000000"}
+          # Before SDK 0.50, the key is `consensus_params`. Each version ignores the other's.
+          add:
+            consensus.params.evidence: {max_age_num_blocks: "10", max_age_duration: "1000000000", max_bytes: "1048576"}
+            consensus_params.evidence: {max_age_num_blocks: "10", max_age_duration: "1000000000", max_bytes: "1048576"}
       - in: validators
         run: "{{ parameters.binary }} keys import-hex {{ node.name }} {{ node.keys.account.secret }} --home . --keyring-backend test"
+        # Without that command, the account has a random key.
+        otherwise: "{{ parameters.binary }} keys add {{ node.name }} --home . --keyring-backend test"
       - {in: validators, copy: keyring-test, to: ../shared/keyring-test}
-      # A validator bonds a tenth of its tokens, and keeps the rest for fees and deposits.
+      # A validator bonds a tenth of its tokens, and keeps the rest for fees and deposits. Some programs have these
+      # commands at the top level, and not in the group `genesis`.
       - in: validators
         run: >-
           {{ parameters.binary }} genesis add-genesis-account {{ node.name }}
+          {{ 10 * node.stake * parameters.tokensPerStake }}{{ parameters.denom }} --home ../shared --keyring-backend test
+        otherwise: >-
+          {{ parameters.binary }} add-genesis-account {{ node.name }}
           {{ 10 * node.stake * parameters.tokensPerStake }}{{ parameters.denom }} --home ../shared --keyring-backend test
       - {in: validators, copy: ../shared/config/genesis.json, to: config/genesis.json}
       - in: validators
         run: >-
           {{ parameters.binary }} genesis gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
           --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
+        otherwise: >-
+          {{ parameters.binary }} gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
+          --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
       - {in: validators, copy: config/gentx, to: ../shared/config/gentx}
       - to: shared/accounts.json
         write: |
-          [{% for one in loadAccounts %}
-          {"address": "{{ one.address }}", "coins": [{"denom": "{{ parameters.denom }}", "amount": "{{ one.balance }}"}]}{{ ',' if not loop.last }}
-          {%- endfor %}]
+          {"app_state": {
+            "auth": {"accounts": [{% for one in loadAccounts %}
+              {"@type": "/cosmos.auth.v1beta1.BaseAccount", "address": "{{ one.address }}"}{{ ',' if not loop.last }}
+            {%- endfor %}]},
+            "bank": {"balances": [{% for one in loadAccounts %}
+              {"address": "{{ one.address }}", "coins": [{"denom": "{{ parameters.denom }}", "amount": "{{ one.balance }}"}]}{{ ',' if not loop.last }}
+            {%- endfor %}]}
+          }}
       - if: not parameters.addressPrefix
         bech32: {file: shared/accounts.json, prefixFrom: shared/config/genesis.json, key: app_state.bank.balances.0.address}
-      - run: "{{ parameters.binary }} genesis bulk-add-genesis-account shared/accounts.json --home shared"
+      - {merge: shared/accounts.json, to: shared/config/genesis.json}
+      # Without a supply, the node adds up the balances itself.
+      - patch: {file: shared/config/genesis.json, set: {app_state.bank.supply: []}}
+      - if: parameters.addressPrefix
+        run: "{{ parameters.binary }} genesis validate-genesis --home shared"
+        otherwise: "{{ parameters.binary }} validate-genesis --home shared"
         hint: >-
-          {% if parameters.addressPrefix %}if your chain's addresses do not look like {{ loadAccounts[0].address }},
-          remove `chain.parameters.addressPrefix` from the Testnet{% endif %}
-      - "{{ parameters.binary }} genesis collect-gentxs --home shared"
+          if your chain's addresses do not look like {{ loadAccounts[0].address }}, remove `chain.parameters.addressPrefix`
+          from the Testnet
+      - run: "{{ parameters.binary }} genesis collect-gentxs --home shared"
+        otherwise: "{{ parameters.binary }} collect-gentxs --home shared"
       - {in: nodes, copy: ../shared/config/genesis.json, to: config/genesis.json}
   patches:
     - file: config/config.toml
@@ -135,14 +170,35 @@ spec:
       file: config/app.toml
       set: {state-sync.snapshot-interval: "{{ parameters.snapshotInterval }}"}
     - {if: parameters.database, file: config/app.toml, set: {app-db-backend: "{{ parameters.database }}"}}
+  join:
+    if: parameters.sync == 'state'
+    skipsBlocks: true
+    values:
+      block: rpc('status').sync_info
+    patches:
+      - file: config/config.toml
+        set:
+          statesync.enable: true
+          statesync.trust_height: "{{ values.block.latest_block_height | number }}"
+          statesync.trust_hash: "{{ values.block.latest_block_hash }}"
+          # The node verifies the snapshot with the first server, and needs at least one more as a witness.
+          statesync.rpc_servers: >-
+            {{ peer.host | at(26657) }}{% for one in nodes if one.name != node.name %},{{ one.host | at(26657) }}{% endfor %}
+          # CometBFT allows no shorter time.
+          statesync.discovery_time: 5s
   # Some programs write their mainnet's seeds into the configuration. Arguments take precedence over that.
   command: >-
     {{ parameters.binary }} start --home . --log_no_color --p2p.pex=false --p2p.seeds=
     --p2p.persistent_peers={% for peer in node.neighbours %}{{ (peer.keys.node.public | unhex | sha256)[:40] }}@{{ peer.host | at(26656) }}{{ ',' if not loop.last }}{% endfor %}
-  # `status` reports a block as soon as it is stored, which can be seconds before the application has executed it.
-  height: rpc('abci_info').response.last_block_height | default(0) | number
+  # `status` reports a block as soon as it is stored, which can be seconds before the application has executed it. Just
+  # after a state sync, the application instead has a height for which the node has no block.
+  height: >-
+    [rpc('abci_info').response.last_block_height | default(0) | number, rpc('status').sync_info.latest_block_height | number] | min
+    if parameters.sync == 'state' or node.customized else rpc('abci_info').response.last_block_height | default(0) | number
   # A group's own settings may make its nodes prune, too.
-  lowestHeight: rpc('status').sync_info.earliest_block_height | number if parameters.retainBlocks or node.customized else 1
+  lowestHeight: >-
+    rpc('status').sync_info.earliest_block_height | number
+    if parameters.retainBlocks or parameters.sync == 'state' or node.customized else 1
   block:
     get: rpc('blockchain', minHeight=height | string, maxHeight=height | string).block_metas[0]
     id: it.block_id.hash
@@ -150,10 +206,11 @@ spec:
     count: it.num_txs | number
     transactions: (rpc('block', height=height | string).block.data.txs or []) | map('unbase64') | map('sha256')
     results: (rpc('block_results', height=height | string).txs_results or []) | map(attribute='code', default=0)
-    # The hash is written as in the nodes' logs. Early versions of CometBFT 0.38 leave it out of the results, and the
+    # The hash is written as in the nodes' logs. CometBFT 0.37 and early versions of 0.38 leave it out of the results, and the
     # header has that of the previous block.
     state: >-
-      (rpc('block_results', height=height | string).app_hash or it.header.app_hash | unhex | base64) | unbase64 | hex | upper
+      (rpc('block_results', height=height | string).app_hash | default('') or it.header.app_hash | unhex | base64)
+      | unbase64 | hex | upper
     misbehaviour:
       # This is the hash of an empty list, so a block without evidence needs no further call.
       evidence: >-
@@ -176,4 +233,7 @@ spec:
       addressPrefix: "{{ parameters.addressPrefix }}"
       denom: "{{ parameters.denom }}"
       gas: "{{ parameters.gas }}"
-      fee: "{{ parameters.fee }}"
+      fee: "{{ parameters.fee or 'auto' }}"
+  background:
+    queries: {call: "get('/cosmos/bank/v1beta1/balances/' ~ address, port='rest')", every: 20ms}
+    simulations: {call: "post('/cosmos/tx/v1beta1/simulate', {'tx_bytes': transaction}, port='rest')", every: 50ms}

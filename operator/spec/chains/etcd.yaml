@@ -22,6 +22,10 @@ spec:
   produce: "post('/v3/kv/put', {'key': ('block/' ~ (sequence % 256)) | base64, 'value': unique | base64})"
   # A new store has revision 1.
   height: post('/v3/maintenance/status', {}).header.revision | number - 1
+  # Only the metrics show the oldest revision, and reading them is slow. A group's own settings may compact, too.
+  lowestHeight: >-
+    [metric('etcd_debugging_mvcc_compact_revision') | int - 1, 1] | max if 'compaction' in background
+    else none if node.customized else 1
   block:
     get: >-
       post('/v3/kv/range', {'key': 'block' | base64, 'range_end': 'block0' | base64, 'serializable': true,
@@ -39,3 +43,6 @@ spec:
   send: "post('/v3/kv/put', {'key': ('block/' ~ (sequence % 256)) | base64, 'value': unique | base64}) and unique | base64"
   # A member answers a write only after a majority has stored it.
   sendIsFinal: true
+  background:
+    compaction: {call: "post('/v3/kv/compaction', {'revision': disposableHeight + 1})", every: 2s}
+    defragmentation: {call: "post('/v3/maintenance/defragment', {})", every: 5s}

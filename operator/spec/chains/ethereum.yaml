@@ -159,6 +159,7 @@ spec:
     post('/eth/v1/lodestar/connect_peer?peerId=' ~ peer.identity ~ '&multiaddr=/ip4/' ~ peer.ip ~ '/tcp/9000', port='beacon')]
   # Heights are geth's block numbers, which have no gaps where a slot is skipped.
   height: rpc('eth_blockNumber') | number
+  lowestHeight: none if node.customized else 1
   finality: "(rpc('eth_getHeaderByNumber', 'finalized') or {'number': 0}).number | number"
   finalityBlocks: 32
   block:

@@ -26,6 +26,7 @@ spec:
   prepare: rpc('generatetoaddress', 150, rpc('getnewaddress'))
   produce: rpc('generatetoaddress', 1, rpc('getnewaddress'))
   height: rpc('getblockcount')
+  lowestHeight: rpc('getblockchaininfo').pruneheight | default(1) if node.customized else 1
   block:
     get: rpc('getblock', rpc('getblockhash', height))
     id: it.hash

@@ -52,6 +52,16 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum", "080d8288"),
     ("btcd", "68028083"),
     ("cosmos", "69d32870"),
+    ("bitcoin", "e3c135ab"),
+    ("btcd-simnet", "c7ed8a42"),
+    ("btcd", "99f218dc"),
+    ("clique", "f00143df"),
+    ("cometbft-testnet", "c05c18d2"),
+    ("cometbft", "998efbd6"),
+    ("cosmos", "318551a7"),
+    ("etcd", "2a106ec5"),
+    ("ethereum", "266d827a"),
+    ("litecoin", "606cfbac"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use netsplit_e2e::{Lab, exit, geth, lodestar, until};
+use serde_json::Value;
 
 use super::local_commands;
 
@@ -34,7 +35,8 @@ fn the_commands_of_the_ethereum_guide_end_as_it_says() {
     lab.assert_nothing_left();
 }
 
-/// The generator marks its state, which shows that the beacon node has not computed its own.
+/// The generator marks its state, which shows that the beacon node has not computed its own. The load has every
+/// kind of transaction.
 #[test]
 fn a_node_starts_from_the_genesis_of_another_generator_and_reads_keystores() {
     let lab = lab();
@@ -61,7 +63,7 @@ spec:
   chain: {name: ethereum, parameters: {generator: {from: generator.sh}, keysPerNode: 8, chainId: 77, keystores: true, waitForPeers: false}}
   blockTime: 1s
   nodes: [{name: n}]
-  load: {transfersPerSecond: 5, accounts: 4}
+  load: {transfersPerSecond: 10, accounts: 4, mix: {transfers: 1, calls: 3, accounts: 3, failures: 1}}
 ";
     lab.ok(&["up", "-f", &lab.write("own.yaml", testnet), "--detach"]);
     let genesis =
@@ -70,6 +72,8 @@ spec:
     until("transfers are final", Duration::from_mins(1), || {
         lab.status("own").load.is_some_and(|load| load.committed > 20)
     });
+    let load = &lab.ok(&["status", "--json"]).parse::<Value>().unwrap()["load"];
+    assert!(load["failed"] == 0 && load["transactions"]["failedAsIntended"].as_u64() > Some(0), "{load}");
     lab.ok(&["exec", "n-0", "--", "test", "-f", "keystores/7.json.lock"]);
     lab.ok(&["down"]);
     lab.assert_nothing_left();

@@ -109,7 +109,7 @@ fn a_bound_on_lost_blocks_is_positive_and_needs_the_declaration() {
 fn a_stored_bundled_chain_without_a_bound_gets_the_current_one() {
     for name in ["bitcoin", "litecoin", "clique"] {
         let current = netsplit_spec::bundled::find(name).unwrap().declaration();
-        let mut stored = (*current).clone();
+        let mut stored = netsplit_spec::Declaration { lowest_height: None, ..(*current).clone() };
         let bound = stored.max_lost_blocks.take().unwrap();
         assert_eq!(stored.loss_bound(), Some(bound), "{name} {}", stored.digest());
         stored.user = Some(7);
