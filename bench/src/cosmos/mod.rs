@@ -1,13 +1,20 @@
-//! Measures what netsplit itself costs on a Cosmos SDK chain: the signed load, and the start of a testnet.
+//! Measures what netsplit itself costs on a Cosmos SDK chain: the signed load, its mix, and the start of a testnet.
 
+mod mixed;
 pub mod node;
 mod start;
 
-use std::{fs, time::Instant};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Instant,
+};
 
 use anyhow::{Context as _, Result, ensure};
 
 use crate::{
+    cometbft::stdout_of,
     harness::{Harness, processor_seconds},
     report::{Goal, Row, progress},
 };
@@ -19,6 +26,12 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
     progress("Cosmos SDK");
     let load = Row::new("signing and sending 2,000 transfers/s", "% of a core", Goal::AtMost, 50.0);
     let up = Row::new("time that `up` adds to the ceremony and start of 4 wasmd", "s", Goal::AtMost, 1.0);
+    let mixed = Row::new(
+        "a mix and 200 background calls/s, against 200 transfers/s",
+        "times the processor time",
+        Goal::AtMost,
+        2.5,
+    );
     let of_three = |row: Row, measure: fn(&Harness) -> Result<f64>| match (0..3)
         .map(|_| measure(harness))
         .collect::<Result<Vec<f64>>>()
@@ -26,7 +39,17 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
         Ok(samples) => row.median_of(samples),
         Err(error) => row.failed(&error),
     };
-    vec![of_three(load, load_percent), of_three(up, start::added_seconds)]
+    vec![of_three(load, load_percent), of_three(mixed, mixed::cost_ratio), of_three(up, start::added_seconds)]
+}
+
+fn wasmd() -> Result<PathBuf> {
+    let programs = stdout_of(&mut Command::new("scripts/wasmd.sh"))?;
+    Ok(Path::new(programs.trim()).join("wasmd").canonicalize()?)
+}
+
+/// Returns the line of a Testnet that runs this program.
+fn wasmd_chain(wasmd: &Path) -> String {
+    format!("chain: {{name: cosmos, parameters: {{binary: '{}', denom: stake}}}}", wasmd.display())
 }
 
 /// Returns the share of a core that the load needs, including the work to find each transfer in a block.

@@ -6,27 +6,21 @@
 use std::{
     fs,
     path::Path,
-    process::Command,
     thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Result, anyhow};
 
-use crate::{
-    cometbft::stdout_of,
-    harness::{Harness, NAME},
-};
+use crate::harness::{Harness, NAME};
 
 const VALIDATORS: usize = 4;
 const SAMPLE_EVERY: Duration = Duration::from_millis(5);
 
 pub fn added_seconds(harness: &Harness) -> Result<f64> {
-    let programs = stdout_of(&mut Command::new("scripts/wasmd.sh"))?;
-    let wasmd = Path::new(programs.trim()).join("wasmd").canonicalize()?;
+    let wasmd = super::wasmd()?;
     let nodes = format!("{{name: v, count: {VALIDATORS}}}");
-    let chain =
-        format!("chain: {{name: cosmos, parameters: {{binary: '{}', denom: stake}}}}", wasmd.display());
+    let chain = super::wasmd_chain(&wasmd);
     thread::scope(|scope| {
         let up = scope.spawn(|| harness.launch("bft: {blockTime: 500ms}", &nodes, &chain));
         let mut added = Duration::ZERO;
