@@ -14,14 +14,15 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     let uptime = uptime.split(' ').next().unwrap_or_default();
     let chain = json!({
         "image": image,
-        "note": "the small node keeps {{ nodes[1].parameters.keep }} blocks",
+        "note": "the small node keeps {{ nodes[2].parameters.keep }} blocks",
         "parameters": { "keep": { "type": "integer", "default": 0 }, "snapshot": { "type": "boolean", "default": false } },
         "files": { "node.pl": { "text": include_str!("pruning_node.pl") }, "first.json": "[1]" },
         "join": {
             "if": "parameters.snapshot",
             "skipsBlocks": true,
             "values": { "top": "get('/top')" },
-            "patches": [{ "file": "first.json", "set": { "0": "{{ values.top }}" } }],
+            // The node skips nothing, which makes the run Invalid, if it is offered the peer that is cut off.
+            "patches": [{ "file": "first.json", "set": { "0": "{{ 1 if 'v-0' in peers | map(attribute='name') else values.top }}" } }],
         },
         "background": {
             "polls": { "call": "get('/top')", "every": "1h" },
@@ -38,7 +39,7 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     let testnet = json!({
         "chain": { "name": "pruning" },
         "blockTime": "200ms",
-        "nodes": [{ "name": "v" }, small, late],
+        "nodes": [{ "name": "v", "count": 2 }, small, late],
         "background": [{ "name": "polls", "every": "100ms" }, { "name": "misses" }],
     });
     let documents = document("Chain", "pruning", &chain) + &document("Testnet", "pruning", &testnet);
@@ -48,7 +49,11 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
         let spec = json!({ "testnet": "pruning", "baseline": "1s", "settle": "1s", "faults": faults, "expect": expect });
         lab.experiment(&lab.write("experiment.yaml", &document("Experiment", name, &spec)))
     };
-    let faults = json!([{ "at": "1s", "for": "3s", "kill": ["small"] }, { "at": "1s", "for": "3s", "join": ["late"] }]);
+    let faults = json!([
+        { "at": "1s", "for": "3s", "kill": ["small"] },
+        { "at": "1s", "for": "3s", "join": ["late"] },
+        { "at": "1s", "for": "4s", "partition": [["v-0"], ["v-1", "small", "late"]] },
+    ]);
     let (code, outcome) = experiment("returns", faults, json!([{ "agreement": {} }]));
     let words = outcome.words();
     assert!(code == exit::PASSED && words.contains("skipped or pruned: "), "{words}");
@@ -69,7 +74,7 @@ pub fn pruned_blocks_are_left_out_and_a_lost_one_fails_the_run(place: &dyn Place
     assert!(!status.contains("v-0 has skipped"), "{status}");
 
     let lose =
-        json!({ "run": format!("{perl} -e 'open(FLAG, q(>data/lose)) or die'"), "at": "1s", "in": ["v"] });
+        json!({ "run": format!("{perl} -e 'open(FLAG, q(>data/lose)) or die'"), "at": "1s", "in": ["v-0"] });
     let (code, outcome) = experiment("loses", json!([]), json!([{ "script": lose }]));
     let words = outcome.words();
     assert!(code == exit::FAILED && words.contains("v-0 has lost 1 final block"), "{words}");

@@ -182,8 +182,7 @@ spec:
           statesync.trust_height: "{{ values.block.latest_block_height | number }}"
           statesync.trust_hash: "{{ values.block.latest_block_hash }}"
           # The node verifies the snapshot with the first server, and needs at least one more as a witness.
-          statesync.rpc_servers: >-
-            {{ peer.host | at(26657) }}{% for one in nodes if one.name != node.name %},{{ one.host | at(26657) }}{% endfor %}
+          statesync.rpc_servers: "{{ peer.host | at(26657) }}{% for one in peers %},{{ one.host | at(26657) }}{% endfor %}"
           # CometBFT allows no shorter time.
           statesync.discovery_time: 5s
   # Some programs write their mainnet's seeds into the configuration. Arguments take precedence over that.

@@ -9,7 +9,7 @@ use crate::form::{Written, list};
 use crate::patch::{Patch, patches};
 use crate::read::declaration::{named, source};
 
-/// Additions to a node, which it keeps from a `join` until the next one. Their templates can use `values` and `peer`.
+/// Additions to a node, which it keeps from a `join` until the next one. Their templates can use `values`, `peer` and `peers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Join {

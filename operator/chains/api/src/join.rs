@@ -14,11 +14,11 @@ pub trait Joining: Send + Sync {
     /// Returns whether the node is meant to skip old blocks when it joins.
     fn skips_blocks(&self, node: usize) -> bool;
 
-    /// Reads the values from `peer`, which must run the same Chain. `addresses` has an entry for each node.
+    /// Reads the values from the first of `peers`, which must run the same Chain. `addresses` has an entry for each node.
     async fn additions(
         &self,
         node: usize,
-        peer: usize,
+        peers: &[usize],
         addresses: &[IpAddr],
     ) -> Result<JoinAdditions, JoinError>;
 }

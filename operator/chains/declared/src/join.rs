@@ -68,17 +68,22 @@ impl Joining for Joins {
     async fn additions(
         &self,
         node: usize,
-        peer: usize,
+        peers: &[usize],
         addresses: &[IpAddr],
     ) -> Result<JoinAdditions, JoinError> {
         let chain = Arc::clone(&self.nodes[node].chain);
         let mut read = Vec::new();
         for (name, expression) in &chain.expressions.join_values {
-            read.push((name.clone(), self.nodes[peer].read(expression, With::default(), present).await?.0));
+            read.push((
+                name.clone(),
+                self.nodes[peers[0]].read(expression, With::default(), present).await?.0,
+            ));
         }
         let hosts: Vec<NodeHost> =
             addresses.iter().map(|address| NodeHost::local(*address, PathBuf::from("."))).collect();
-        let render = move || chain.render_join(&Templates::new(&chain.declaration), &hosts, node, peer, read);
+        let peers = peers.to_vec();
+        let render =
+            move || chain.render_join(&Templates::new(&chain.declaration), &hosts, node, &peers, read);
         Ok(tokio::task::spawn_blocking(render).await??)
     }
 }
@@ -99,13 +104,15 @@ impl Shared {
         templates: &Templates<'_>,
         hosts: &[NodeHost],
         node: usize,
-        peer: usize,
+        peers: &[usize],
         values: Vec<(String, Value)>,
     ) -> Result<JoinAdditions, ArtifactsError> {
         let chain = &self.declaration;
         let join = chain.join.clone().unwrap_or_default();
         let variables = Variables::of(chain, &self.plan, Some(hosts));
-        let own = [("values", Value::from_pairs(values)), ("peer", variables.node(peer))];
+        let peers: Vec<Value> = peers.iter().map(|peer| variables.node(*peer)).collect();
+        let own =
+            [("values", Value::from_pairs(values)), ("peer", peers[0].clone()), ("peers", peers.into())];
         let scope = &variables.scope(Some(node), &own);
         let argument = |(n, word): (usize, &String)| templates.text(&format!("join.args[{n}]"), word, scope);
         let file = |(path, file): (&String, _)| render_file(templates, "join.files", path, file, scope);

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::join_all;
 use netsplit_backend::{MAX_JOIN_BYTES, NodeState, Proof};
 use netsplit_chain_api::Joining;
-use netsplit_plan::{NodeFault, PlannedNode, TestnetPlan};
+use netsplit_plan::{LinkSet, NodeFault, PlannedNode, TestnetPlan};
 use tokio::time::Instant;
 
 use super::{Fault, FaultTable};
@@ -59,16 +59,20 @@ impl FaultTable {
         let Some(joiners) = self.joiners.get() else { return };
         let mut faults = self.watch();
         let mut due: BTreeMap<(String, usize), Instant> = BTreeMap::new();
+        let mut cuts = Vec::new();
         while faults.changed().await.is_ok() {
             let mut waiting = Vec::new();
+            let earlier_cuts = std::mem::take(&mut cuts);
             for fault in faults.borrow_and_update().iter().filter(|fault| fault.healed_at_ms.is_none()) {
                 waiting.extend(joiners.of(fault).map(|node| (fault.id.clone(), node.index)));
+                cuts.extend(fault.effect.cut().into_iter().flat_map(|cut| cut.link_sets.iter().cloned()));
             }
-            due.retain(|key, _| waiting.contains(key));
+            due.retain(|key, _| waiting.contains(key) && cuts == earlier_cuts);
             waiting.retain(|key| due.get(key).is_none_or(|at| *at <= Instant::now()));
-            let offers =
-                join_all(waiting.iter().map(|(_, node)| self.offer(joiners, &joiners.plan.nodes[*node])))
-                    .await;
+            let offers = join_all(
+                waiting.iter().map(|(_, node)| self.offer(joiners, &joiners.plan.nodes[*node], &cuts)),
+            )
+            .await;
             for ((id, node), offered) in waiting.into_iter().zip(offers) {
                 let pause = if offered.is_ok() { REFRESH } else { RETRY };
                 self.note_offer(&id, &joiners.plan.nodes[node].name, offered).await;
@@ -87,8 +91,13 @@ impl FaultTable {
         }
     }
 
-    /// Asks the running nodes of the same Chain until one answers. The one that is furthest ahead comes first.
-    async fn offer(&self, Joiners { plan, joining }: &Joiners, node: &PlannedNode) -> Result<()> {
+    /// Asks the nodes of the same Chain that the node can reach, until one answers. The one that is furthest ahead comes first.
+    async fn offer(
+        &self,
+        Joiners { plan, joining }: &Joiners,
+        node: &PlannedNode,
+        cuts: &[LinkSet<String>],
+    ) -> Result<()> {
         let statuses = self.backend.nodes().await?;
         let status = |node: &PlannedNode| statuses.iter().find(|status| status.name == node.name);
         let addresses: Option<Vec<IpAddr>> =
@@ -97,14 +106,18 @@ impl FaultTable {
         let views = self.observer.get().map(|observer| observer.nodes()).unwrap_or_default();
         let can_answer = |peer: &PlannedNode| {
             peer.index != node.index
+                && !cuts
+                    .iter()
+                    .any(|cut| cut.covers(&node.name, &peer.name) || cut.covers(&peer.name, &node.name))
                 && plan.chain_of(peer).as_str() == plan.chain_of(node).as_str()
                 && status(peer).is_some_and(|it| it.state == NodeState::Running && it.suspension.is_none())
         };
         let mut peers: Vec<_> = plan.nodes.iter().zip(&views).filter(|(peer, _)| can_answer(peer)).collect();
         peers.sort_by_key(|(_, view)| std::cmp::Reverse(view.told_final_height));
-        let mut failure = anyhow!("no other node of its Chain runs");
-        for (peer, _) in peers {
-            match joining.additions(node.index, peer.index, &addresses).await {
+        let peers: Vec<usize> = peers.iter().map(|(peer, _)| peer.index).collect();
+        let mut failure = anyhow!("it can reach no other running node of its Chain");
+        for first in 0..peers.len() {
+            match joining.additions(node.index, &peers[first..], &addresses).await {
                 Ok(additions) => {
                     let additions = encode_join(additions);
                     let most = MAX_JOIN_BYTES >> 10;
