@@ -63,9 +63,11 @@ spec:
       # A group's own settings may turn on snapshots, too.
       - if: >-
           nodes | selectattr('parameters.sync', 'eq', 'state') | list
-          and not nodes | selectattr('parameters.snapshotInterval') | list and not nodes | selectattr('customized') | list
+          and nodes | selectattr('parameters.snapshotInterval') | list | length < 2
+          and not nodes | selectattr('parameters.snapshotInterval') | rejectattr('parameters.sync', 'eq', 'state') | list
+          and not nodes | selectattr('customized') | list
         run: "false"
-        hint: "a group has `sync: state`, but no node takes snapshots: give another group the parameter `snapshotInterval`"
+        hint: "a group has `sync: state`, but no other node takes snapshots: give another group the parameter `snapshotInterval`"
       - in: nodes
         run: "{{ parameters.binary }} init {{ node.name }} --home . --chain-id {{ parameters.chainId or testnet }}"
       # The genesis is assembled in the folder `shared`, which no node gets.
@@ -169,6 +171,10 @@ spec:
     - if: parameters.snapshotInterval
       file: config/app.toml
       set: {state-sync.snapshot-interval: "{{ parameters.snapshotInterval }}"}
+    # A joining node asks for a snapshot at least 5 s after it has heard of it, so each one stays for 30 s.
+    - if: parameters.snapshotInterval and nodes | selectattr('parameters.sync', 'eq', 'state') | list
+      file: config/app.toml
+      set: {state-sync.snapshot-keep-recent: "{{ 2 + 30000 // (parameters.snapshotInterval * blockMs) }}"}
     - {if: parameters.database, file: config/app.toml, set: {app-db-backend: "{{ parameters.database }}"}}
   join:
     if: parameters.sync == 'state'
