@@ -93,7 +93,9 @@ spec:
             consensus_params.evidence: {max_age_num_blocks: "10", max_age_duration: "1000000000", max_bytes: "1048576"}
       - in: validators
         run: "{{ parameters.binary }} keys import-hex {{ node.name }} {{ node.keys.account.secret }} --home . --keyring-backend test"
-        # Without that command, the account has a random key.
+      # A program without that command prints its help and succeeds. The account then gets a random key.
+      - in: validators
+        run: "{{ parameters.binary }} keys show {{ node.name }} --home . --keyring-backend test"
         otherwise: "{{ parameters.binary }} keys add {{ node.name }} --home . --keyring-backend test"
       - {in: validators, copy: keyring-test, to: ../shared/keyring-test}
       # A validator bonds a tenth of its tokens, and keeps the rest for fees and deposits. Some programs have these
