@@ -179,7 +179,7 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
         chain: &testnet.capabilities(),
         faults: testnet.faults,
         is_check_only: false,
-        load: testnet.load.map(|load| load.transfers_per_second),
+        load: testnet.load,
     }
     .check(&mut report, experiment);
     if valid.is_some() {

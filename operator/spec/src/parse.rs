@@ -218,7 +218,7 @@ struct KnownTestnet {
     block_time: std::time::Duration,
     chain: crate::Capabilities,
     faults: bool,
-    load: Option<u32>,
+    load: Option<crate::Load>,
 }
 
 fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -> Vec<KnownTestnet> {
@@ -241,7 +241,7 @@ fn check_testnets(drafts: &mut [(Report, Draft)], tables: Option<&Tables<'_>>) -
                 block_time,
                 chain: testnet.capabilities(),
                 faults: testnet.faults,
-                load: testnet.load.map(|load| load.transfers_per_second),
+                load: testnet.load,
             });
         }
     }

@@ -416,6 +416,13 @@ pub struct Load {
 impl Load {
     pub const DEFAULT_ACCOUNTS: u32 = 1_000;
     pub const DEFAULT_OFFERS: u32 = 10;
+
+    /// Returns the rate of the transactions that are meant to succeed, rounded down.
+    pub(crate) fn useful_rate(self) -> u32 {
+        let Some(mix) = self.mix.filter(|mix| mix.failures > 0) else { return self.transfers_per_second };
+        let failures = (u64::from(self.transfers_per_second) * u64::from(mix.failures)).div_ceil(mix.total());
+        self.transfers_per_second - failures as u32
+    }
     pub(crate) const RATE_OF_A_MIX: u32 = 100;
 
     fn default_accounts() -> u32 {

@@ -265,7 +265,7 @@ impl Place<'_> {
             report.problem(self.path, format!("{lack}, with `block.transactions`"));
             return None;
         }
-        let Some(rate) = context.load else {
+        let Some(rate) = context.load.map(|load| load.transfers_per_second) else {
             report.problem(self.path, "`durability` needs a load: add `load` to the testnet");
             return None;
         };

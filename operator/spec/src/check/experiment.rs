@@ -40,8 +40,7 @@ pub(crate) struct TestnetContext<'a> {
     pub chain: &'a Capabilities,
     /// Whether the testnet allows faults.
     pub faults: bool,
-    /// The load in transfers per second, if the testnet has one.
-    pub load: Option<u32>,
+    pub load: Option<crate::Load>,
     /// Whether the caller only needs the problems. This saves work, because a file may have many experiments
     /// of which only one is run.
     pub is_check_only: bool,
@@ -295,9 +294,13 @@ fn expectation_of(
         }
         "throughput" => {
             let at_least = draft.at_least?;
-            if let Some(rate) = context.and_then(|context| context.load).filter(|rate| at_least > *rate) {
+            if let Some(load) =
+                context.and_then(|context| context.load).filter(|load| at_least > load.useful_rate())
+            {
+                let rate = load.useful_rate();
+                let part = if rate < load.transfers_per_second { " without its `failures`" } else { "" };
                 let message = format!(
-                    "{at_least}/s is more than the testnet's load of {rate}/s: lower it, or raise `load.transfersPerSecond`"
+                    "{at_least}/s is more than the testnet's load of {rate}/s{part}: lower it, or raise `load.transfersPerSecond`"
                 );
                 report.problem(&format!("{path}.atLeast"), message);
             }

@@ -462,6 +462,10 @@ fn expectations_about_the_load_have_limits_with_units() {
     let expected = [ValidExpectation::Latency(limits), ValidExpectation::Throughput { at_least: 90 }];
     assert_eq!(valid.expect, expected);
     let mut idle = documents(QUICKSTART).0.remove(0);
+    idle.load.as_mut().unwrap().mix =
+        Some(netsplit_spec::Mix { transfers: 7, failures: 1, ..Default::default() });
+    let found = validate(&experiment(expect), &idle).unwrap_err().to_string();
+    assert!(found.contains("90/s is more than the testnet's load of 87/s without its `failures`"), "{found}");
     idle.load = None;
     let found = validate(&experiment(expect), &idle).unwrap_err().to_string();
     assert!(
