@@ -40,6 +40,7 @@ pub fn to_progress(report: &LoadReport, done: bool) -> LoadProgress {
         refused: report.refused_total(),
         committed: report.committed,
         failed: report.failed,
+        failed_as_intended: report.transactions.failed_as_intended,
         committed_per_second: report.committed_per_second,
         latency_p50_ms: report.latency.p50_ms,
         latency_p90_ms: report.latency.p90_ms,

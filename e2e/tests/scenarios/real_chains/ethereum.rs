@@ -73,7 +73,7 @@ spec:
         lab.status("own").load.is_some_and(|load| load.committed > 20)
     });
     let load = &lab.ok(&["status", "--json"]).parse::<Value>().unwrap()["load"];
-    assert!(load["failed"] == 0 && load["transactions"]["failedAsIntended"].as_u64() > Some(0), "{load}");
+    assert!(load["failed"] == 0 && load["failedAsIntended"].as_u64() > Some(0), "{load}");
     lab.ok(&["exec", "n-0", "--", "test", "-f", "keystores/7.json.lock"]);
     lab.ok(&["down"]);
     lab.assert_nothing_left();

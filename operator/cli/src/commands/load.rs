@@ -88,8 +88,9 @@ fn signing_line(load: &LoadProgress) -> Option<String> {
 /// Returns one line of figures. It includes latencies only once a transfer is final.
 pub fn line(load: &LoadProgress) -> String {
     let unchecked = if load.signatures_checked { "" } else { "; no signature is checked" };
-    let failed =
-        if load.failed > 0 { format!("{} failed in their blocks, ", load.failed) } else { String::new() };
+    let part =
+        |count: u64, how: &str| if count > 0 { format!("{count} failed {how}, ") } else { String::new() };
+    let failed = part(load.failed, "in their blocks") + &part(load.failed_as_intended, "as intended");
     let latency = if load.committed > 0 {
         format!(
             "; time to finality: p50 {:.0} ms, p90 {:.0} ms, p99 {:.0} ms, max {:.0} ms",
@@ -119,6 +120,9 @@ pub fn json(load: &LoadProgress) -> Value {
         "signingAheadSeconds": load.signing_ahead_seconds,
         "signingSeconds": load.signing_seconds,
     });
+    if load.failed_as_intended > 0 {
+        all["failedAsIntended"] = load.failed_as_intended.into();
+    }
     for kind in &load.kinds {
         all["kinds"][&kind.name] = json!({ "committed": kind.committed, "latencyMs": { "p50": kind.latency_p50_ms, "p99": kind.latency_p99_ms } });
     }
@@ -128,6 +132,17 @@ pub fn json(load: &LoadProgress) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn intended_failures_are_shown_apart() {
+        let load = LoadProgress { failed: 1, failed_as_intended: 8, ..LoadProgress::default() };
+        assert!(
+            line(&load).contains("1 failed in their blocks, 8 failed as intended, 0 final"),
+            "{}",
+            line(&load)
+        );
+        assert_eq!(json(&load)["failedAsIntended"], 8);
+    }
 
     #[test]
     fn signing_is_mentioned_only_if_netsplit_signed_the_load() {
