@@ -23,6 +23,8 @@ const CALLS_PER_NODE: usize = 4;
 const REFRESH: Duration = Duration::from_millis(250);
 /// The number of blocks that stay although they have been read. A stream reads the block below its next one again.
 const KEPT_BLOCKS: u64 = 2;
+const NEVER_MADE: &str =
+    "not tested: it was never due, or would have removed blocks that a check such as `durability` needs";
 
 /// The background calls of one kind. The JSON keys are stable.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,12 +107,17 @@ impl Collector for CallsOfRun {
 }
 
 impl RunOutcome {
-    pub const BACKGROUND_COLUMNS: [&str; 4] = ["BACKGROUND", ">CALLS", ">ERRORS", "LAST ERROR"];
+    pub const BACKGROUND_COLUMNS: [&str; 4] = ["BACKGROUND", ">CALLS", ">ERRORS", "REMARK"];
 
     /// Returns a table row for each kind of background call.
     pub fn background_rows(&self) -> Vec<Vec<String>> {
         let row = |(name, BackgroundCalls { calls, errors, last_error }): (&String, &BackgroundCalls)| {
-            vec![name.clone(), calls.to_string(), errors.to_string(), last_error.clone().unwrap_or_default()]
+            let remark = match last_error {
+                Some(error) => format!("last error: {error}"),
+                None if *calls == 0 => NEVER_MADE.to_owned(),
+                None => String::new(),
+            };
+            vec![name.clone(), calls.to_string(), errors.to_string(), remark]
         };
         self.background.iter().map(row).collect()
     }
