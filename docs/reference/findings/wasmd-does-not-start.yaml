@@ -1,0 +1,22 @@
+# A node that crashes just after it has restored a snapshot does not start again.
+#
+#   make wasmd    # prints the program, which has to be on the PATH
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: restored}
+spec:
+  chain: {name: cosmos, parameters: {binary: wasmd, denom: stake}}
+  blockTime: 500ms
+  nodes:
+    - {name: v, chain: {parameters: {snapshotInterval: 10}}}
+    - {name: late, role: full, chain: {parameters: {sync: state}}}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: crash-after-restore}
+spec:
+  testnet: restored
+  faults:
+    - {name: join, height: 12, for: 1s, join: [late]}
+    - {name: crash, log: {seen: Snapshot restored, of: [late]}, for: 1s, kill: [late]}
+  expect: [{recover: {within: 15s, after: crash}}]
