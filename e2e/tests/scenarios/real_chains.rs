@@ -195,7 +195,7 @@ spec:
   chain:
     name: cosmos
     parameters:
-      {binary: absent, denom: ucoin, chainId: other-7, fee: 2000, genesis: {from: genesis.json}}
+      {binary: absent, denom: ucoin, chainId: other-7, fee: 2000, gentxFee: 77, genesis: {from: genesis.json}}
   blockTime: 500ms
   nodes:
     - {name: full, role: full, program: otherd}
@@ -213,6 +213,11 @@ spec:
         lab.ok(&[&otherd, words, &["--output", "json"]].concat()).parse().unwrap()
     };
     assert_eq!(ask("full-0", &["query", "staking", "params"])["params"]["max_entries"], 9);
+    let genesis = lab.ok(&["exec", "full-0", "--", "cat", "config/genesis.json"]).parse::<Value>().unwrap();
+    assert_eq!(
+        genesis["app_state"]["genutil"]["gen_txs"][0]["auth_info"]["fee"]["amount"][0]["amount"],
+        "77"
+    );
     let slashing = ask("full-0", &["query", "slashing", "params"]);
     assert_eq!(slashing["params"]["min_signed_per_window"], "0.000000000000000000", "downtime must not jail");
     for (node, power) in [("full-0", "0"), ("large-0", "5000"), ("small-0", "1000")] {

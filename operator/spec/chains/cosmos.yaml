@@ -15,6 +15,7 @@ spec:
     tokensPerStake: {type: integer, default: 1000000000, about: "the tokens that a validator bonds for each unit of its stake"}
     gas: {type: integer, default: 200000, about: the gas limit of each transfer of the load}
     fee: {type: integer, default: 0, about: "the fee of each transfer of the load, or 0 to find one that the nodes accept"}
+    gentxFee: {type: integer, default: 0, about: the fee of each validator's genesis transaction}
     pruning:
       type: string
       default: ""
@@ -112,9 +113,11 @@ spec:
         run: >-
           {{ parameters.binary }} genesis gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
           --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
+          {% if parameters.gentxFee %} --fees {{ parameters.gentxFee }}{{ parameters.denom }} {% endif %}
         otherwise: >-
           {{ parameters.binary }} gentx {{ node.name }} {{ node.stake * parameters.tokensPerStake }}{{ parameters.denom }}
           --home . --keyring-backend test --chain-id {{ parameters.chainId or testnet }} --ip {{ node.host }}
+          {% if parameters.gentxFee %} --fees {{ parameters.gentxFee }}{{ parameters.denom }} {% endif %}
       - {in: validators, copy: config/gentx, to: ../shared/config/gentx}
       - to: shared/accounts.json
         write: |
