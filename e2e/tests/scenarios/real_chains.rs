@@ -169,6 +169,12 @@ fn a_node_with_a_minimum_price_gets_a_fee_and_each_kind_of_a_mix() {
 }
 
 #[test]
+fn a_testnet_with_background_calls_can_be_checked() {
+    let lab = lab();
+    lab.ok(&["chain", "check", &lab.write("own.yaml", &read("examples/cosmos-state-sync.yaml"))]);
+}
+
+#[test]
 fn state_sync_without_snapshots_is_refused() {
     let lab = lab();
     let spec = read("examples/cosmos-state-sync.yaml").edited("snapshotInterval: 10", "pruning: nothing");

@@ -83,6 +83,8 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     })?;
     // Disable the load, whose transactions would hide whether the check's own transaction arrives.
     testnet.load = None;
+    // These calls may need the load, or remove the blocks that the check reads.
+    testnet.background.clear();
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
     let noted = Arc::clone(&steps);
