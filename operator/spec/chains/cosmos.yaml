@@ -161,6 +161,8 @@ spec:
         instrumentation.prometheus: true
         # Some programs discard the results by default, from which netsplit reads the state after a block.
         storage.discard_abci_responses: false
+      # The mempool type `app` calls a refused transfer a duplicate for this long, and the load has to send it again.
+      add: {mempool.check_tx_retry_delay: 1ms}
     - file: config/app.toml
       set:
         minimum-gas-prices: "0{{ parameters.denom }}"

@@ -57,8 +57,8 @@ impl Response {
             // From a restart until its next block, the SDK checks signatures as at the genesis, where every
             // account has the number 0.
             ("sdk", 4) if self.log.contains("account number (0)") => return Admission::NotReady,
-            // The account has been read from this node, which therefore must have lost its state since.
-            ("sdk", 9) => return Admission::NotReady,
+            // The node has no state yet. Code 9 is for an unknown account, but the node has shown it before.
+            ("sdk", 9 | NO_BLOCK_YET) => return Admission::NotReady,
             // A wrong chain ID shows as a wrong signature.
             ("sdk", 4 | 8) => RefusalKind::Signature,
             ("sdk", 5) => RefusalKind::Funds,

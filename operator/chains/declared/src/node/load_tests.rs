@@ -111,8 +111,9 @@ async fn the_code_of_a_successful_call_decides_whether_a_transfer_is_accepted() 
     assert_eq!(submit(json!({ "code": 0 })).await.unwrap(), Admission::Accepted);
     let restarted = json!({ "codespace": "sdk", "code": 4, "log": "please verify account number (0)" });
     assert_eq!(submit(restarted).await.unwrap(), Admission::NotReady);
-    let erased = json!({ "codespace": "sdk", "code": 9, "log": "unknown address" });
-    assert_eq!(submit(erased).await.unwrap(), Admission::NotReady);
+    for code in [9, 26] {
+        assert_eq!(submit(json!({ "codespace": "sdk", "code": code })).await.unwrap(), Admission::NotReady);
+    }
     assert!(matches!(submit(json!({ "hash": "AB" })).await, Err(ClientError::Unusable { .. })));
     for (codespace, code, log, kind, sequence) in [
         ("sdk", 32, "account sequence mismatch, expected 3, got 5", RefusalKind::FutureNonce, Some(3)),
