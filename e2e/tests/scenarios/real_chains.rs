@@ -71,7 +71,7 @@ fn a_wrong_address_prefix_names_the_parameter() {
     let spec = read("examples/cosmos.yaml").edited("binary: wasmd", "binary: wasmd, addressPrefix: osmo");
     let ended = lab.run(&["run", &lab.write("wrong.yaml", &spec)]);
     assert_ne!(ended.code, Some(exit::PASSED));
-    for part in ["remove `chain.parameters.addressPrefix`", "expected 'wasm'"] {
+    for part in ["remove `chain.parameters.addressPrefix`", "expected wasm, got osmo"] {
         assert!(ended.stdout.contains(part), "{ended:#?}");
     }
 }
