@@ -198,6 +198,13 @@ fn no_verdict_under_any_kind_of_fault_contradicts_what_happened() {
 }
 
 #[test]
+fn a_slow_link_or_disk_hides_no_stop() {
+    let codes = [Reason::NotRecovered, Reason::OtherFault];
+    let worlds = worlds() / ENGINE_COSTS;
+    try_worlds("slow relapses, state machine", worlds, World::draw_with_slow_relapse, direct::play, &codes);
+}
+
+#[test]
 fn rare_worlds_get_the_right_verdict() {
     let mut wrong = Vec::new();
     let mut replay = |seeds: &[u64], draw: fn(u64) -> World, play: fn(&World) -> Played| {

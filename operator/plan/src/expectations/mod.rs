@@ -15,7 +15,6 @@ mod pauses;
 mod progress;
 mod recover;
 mod ruling;
-mod slowdown;
 mod stall;
 mod throughput;
 mod validity;

@@ -5,10 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use netsplit_spec::units::format_duration;
 use serde::{Deserialize, Serialize};
 
-use super::{
-    ruling::Ruling,
-    slowdown::{Slowdown, WRITES_IN_A_ROW},
-};
+use super::ruling::Ruling;
 use crate::Effect;
 use crate::experiment::{
     Observed, Problem, Reason,
@@ -22,6 +19,7 @@ use crate::experiment::{
     log::seconds,
     nodes::NodeState,
     record::Record,
+    slowdown::{Slowdown, WRITES_IN_A_ROW},
     span::Span,
 };
 
@@ -313,8 +311,7 @@ impl Stall {
         let needed_ms = usual_ms + record.block_time_ms / 2;
         if silent_ms > needed_ms {
             let slowdown = Slowdown::during(record, self.fault, silence)?;
-            // A slow round also makes a chain's timeouts grow, so the fault gets the same time again.
-            return (silent_ms <= needed_ms + 2 * slowdown.explains_ms).then(|| {
+            return (silent_ms <= needed_ms + slowdown.explains_ms).then(|| {
                 let text = format!(
                     "a silence of {} proves no stall, because `{}` slowed down the chain at the same time: make that \
                      fault milder, or end it much earlier than `{}`",

@@ -69,6 +69,7 @@ pub mod recording;
 mod recoveries;
 mod results;
 mod send_errors;
+pub(crate) mod slowdown;
 pub(crate) mod span;
 pub(crate) mod stops;
 mod triggers;
@@ -202,7 +203,7 @@ pub struct State {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
     #[default]
-    V4,
+    V5,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -14,7 +14,10 @@ use std::collections::BTreeMap;
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
-use self::{blame::Surroundings, hangs::Silence};
+use self::{
+    blame::{Blame, Surroundings},
+    hangs::Silence,
+};
 use super::{
     NodeObserved, Observed, Problem, Reason,
     block_time::Fresh,
@@ -31,7 +34,7 @@ pub(crate) struct Stops {
     least_ms: Option<u64>,
     /// The longest stop that has ended after each fault, by the fault's index.
     proven: BTreeMap<usize, Ended>,
-    /// The same, but including the time in which the node was not read.
+    /// The same, but including the time in which the node was not read, or which only an unlikely cause excuses.
     possible: BTreeMap<usize, Ended>,
     /// A node that was allowed to exit, and was down during the final audit. It may have been another node's only
     /// peer, or the only node with the newest blocks.
@@ -71,6 +74,8 @@ struct Ended {
     node: Option<NodeIndex>,
     /// The time without a new block that no other fault can explain.
     still: Span,
+    /// A fault that is an unlikely cause of the stop, but cannot be ruled out.
+    excuse: Option<usize>,
 }
 
 /// A stop that is too long for an expectation.
@@ -79,7 +84,7 @@ pub(crate) struct Stop {
     pub nodes: Vec<NodeIndex>,
     pub still: Span,
     pub allowed_ms: u64,
-    /// Whether the stop is too long even without the time in which the node was not read.
+    /// Whether the stop is too long even without the time in which the node was not read, or has a doubtful excuse.
     pub is_proven: bool,
     /// The problem for a run in which no expectation fails because of the stop.
     pub problem: Problem,
@@ -163,20 +168,24 @@ impl Stops {
     /// Records a stop that has ended. The node certainly had no new block until `read_ms`.
     fn add(&mut self, record: &Record<'_>, node: NodeIndex, still: Span, read_ms: u64) {
         let surroundings = self.nodes[node].surroundings.clone().unwrap_or_default();
-        let (faults, to_ms) = surroundings.blame(record, still);
-        // The node is not under suspicion for a time in which no operator asked it.
-        let asked_ms = to_ms.saturating_sub(record.gaps.of_run(still).map_or(0, Span::lasts_ms));
-        let proven = Span::new(still.from_ms, to_ms.min(read_ms));
-        let possible = Span::new(still.from_ms.saturating_sub(self.nodes[node].lag_ms), asked_ms);
-        let node = (!surroundings.has_chain_stopped).then_some(node);
-        for fault in faults {
-            for (longest, still) in [(&mut self.proven, proven), (&mut self.possible, possible)] {
-                if Some(still.lasts_ms())
-                    > longest.get(&fault).map(|known| known.still.lasts_ms()).or(self.least_ms)
-                {
-                    longest.insert(fault, Ended { node, still });
-                }
+        let named = (!surroundings.has_chain_stopped).then_some(node);
+        let keep_longest = |all: &mut BTreeMap<usize, Ended>, fault, still: Span, excuse| {
+            if Some(still.lasts_ms()) > all.get(&fault).map(|known| known.still.lasts_ms()).or(self.least_ms)
+            {
+                all.insert(fault, Ended { node: named, still, excuse });
             }
+        };
+        let Blame { faults, until_ms } = surroundings.certain_blame(record, still);
+        for fault in faults {
+            keep_longest(&mut self.proven, fault, Span::new(still.from_ms, until_ms.min(read_ms)), None);
+        }
+        let Blame { faults, until_ms } = surroundings.likely_blame(record, still);
+        // The node is not under suspicion for a time in which no operator asked it.
+        let asked_ms = until_ms.saturating_sub(record.gaps.of_run(still).map_or(0, Span::lasts_ms));
+        let possible = Span::new(still.from_ms.saturating_sub(self.nodes[node].lag_ms), asked_ms);
+        for fault in faults {
+            let excuse = surroundings.unlikely_excuse(record, fault, Span::new(still.from_ms, until_ms));
+            keep_longest(&mut self.possible, fault, possible, excuse);
         }
     }
 
@@ -201,19 +210,25 @@ impl Stops {
             all.get(&fault).copied().filter(|it| it.still.lasts_ms() > allowed_ms)
         };
         let is_proven = too_long(&self.proven).is_some();
-        let Ended { node, still } = too_long(&self.proven).or(too_long(&self.possible))?;
+        let Ended { node, still, excuse } = too_long(&self.proven).or(too_long(&self.possible))?;
         let (id, name) = (&record.faults[fault].plan.id, node.map(|node| record.nodes.name(node)));
-        let (verb, doubt) = if is_proven {
-            ("stopped", "")
-        } else {
-            ("may have stopped", ", and no answer for a part of that time")
+        let (reason, verb, doubt) = match excuse.map(|other| &record.faults[other].plan.id) {
+            Some(other) => (
+                Reason::OtherFault,
+                "stopped",
+                format!("; `{other}` is an unlikely cause, so run the experiment without it"),
+            ),
+            None if is_proven => (Reason::NotRecovered, "stopped", String::new()),
+            None => {
+                (Reason::NodeNotWatched, "may have stopped", ", and no answer for a part of that time".into())
+            }
         };
         let text = format!(
             "{} {verb} again after the heal of `{id}`: no new block {}{doubt}",
             name.unwrap_or("the chain"),
             record.during(still)
         );
-        let problem = Problem::new(Reason::NodeNotWatched, text).of_fault(id).on_nodes(name).standstill();
+        let problem = Problem::new(reason, text).of_fault(id).on_nodes(name).standstill();
         Some(Stop { nodes: Vec::new(), still, allowed_ms, is_proven, problem })
     }
 

@@ -104,7 +104,9 @@ fn another_fault_excuses_a_single_node_only_if_it_can_be_the_cause() {
         ("at: 5s, for: 7s, pause: [full-1]", Phase::Failed),
         ("at: 5s, for: 10s, pause: [full-1]", Phase::Passed),
         ("at: 5s, for: 30s, disk: [full-1], delay: 10ms", Phase::Failed),
-        ("at: 12s, for: 30s, disk: [full-0], delay: 10ms", Phase::Passed),
+        ("at: 12s, for: 30s, disk: [full-0], delay: 10ms", Phase::Invalid),
+        ("at: 12s, for: 30s, disk: [full-0], delay: 1s", Phase::Passed),
+        ("at: 12s, for: 30s, clock: [full-0], offset: 1m", Phase::Passed),
     ] {
         let ended = verdict(with_stuck_node(30_000), &format!("{KILL}, {{{other}}}"), "within: 5s, after: a");
         assert_eq!(ended.phase, phase, "{other}: {ended:?}");
@@ -112,15 +114,39 @@ fn another_fault_excuses_a_single_node_only_if_it_can_be_the_cause() {
 }
 
 #[test]
-fn a_slowed_peer_may_have_starved_the_node() {
-    let edit = Box::new(|now: u64, observed: &mut Observed| {
-        for (node, until_ms) in [(4, 30_000), (5, 22_000)] {
-            observed.nodes[node].new_blocks.retain(|_| !(13_000..until_ms).contains(&now));
-        }
-    });
-    let faults = format!("{KILL}, {{at: 12s, for: 30s, disk: [full-1], delay: 9s}}");
-    assert_eq!(
-        verdict(World { edit, ..World::default() }, &faults, "within: 5s, after: a").phase,
-        Phase::Passed
-    );
+fn a_peer_that_lost_its_pace_may_have_starved_the_node() {
+    for (other, phase) in
+        [("disk: [full-1], delay: 9s", Phase::Passed), ("clock: [full-1], offset: 1m", Phase::Invalid)]
+    {
+        let edit = Box::new(|now: u64, observed: &mut Observed| {
+            for (node, until_ms) in [(4, 30_000), (5, 22_000)] {
+                observed.nodes[node].new_blocks.retain(|_| !(13_000..until_ms).contains(&now));
+            }
+        });
+        let faults = format!("{KILL}, {{at: 12s, for: 30s, {other}}}");
+        let ended = verdict(World { edit, ..World::default() }, &faults, "within: 5s, after: a");
+        assert_eq!(ended.phase, phase, "{other}: {ended:?}");
+    }
+}
+
+#[test]
+fn a_mild_fault_lets_no_stop_of_the_chain_pass() {
+    let dying = || World { dead: Box::new(|now| now >= 13_000), ..World::default() };
+    for time in ["at: 4s, for: 30s", "at: 11s, for: 1s", "at: 14s, for: 2s"] {
+        let faults = |delay| format!("{KILL}, {{name: b, {time}, disk: [full-1], delay: {delay}}}");
+        let ended = |world, delay| verdict(world, &faults(delay), "within: 5s, after: a");
+        let paused = ended(relapsing(), "10ms");
+        assert_eq!(
+            (paused.phase, paused.reason_codes()),
+            (Phase::Invalid, vec![Reason::OtherFault]),
+            "{time}"
+        );
+        assert!(paused.reasons()[0].contains("`b` is an unlikely cause"), "{paused:?}");
+        assert_eq!(ended(dying(), "10ms").reason_codes(), [Reason::NotRecovered], "{time}");
+        assert_eq!(
+            [relapsing(), dying()].map(|world| ended(world, "1s").phase),
+            [Phase::Passed; 2],
+            "{time}"
+        );
+    }
 }

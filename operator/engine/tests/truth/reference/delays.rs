@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     chain::{has_honest_peer, is_suspended},
-    world::{BLOCK_MS, Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS},
+    world::{BLOCK_MS, Defect, HONEST_PEER_MS, NEVER, NODES, STEP_MS, What},
 };
 
 /// The slack for a node's unfinal blocks and peers. They are polled twice a second instead of streamed, so
@@ -121,6 +121,7 @@ pub fn recover(past: &Past<'_>, fault: usize) -> Finding {
     after_heal(past, fault, Reason::NotRecovered, SLACK_MS)
         .may_be_invalid(&[Reason::HostOverloaded], rests_on_lagged_block(past, fault))
         .may_be_invalid(&[Reason::HostOverloaded], was_stopped_by_host(past, fault))
+        .may_be_invalid(&[Reason::OtherFault], has_stopped_beside_slowdown(past, fault))
         .and(stopped_again(past, fault))
         .and(stopped_for_a_while(past, fault))
 }
@@ -135,7 +136,33 @@ fn was_stopped_by_host(past: &Past<'_>, fault: usize) -> bool {
     past.history.healed_ms[fault].is_some() && past.silences().into_iter().any(is_stop)
 }
 
-/// A long stop after the last heal fails `recover`, even if the chain goes on afterwards.
+/// Returns whether the chain stopped after this fault, and a slow link or disk ended later than the fault.
+fn has_stopped_beside_slowdown(past: &Past<'_>, fault: usize) -> bool {
+    let is_stop = |silence: Range<u64>| {
+        let lag_ms = past.poll_lag_ms(silence.start) + past.poll_lag_ms(silence.end) + POLLED_SLACK_MS;
+        Some(silence.start + lag_ms) > past.history.healed_ms[fault]
+            && silence.end - silence.start + lag_ms >= STOPPED_MS
+    };
+    later_faults(past, fault).iter().any(|what| what.is_slowdown())
+        && past.silences().into_iter().any(is_stop)
+}
+
+/// Returns the other faults that ended after this one, or at about the same time.
+fn later_faults<'a>(past: &Past<'a>, fault: usize) -> Vec<&'a What> {
+    let is_later = |other: &usize| {
+        let end_ms = past.time_of(*other).map(|time| time.end + SLACK_MS);
+        *other != fault && end_ms.is_some() && end_ms >= past.history.healed_ms[fault]
+    };
+    (0..past.world.faults.len()).filter(is_later).map(|other| &past.world.faults[other].what).collect()
+}
+
+fn is_only_slowed_after(past: &Past<'_>, fault: usize) -> bool {
+    let later = later_faults(past, fault);
+    !later.is_empty() && later.iter().all(|what| what.is_slowdown())
+}
+
+/// A long stop after the last heal fails `recover`, even if the chain goes on afterwards. The model's slow links and
+/// disks only halve the pace, so a stop must not pass because of them. netsplit cannot rule them out, though.
 fn stopped_for_a_while(past: &Past<'_>, fault: usize) -> Finding {
     let (Some(Defect::Stall(stall)), Some(healed_ms)) = (&past.world.defect, past.history.healed_ms[fault])
     else {
@@ -147,8 +174,9 @@ fn stopped_for_a_while(past: &Past<'_>, fault: usize) -> Finding {
     else {
         return Finding::default();
     };
+    let is_slowed = is_only_slowed_after(past, fault);
     // The other findings cover a permanent stop, and one that an overload or another fault prolongs.
-    if stall.end == NEVER || past.world.overload.is_some() || past.had_fault(stop) {
+    if stall.end == NEVER || past.world.overload.is_some() || (past.had_fault(stop) && !is_slowed) {
         return Finding::default();
     }
     let limit_ms = |pause_ms: u64| STOPPED_MS.max(3 * (pause_ms + past.world.depth * BLOCK_MS));
@@ -156,20 +184,27 @@ fn stopped_for_a_while(past: &Past<'_>, fault: usize) -> Finding {
     // The limit follows the measured pause, and slow polls from before the first heal show the blocks in larger steps.
     let first_heal_ms = past.history.healed_ms.iter().flatten().copied().fold(healed_ms, u64::min);
     let is_beyond_measured = wait.exceeds(limit_ms(past.world.pause_ms() + past.poll_lag_ms(first_heal_ms)));
-    let is_judged = healed_ms == past.healed_ms && stop.end <= past.settled_ms && is_beyond_measured;
+    let is_evident = stop.end <= past.settled_ms && is_beyond_measured;
     let finding = wait.judge(past, Reason::NotRecovered, limit_ms(past.world.pause_ms()), SLACK_MS);
-    if is_judged { finding } else { Finding { demand: Demand::Nothing, ..finding } }
+    let demand = match is_evident {
+        true if is_slowed => finding.demand.min(Demand::NoPass),
+        true if healed_ms == past.healed_ms => finding.demand,
+        _ => Demand::Nothing,
+    };
+    Finding { demand, ..finding }
 }
 
-/// A chain that has stopped for good has not recovered. After the last heal, the run has to notice that if the
-/// silence was longer than the limit of `recover` when `settle` ended.
+/// A chain that has stopped for good has not recovered. If only slow links or disks followed, the run has to notice
+/// that if the silence was longer than the limit of `recover` when `settle` ended.
 fn stopped_again(past: &Past<'_>, fault: usize) -> Finding {
     let has_stopped = past.has_stopped_permanently();
-    let is_evident = past.history.healed_ms[fault] == Some(past.healed_ms)
+    let is_slowed = is_only_slowed_after(past, fault);
+    let is_evident = past.history.healed_ms[fault].is_some_and(|at_ms| at_ms == past.healed_ms || is_slowed)
         && past.silences().last().is_some_and(|last| last.start + past.world.recover_ms() < past.settled_ms);
+    let is_seen_clearly = past.world.overload.is_none() && past.world.declared.is_none();
     Finding::default()
         .may_fail(Reason::NotRecovered, has_stopped)
-        .require(Demand::NoPass, has_stopped && is_evident)
+        .violated(has_stopped && is_evident, !is_slowed || !is_seen_clearly)
 }
 
 /// Returns the finding for `converge`. A node of the model shares a new block with the others exactly when it

@@ -85,6 +85,23 @@ impl World {
         world
     }
 
+    /// Draws a world whose chain stops after it has recovered, while or after a link or a disk is slow.
+    pub fn draw_with_slow_relapse(seed: u64) -> Self {
+        let rng = &mut ChaCha8Rng::seed_from_u64(seed ^ (1 << 59));
+        let world = if rng.random_bool(0.5) { Self::draw_polled(seed) } else { Self::draw(seed) };
+        let mut world = Self { takeover: None, ..world };
+        world.add_relapse(rng);
+        let Some(Defect::Stall(stall)) = &mut world.defect else { unreachable!("a relapse is a stall") };
+        let at_ms = stall.start - STEP_MS * rng.random_range(0..8);
+        if rng.random_bool(0.4) {
+            stall.end = NEVER;
+        }
+        let nodes = vec![rng.random_range(0..NODES)];
+        let what = if rng.random_bool(0.5) { What::Link(nodes) } else { What::SlowDisk(nodes) };
+        world.faults.push(Fault { what, at_ms, lasts_ms: STEP_MS * rng.random_range(4..80) });
+        world
+    }
+
     /// Suspends all nodes at once, so that none can show how far the chain has come. The chain often resumes
     /// late or never, and old blocks must not conceal that.
     fn add_outage(&mut self, rng: &mut ChaCha8Rng) {

@@ -1,13 +1,13 @@
 //! Decides which fault a stop counts against.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, iter::once};
 
 use netsplit_spec::NodeIndex;
 use serde::{Deserialize, Serialize};
 
 use super::Standstill;
 use crate::{
-    SuspensionFault,
+    Effect, SuspensionFault,
     experiment::{
         FaultState,
         limits::{REPORT_GRACE_MS, TOGETHER_MS, UNUSUAL_SILENCE_MS},
@@ -22,6 +22,16 @@ pub(super) struct Surroundings {
     pub has_chain_stopped: bool,
     /// The faults that cannot explain the stop.
     harmless_faults: BTreeSet<usize>,
+    /// The faults that should not cause such a stop. One that is the only excuse makes the result Invalid.
+    unlikely_faults: BTreeSet<usize>,
+}
+
+/// The part of a stop that no other fault explains.
+pub(super) struct Blame {
+    /// The faults that were healed last before the stop.
+    pub faults: Vec<usize>,
+    /// The time from which another fault may explain the stop.
+    pub until_ms: u64,
 }
 
 impl Surroundings {
@@ -54,16 +64,44 @@ impl Surroundings {
                 && own.iter().all(has_kept_pace)
                 && own.len() < advancing.len()
         };
+        // A wrong clock can stop its own node for any length of time, and with it those that need that node.
+        let is_unlikely = |fault: &FaultState| match &fault.plan.effect {
+            effect @ Effect::Clock(_) => effect.touched().all(|own| advancing.contains(&own)),
+            _ => fault.is_too_mild_for(still.lasts_ms()),
+        };
+        let faults = 0..record.faults.len();
         Self {
             has_chain_stopped: advancing.is_empty(),
-            harmless_faults: (0..record.faults.len()).filter(|n| is_harmless(&record.faults[*n])).collect(),
+            harmless_faults: faults.clone().filter(|n| is_harmless(&record.faults[*n])).collect(),
+            unlikely_faults: faults.filter(|n| is_unlikely(&record.faults[*n])).collect(),
         }
     }
 
-    /// Returns the faults that were healed last before this stop, and the time from which another fault may explain it.
-    pub fn blame(&self, record: &Record<'_>, still: Span) -> (Vec<usize>, u64) {
+    /// Returns the blame if every fault that may have caused the stop excuses it.
+    pub fn certain_blame(&self, record: &Record<'_>, still: Span) -> Blame {
+        Blame::of(record, still, &self.harmless_faults)
+    }
+
+    /// Returns the blame if the unlikely causes are no excuse.
+    pub fn likely_blame(&self, record: &Record<'_>, still: Span) -> Blame {
+        Blame::of(record, still, &(&self.harmless_faults | &self.unlikely_faults))
+    }
+
+    /// Returns the unlikely cause that keeps this stop from certainly counting against `fault`.
+    pub fn unlikely_excuse(&self, record: &Record<'_>, fault: usize, still: Span) -> Option<usize> {
+        let excuses = |other: &usize| {
+            let other = &record.faults[*other];
+            other.requested_at_ms.is_some_and(|at_ms| at_ms < still.to_ms)
+                && !(other.was_healed_by(still.from_ms) && record.faults[fault].is_last_of(once(other)))
+        };
+        self.unlikely_faults.difference(&self.harmless_faults).copied().find(excuses)
+    }
+}
+
+impl Blame {
+    fn of(record: &Record<'_>, still: Span, innocent: &BTreeSet<usize>) -> Self {
         let all = || record.faults.iter().enumerate();
-        let suspects = all().filter(|(n, _)| !self.harmless_faults.contains(n)).map(|(_, fault)| fault);
+        let suspects = all().filter(|(n, _)| !innocent.contains(n)).map(|(_, fault)| fault);
         let (earlier, later): (Vec<_>, Vec<_>) =
             suspects.partition(|fault| fault.was_healed_by(still.from_ms));
         // A halt stops the chain some time before its fault is requested.
@@ -72,7 +110,7 @@ impl Surroundings {
         });
         let last = all()
             .filter(|(_, own)| own.was_healed_by(still.from_ms) && own.is_last_of(earlier.iter().copied()));
-        (last.map(|(n, _)| n).collect(), starts.fold(still.to_ms, u64::min))
+        Self { faults: last.map(|(n, _)| n).collect(), until_ms: starts.fold(still.to_ms, u64::min) }
     }
 }
 
@@ -85,8 +123,9 @@ impl Record<'_> {
         else {
             return false;
         };
-        let suspects =
-            self.faults.iter().filter(|other| other.applied_at_ms <= Some(since_ms + self.quiet_ms()));
+        let suspects = self.faults.iter().filter(|other| {
+            other.applied_at_ms <= Some(since_ms + self.quiet_ms()) && !other.is_too_mild_for(self.stop_ms())
+        });
         self.faults[fault].is_last_of(suspects) && !self.honest().any(|(_, node)| node.is_known_down())
     }
 }

@@ -5,19 +5,21 @@
 
 use netsplit_spec::{Links, Share};
 
+use super::{faults::FaultState, record::Record, span::Span};
 use crate::Effect;
-use crate::experiment::{faults::FaultState, record::Record, span::Span};
 
 /// How many writes a node may make, one after the other, before it answers again or a block becomes final.
-pub(super) const WRITES_IN_A_ROW: u64 = 20;
+pub(crate) const WRITES_IN_A_ROW: u64 = 20;
 /// How many messages nodes may exchange, one after the other, before a block becomes final.
 const MESSAGES_IN_A_ROW: u64 = 10;
 /// The size of such a message, which may be a block, and of the transactions that are queued before it.
 const MESSAGE_BITS: u64 = 8 * 1_000_000;
 /// The number of lost or corrupted packets per million from which TCP may back off for any length of time.
 const CRIPPLING_LOSS: u32 = 100_000;
+/// A slow round also makes a chain's timeouts grow, so a fault explains this many times its delay.
+const WITH_TIMEOUTS: u64 = 2;
 
-pub(super) struct Slowdown<'a> {
+pub(crate) struct Slowdown<'a> {
     pub explains_ms: u64,
     /// The fault that explains the most.
     pub fault: &'a FaultState,
@@ -34,7 +36,16 @@ impl<'a> Slowdown<'a> {
         let others = record.faults.iter().enumerate().filter(|(index, _)| *index != except);
         let parts = others.filter_map(|(_, fault)| Some((explained_ms(fault)?, fault)));
         let (_, fault) = parts.clone().max_by_key(|(ms, _)| *ms)?;
-        Some(Self { explains_ms: parts.map(|(ms, _)| ms).sum(), fault })
+        Some(Self { explains_ms: WITH_TIMEOUTS * parts.map(|(ms, _)| ms).sum::<u64>(), fault })
+    }
+}
+
+impl FaultState {
+    /// Returns whether this fault only slows down links or disks, and by too little to explain such a silence.
+    pub(super) fn is_too_mild_for(&self, silent_ms: u64) -> bool {
+        let effect = &self.plan.effect;
+        matches!(effect, Effect::Link(_) | Effect::Disk(_))
+            && block_delay_ms(effect).saturating_mul(WITH_TIMEOUTS) < silent_ms
     }
 }
 
