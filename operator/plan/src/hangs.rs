@@ -27,7 +27,8 @@ pub struct Hang {
 
 impl Hang {
     pub fn problem(&self) -> Problem {
-        Problem::new(Reason::NodeHung, self.detail.as_str()).on_nodes([&self.node])
+        let problem = Problem::new(Reason::NodeHung, self.detail.as_str()).on_nodes([&self.node]);
+        if self.silent { problem.silent() } else { problem }
     }
 }
 
