@@ -59,9 +59,10 @@ impl Durability {
                 Reason::TooManyTransactions,
                 format!("more than {MAX_DURABLE} transactions were final"),
             ),
-            None if whole == 0 => {
-                Finding::invalid(Reason::BlocksNotRead, "no node keeps the blocks of the run")
-            }
+            None if whole == 0 => Finding::invalid(
+                Reason::BlocksNotRead,
+                "no node keeps the blocks of the run: add a node that does not prune",
+            ),
             None => {
                 let pruned = recount.chains.len() - whole;
                 let rest = if pruned > 0 {
