@@ -4,6 +4,8 @@ mod emptying;
 #[cfg(test)]
 mod tests;
 
+use std::time::Duration;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use minijinja::Value;
 use netsplit_chain_api::{
@@ -13,12 +15,15 @@ use netsplit_chain_api::{
 use netsplit_signing::cosmos::{
     self, ACCOUNT_QUERY, Account, AccountInfo, PREFIX_QUERY, Prefix, VALIDATORS_QUERY,
 };
+use tokio::time::Instant;
 
 use super::{Node, SEND_LIMIT, START_POLL, With, sequenced::broadcast, shorten, values};
 use crate::transfers::cosmos::Wallet;
 
 /// The code with which the SDK answers a query before the first block.
 const NO_BLOCK_YET: u64 = 26;
+/// How long the search for a fee waits for a node that accepts no transfer until its next block.
+const NEXT_BLOCK_LIMIT: Duration = Duration::from_secs(30);
 /// No real account reaches this sequence, and counting on from it cannot overflow.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
@@ -87,7 +92,12 @@ impl Response {
 async fn query(node: &Node, wallet: &Wallet, path: &str, request: Vec<u8>) -> Result<Response, ClientError> {
     let own = [("path", path.into()), ("data", hex::encode(request).into())];
     let with = With { own: &own, limit: SEND_LIMIT, ..With::default() };
-    Ok(node.read(&wallet.read_account, with, Response::of).await?.0)
+    let response = node.read(&wallet.read_account, with, Response::of).await?.0;
+    if response.code == NO_BLOCK_YET {
+        // The load treats a node that is still restoring a snapshot like one that is down.
+        return Err(ClientError::unreachable(node.name(), wallet.read_account.field, "it has no block yet"));
+    }
+    Ok(response)
 }
 
 async fn read_prefix(node: &Node, wallet: &Wallet) -> Result<Prefix, ClientError> {
@@ -95,7 +105,6 @@ async fn read_prefix(node: &Node, wallet: &Wallet) -> Result<Prefix, ClientError
     STANDARD.decode(&response.value).ok().and_then(|bytes| Prefix::of_answer(&bytes)).ok_or_else(|| {
         let why = match response.code {
             0 => "the answer is not a Bech32 address; set `addressPrefix`".to_owned(),
-            NO_BLOCK_YET => response.error(),
             _ => format!("{}; set `addressPrefix`", response.error()),
         };
         node.inconsistent(wallet.read_account.field, format!("the prefix of addresses: {why}"))
@@ -121,6 +130,7 @@ pub(super) async fn find_fee(node: &Node, wallet: &Wallet) -> Result<(), ClientE
     }
     let index = node.index % netsplit_chain_api::load::account_count(&node.chain.plan);
     let mut state = account(node, wallet, index).await?;
+    let deadline = Instant::now() + NEXT_BLOCK_LIMIT;
     for fee in fees {
         loop {
             match submit(node, wallet, &wallet.transfer(index, fee, state).bytes).await? {
@@ -128,12 +138,12 @@ pub(super) async fn find_fee(node: &Node, wallet: &Wallet) -> Result<(), ClientE
                     wallet.note_needed_fee(fee);
                     return Ok(());
                 }
-                Admission::NotReady => tokio::time::sleep(START_POLL).await,
+                Admission::NotReady if Instant::now() < deadline => tokio::time::sleep(START_POLL).await,
                 // An earlier load has left transfers in the mempool.
                 Admission::Refused { expected: Some(expected), .. } if expected > state.sequence => {
                     state.sequence = expected;
                 }
-                Admission::Refused { .. } => break,
+                Admission::Refused { .. } | Admission::NotReady => break,
             }
         }
     }
@@ -161,10 +171,6 @@ async fn read_account(node: &Node, wallet: &Wallet, account: &Account) -> Result
     let response = query(node, wallet, ACCOUNT_QUERY, account.query()).await?;
     let unusable =
         |why: String| node.inconsistent(expression.field, format!("account {}: {why}", account.address()));
-    if response.code == NO_BLOCK_YET {
-        // The load treats a node that is still restoring a snapshot like one that is down.
-        return Err(ClientError::unreachable(node.name(), expression.field, "it has no block yet"));
-    }
     if response.code != 0 {
         let remedy = "check `addressPrefix`, and that the genesis has each of `loadAccounts`";
         return Err(unusable(format!("{}; {remedy}", response.error())));
