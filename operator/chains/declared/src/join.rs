@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::{
     Declared, Shared,
     language::Templates,
-    launch::{environment, render_file},
+    launch::{arguments, environment, files},
     node::{Node, With},
     patches,
     variables::{Scope, Variables},
@@ -114,17 +114,15 @@ impl Shared {
         let own =
             [("values", Value::from_pairs(values)), ("peer", peers[0].clone()), ("peers", peers.into())];
         let scope = &variables.scope(Some(node), &own);
-        let argument = |(n, word): (usize, &String)| templates.text(&format!("join.args[{n}]"), word, scope);
-        let file = |(path, file): (&String, _)| render_file(templates, "join.files", path, file, scope);
         let patch = |(n, patch)| {
             let field = format!("join.patches[{n}]");
             patches::render(chain.place_of(&field), &field, patch, Path::new(""), templates, scope)
                 .transpose()
         };
         Ok(JoinAdditions {
-            args: join.args.iter().enumerate().map(argument).collect::<Result<_, _>>()?,
+            args: arguments("join.args", &join.args, templates, scope)?,
             environment: environment("join.env", &join.env, templates, scope)?,
-            files: join.files.iter().map(file).collect::<Result<_, _>>()?,
+            files: files("join.files", &join.files, templates, scope)?,
             patches: join.patches.iter().enumerate().filter_map(patch).collect::<Result<_, _>>()?,
         })
     }

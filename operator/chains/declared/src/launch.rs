@@ -230,13 +230,11 @@ pub(crate) fn sample_hosts(plan: &TestnetPlan) -> Vec<NodeHost> {
 }
 
 fn additions(own: &Software, templates: &Templates<'_>, scope: &Scope) -> Result<Additions, ArtifactsError> {
-    let argument = |(n, word): (usize, &String)| templates.text(&format!("args[{n}]"), word, scope);
-    let file = |(path, file): (&String, &ChainFile)| render_file(templates, "files", path, file, scope);
     Ok(Additions {
         program: own.program.clone(),
-        args: own.args.iter().enumerate().map(argument).collect::<Result<_, _>>()?,
+        args: arguments("args", &own.args, templates, scope)?,
         environment: environment("env", &own.env, templates, scope)?,
-        files: own.files.iter().map(file).collect::<Result<_, _>>()?,
+        files: files("files", &own.files, templates, scope)?,
         sidecars: sidecars(&own.sidecars, templates, scope)?,
     })
 }
@@ -259,6 +257,28 @@ fn sidecars(
     written.iter().enumerate().map(sidecar).collect()
 }
 
+pub(crate) fn arguments(
+    field: &str,
+    written: &[String],
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<Vec<String>, ArtifactsError> {
+    written
+        .iter()
+        .enumerate()
+        .map(|(n, word)| templates.text(&format!("{field}[{n}]"), word, scope))
+        .collect()
+}
+
+pub(crate) fn files<'a>(
+    field: &str,
+    written: impl IntoIterator<Item = (&'a String, &'a ChainFile)>,
+    templates: &Templates<'_>,
+    scope: &Scope,
+) -> Result<Vec<ArtifactFile>, ArtifactsError> {
+    written.into_iter().map(|(path, file)| render_file(templates, field, path, file, scope)).collect()
+}
+
 pub(crate) fn environment<'a>(
     field: &str,
     written: impl IntoIterator<Item = (&'a String, &'a String)>,
@@ -272,7 +292,7 @@ pub(crate) fn environment<'a>(
 }
 
 /// Renders a file of the map `field`.
-pub(crate) fn render_file(
+fn render_file(
     templates: &Templates<'_>,
     field: &str,
     path: &str,
