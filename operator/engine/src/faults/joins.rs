@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, net::IpAddr, sync::Arc, time::Duration};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::future::join_all;
 use netsplit_backend::{MAX_JOIN_BYTES, NodeState, Proof};
-use netsplit_chain_api::Joining;
+use netsplit_chain_api::{JoinError, Joining};
 use netsplit_plan::{LinkSet, NodeFault, PlannedNode, TestnetPlan};
 use tokio::time::Instant;
 
@@ -124,7 +124,8 @@ impl FaultTable {
                     ensure!(additions.len() <= MAX_JOIN_BYTES, "its files and patches exceed {most} KiB");
                     return Ok(self.backend.offer_join(&node.name, additions).await?);
                 }
-                Err(error) => failure = error.into(),
+                Err(JoinError::Peer(error)) => failure = error.into(),
+                Err(error) => return Err(error.into()),
             }
         }
         Err(failure)
