@@ -181,15 +181,19 @@ impl Testnet<'_> {
 
     /// Runs an experiment with these fields, which has to pass.
     pub fn experiment(&self, fields: &str) -> Result<()> {
+        self.experiment_with(fields, &[]).map(drop)
+    }
+
+    /// Does the same with these options of `netsplit run`, and returns its output.
+    pub fn experiment_with(&self, fields: &str, options: &[&str]) -> Result<Output> {
         let text = format!(
             "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: bench}}\nspec: {{testnet: {}, {fields}}}\n",
             self.name
         );
         let file = self.harness.folder.path().join("experiment.yaml");
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
-        self.harness
-            .run(&["run", file.to_str().context("the temporary folder's name is not UTF-8")?])
-            .map(drop)
+        let file = file.to_str().context("the temporary folder's name is not UTF-8")?;
+        self.harness.run(&[&["run", file], options].concat())
     }
 
     fn nodes(&self) -> Result<Vec<Node>> {

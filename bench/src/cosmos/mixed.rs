@@ -1,12 +1,12 @@
 //! Compares netsplit's processor time under a mixed load with background calls to that under transfers alone.
 
-use std::{fs, time::Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use super::{seconds_with_children, wasmd, wasmd_chain};
-use crate::harness::{Harness, NAME};
+use crate::harness::Harness;
 
 /// The transactions per second, and also the background calls per second.
 const RATE: u64 = 200;
@@ -25,15 +25,10 @@ pub fn cost_ratio(harness: &Harness) -> Result<f64> {
 fn share_of_core(harness: &Harness, traffic: &str) -> Result<f64> {
     let rest = format!("{}\n  {traffic}", wasmd_chain(&wasmd()?));
     let testnet = harness.launch("bft: {blockTime: 500ms}", "{name: v}", &rest)?;
-    let file = harness.state_folder().with_file_name("watch.yaml");
-    let experiment = format!(
-        "apiVersion: netsplit.dev/v1alpha1\nkind: Experiment\nmetadata: {{name: watch}}\n\
-         spec: {{testnet: {NAME}, baseline: 1s, settle: {SECONDS}s, expect: [{{progress: {{within: 10s}}}}]}}\n"
-    );
-    fs::write(&file, experiment).with_context(|| format!("cannot write {}", file.display()))?;
+    let fields = format!("baseline: 1s, settle: {SECONDS}s, expect: [progress: {{within: 10s}}]");
     let supervisor = testnet.supervisor()?;
     let (before, began) = (seconds_with_children(supervisor)?, Instant::now());
-    let output = harness.run(&["run", &file.to_string_lossy(), "--json"])?;
+    let output = testnet.experiment_with(&fields, &["--json"])?;
     let share = (seconds_with_children(supervisor)? - before) / began.elapsed().as_secs_f64();
 
     let outcome: Value = serde_json::from_slice(&output.stdout).context("the outcome cannot be read")?;
