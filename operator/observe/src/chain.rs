@@ -113,18 +113,7 @@ mod tests {
     use super::*;
 
     fn block(height: u64, id: u8) -> BlockSeen {
-        BlockSeen {
-            height,
-            id: Id([id; 32]),
-            time_ms: 0,
-            final_at_ms: None,
-            poll_lag_ms: 0,
-            state_root: None,
-            accusations: Vec::new(),
-            transactions: 0,
-            transaction_ids: Vec::new(),
-            failed: Vec::new(),
-        }
+        BlockSeen { height, id: Id([id; 32]), ..BlockSeen::default() }
     }
 
     #[test]

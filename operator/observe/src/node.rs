@@ -403,18 +403,7 @@ mod tests {
         let report = |final_height, at_ms| {
             node.status(NodeState { final_height, ..NodeState::default() }, at_ms, at_ms);
         };
-        let block = |height| BlockSeen {
-            height,
-            id: Id([0; 32]),
-            time_ms: 0,
-            final_at_ms: None,
-            poll_lag_ms: 0,
-            state_root: None,
-            accusations: Vec::new(),
-            transactions: 0,
-            transaction_ids: Vec::new(),
-            failed: Vec::new(),
-        };
+        let block = |height| BlockSeen { height, ..BlockSeen::default() };
         let lags = || node.news(&mut node.cursor()).has_backlog;
         node.connected(1, 0);
         report(0, 0);

@@ -86,7 +86,7 @@ pub struct Reread {
 }
 
 /// A 32-byte hash that identifies a block or a transaction.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id(pub [u8; 32]);
 
 impl fmt::Display for Id {
@@ -122,7 +122,7 @@ pub enum StartAt {
 }
 
 /// A final block, as one node reports it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BlockSeen {
     pub height: u64,
     pub id: Id,

@@ -233,14 +233,9 @@ mod tests {
             let block = |height: u8| BlockSeen {
                 height: height.into(),
                 id: Id([height; 32]),
-                time_ms: 0,
-                final_at_ms: None,
-                poll_lag_ms: 0,
-                state_root: None,
-                accusations: Vec::new(),
                 transactions: 1,
                 transaction_ids: vec![Id([height; 32])],
-                failed: Vec::new(),
+                ..BlockSeen::default()
             };
             Ok(stream::iter(self.lowest..20).map(block).map(Ok).boxed())
         }

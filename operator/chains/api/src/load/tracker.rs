@@ -376,15 +376,10 @@ mod tests {
     fn block(height: u64, transaction_ids: Vec<Id>, failed: Vec<u32>) -> BlockSeen {
         BlockSeen {
             height,
-            id: Id([0; 32]),
-            time_ms: 0,
-            final_at_ms: None,
-            poll_lag_ms: 0,
-            state_root: None,
-            accusations: Vec::new(),
             transactions: transaction_ids.len() as u32,
             transaction_ids,
             failed,
+            ..BlockSeen::default()
         }
     }
 

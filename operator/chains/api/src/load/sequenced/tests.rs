@@ -204,15 +204,10 @@ impl ChainClient for Fake {
             let transactions = transaction_ids.len() as u32;
             let block = BlockSeen {
                 height,
-                id: Id([0; 32]),
-                time_ms: 0,
-                final_at_ms: None,
-                poll_lag_ms: 0,
-                state_root: None,
-                accusations: Vec::new(),
                 transactions,
                 transaction_ids,
                 failed: (0..transactions).filter(|_| fake.0.lock().fails_in_blocks).collect(),
+                ..BlockSeen::default()
             };
             Some((Ok(block), (fake, height + 1)))
         });
