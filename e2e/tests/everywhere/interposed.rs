@@ -147,7 +147,7 @@ impl Storing<'_> {
         chain["maxLostBlocks"] = json!(100_000);
         self.up(&chain, &json!({ "disk": true }));
         let expect = json!([{ "recover": { "within": "1m" } }]);
-        assert_verdict(&self.crash("powerOff", &expect), exit::PASSED, "losesRecentBlocks");
+        assert_verdict(&self.crash("powerOff", &expect), exit::PASSED, "that excuses the whole chain");
         self.down();
     }
 

@@ -33,6 +33,8 @@ pub(super) struct LostBlocks {
     /// The heights of each excused loss, as text.
     excused: Vec<String>,
     excused_at_ms: Option<u64>,
+    /// Whether no block is known to have survived one of those losses.
+    is_whole_chain_excused: bool,
     /// The highest block that each node has lost.
     peaks: BTreeMap<NodeIndex, u64>,
     /// The height of each node at its latest graceful shutdown.
@@ -147,6 +149,7 @@ impl LostBlocks {
         }
         if is_excused {
             self.excused.push(blocks_text(from, outage.top));
+            self.is_whole_chain_excused |= outage.kept == 0;
         }
     }
 }
@@ -298,9 +301,15 @@ impl State {
         }
         let blocks = listed(self.lost_blocks.excused.iter().cloned());
         let excused = (!blocks.is_empty()).then(|| {
-            let text = format!(
+            let mut text = format!(
                 "all nodes crashed at once and lost the final {blocks}, which the Chain's `losesRecentBlocks` excuses"
             );
+            if self.lost_blocks.is_whole_chain_excused {
+                text.push_str(
+                    "; that excuses the whole chain, so a node that discards its database passes too: a `restart` \
+                     before the crash makes the test stricter",
+                );
+            }
             Problem::new(Reason::RecentBlocksLost, text)
         });
         self.lost_blocks.failure.iter().chain(&self.lost_blocks.doubt).cloned().chain(excused).collect()

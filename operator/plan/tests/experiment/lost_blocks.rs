@@ -62,6 +62,7 @@ fn a_loss_on_all_nodes_at_once_is_excused_and_named() {
     assert_eq!(verdict.phase, Phase::Passed, "{verdict:?}");
     assert_eq!(verdict.reason_codes(), [Reason::RecentBlocksLost]);
     assert!(verdict.reasons()[0].contains("lost the final blocks 6 to 20"), "{verdict:?}");
+    assert!(!verdict.reasons()[0].contains("the whole chain"), "{verdict:?}");
     assert!(verdict.lasted_ms > 14_000, "`settle` counts from the loss: {verdict:?}");
 }
 
