@@ -111,7 +111,7 @@ pub struct DiskCounts {
 /// Proof that a process, or a fork of it, has read the shifted clock during the latest clock fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The process, or 0 if there were too many processes to tell them apart.
+    /// The process, or 0 if it has made a system call, or if there were too many processes to tell them apart.
     pub pid: u32,
     /// The true Unix time of its latest reading, to within 10 ms.
     pub at_ms: i64,

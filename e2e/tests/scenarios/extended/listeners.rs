@@ -20,10 +20,11 @@ done
 /// Writes a testnet of one node with that sidecar, and returns the file's name.
 fn testnet(lab: &Lab, name: &str, is_interposed: bool) -> String {
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs();
-    // The height must not follow a shifted clock, so the node makes the raw system call `time`.
+    // The height must not follow a shifted clock, so the node takes it from the time of a new pipe.
     // Its other reading proves the fault.
+    let true_time = "do { pipe(my $in, my $out); (stat $in)[9] }";
     let node = include_str!("../../everywhere/two_processes.pl")
-        .replace("time - $genesis_time", "syscall(201, 0) + 0 * time() - $genesis_time");
+        .replace("time - $genesis_time", &format!("{true_time} + 0 * time() - $genesis_time"));
     let chain = json!({
         "files": { "node.pl": { "text": node }, "sidecar.sh": { "text": SIDECAR } },
         "sidecars": [{ "name": "app", "command": format!("sh sidecar.sh {now}") }],

@@ -24,8 +24,8 @@ pub const MAX_HELD: usize = 4096;
 pub enum Reply {
     /// The kernel executes the call.
     Continue,
-    /// The call returns 0 without being executed.
-    Succeed,
+    /// The call returns this value without being executed.
+    Return(i64),
     Fail(i32),
 }
 
@@ -38,6 +38,8 @@ pub struct Call {
     pub thread: u32,
     pub number: i64,
     pub args: [u64; 6],
+    /// The address of the instruction that has made the call.
+    pub address: u64,
 }
 
 /// Lets the node and the listener hand the processor straight to each other, on Linux 6.6 or newer.
@@ -68,6 +70,7 @@ impl Call {
                 thread: raw.pid,
                 number: raw.data.nr.into(),
                 args: raw.data.args,
+                address: raw.data.instruction_pointer,
             })),
             Err(Errno::ENOENT | Errno::EINTR) => Ok(None),
             Err(error) => Err(error.into()),
@@ -75,12 +78,12 @@ impl Call {
     }
 
     pub fn reply(&self, reply: Reply) -> io::Result<()> {
-        let (error, flags) = match reply {
-            Reply::Continue => (0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
-            Reply::Succeed => (0, 0),
-            Reply::Fail(errno) => (-errno, 0),
+        let (val, error, flags) = match reply {
+            Reply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
+            Reply::Return(value) => (value, 0, 0),
+            Reply::Fail(errno) => (0, -errno, 0),
         };
-        let raw = libc::seccomp_notif_resp { id: self.id, val: 0, error, flags };
+        let raw = libc::seccomp_notif_resp { id: self.id, val, error, flags };
         // SAFETY: This request reads one `seccomp_notif_resp`.
         match Errno::result(unsafe {
             libc::ioctl(self.filter.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SEND, &raw const raw)

@@ -26,6 +26,7 @@ use nix::{
     time::ClockId,
 };
 
+use super::clock::SYS_FUTEX_WAIT;
 use crate::{
     Unsupported,
     protocol::{Features, Role},
@@ -50,11 +51,25 @@ use Condition::{AnyBit, Equals};
 /// A call is reported if it meets all conditions of one of its rules.
 type Rule = (i64, &'static [Condition]);
 
-const REALTIME_WAIT: i32 = libc::FUTEX_WAIT_BITSET | libc::FUTEX_CLOCK_REALTIME;
 const CLOCK_RULES: &[Rule] = &[
-    (libc::SYS_futex, &[Equals(1, REALTIME_WAIT), AnyBit(3, !0)]),
-    (libc::SYS_futex, &[Equals(1, REALTIME_WAIT | libc::FUTEX_PRIVATE_FLAG), AnyBit(3, !0)]),
+    (libc::SYS_futex, &[AnyBit(1, libc::FUTEX_CLOCK_REALTIME), AnyBit(3, !0)]),
+    (libc::SYS_futex, &[Equals(1, libc::FUTEX_LOCK_PI), AnyBit(3, !0)]),
+    (libc::SYS_futex, &[Equals(1, libc::FUTEX_LOCK_PI | libc::FUTEX_PRIVATE_FLAG), AnyBit(3, !0)]),
+    (libc::SYS_futex_waitv, &[AnyBit(3, !0), Equals(4, libc::CLOCK_REALTIME)]),
+    (SYS_FUTEX_WAIT, &[AnyBit(4, !0), Equals(5, libc::CLOCK_REALTIME)]),
     (libc::SYS_clock_nanosleep, &[Equals(0, libc::CLOCK_REALTIME), AnyBit(1, libc::TIMER_ABSTIME)]),
+    (libc::SYS_clock_nanosleep, &[Equals(0, libc::CLOCK_TAI), AnyBit(1, libc::TIMER_ABSTIME)]),
+    (libc::SYS_timerfd_settime, &[AnyBit(1, libc::TFD_TIMER_ABSTIME)]),
+    (libc::SYS_timer_settime, &[AnyBit(1, libc::TIMER_ABSTIME)]),
+    (libc::SYS_mq_timedsend, &[AnyBit(4, !0)]),
+    (libc::SYS_mq_timedreceive, &[AnyBit(4, !0)]),
+    (libc::SYS_clock_gettime, &[Equals(0, libc::CLOCK_REALTIME)]),
+    (libc::SYS_clock_gettime, &[Equals(0, libc::CLOCK_REALTIME_COARSE)]),
+    (libc::SYS_clock_gettime, &[Equals(0, libc::CLOCK_TAI)]),
+    (libc::SYS_clock_adjtime, &[Equals(0, libc::CLOCK_REALTIME)]),
+    (libc::SYS_adjtimex, &[]),
+    (libc::SYS_gettimeofday, &[]),
+    (libc::SYS_time, &[]),
 ];
 /// These apply even without the clock, so that no program starts before the listener has its filter.
 const EXEC_RULES: &[Rule] = &[(libc::SYS_execve, &[]), (libc::SYS_execveat, &[])];

@@ -191,7 +191,7 @@ impl Node {
         }
         match (call.number, clock, &mut self.disk) {
             (libc::SYS_execve | libc::SYS_execveat, Some(clock), _) => clock.on_exec(&call),
-            (libc::SYS_futex | libc::SYS_clock_nanosleep, Some(clock), _) => clock.on_wait(&call),
+            (_, Some(clock), _) if Clock::handles(&call) => clock.on_call(&call),
             (_, _, Some(disk)) => disk.on_call(call),
             _ => call.reply(Reply::Continue),
         }

@@ -55,6 +55,10 @@ fn the_clock_of_c_is_shifted() {
             ("gettimeofday", ClockId::CLOCK_REALTIME, HOUR_MS, 1),
             ("coarse", ClockId::CLOCK_REALTIME_COARSE, HOUR_MS, 1),
             ("time", ClockId::CLOCK_REALTIME_COARSE, HOUR_MS, 1000),
+            ("raw now", ClockId::CLOCK_REALTIME, HOUR_MS, 1),
+            ("raw gettimeofday", ClockId::CLOCK_REALTIME, HOUR_MS, 1),
+            ("raw time", ClockId::CLOCK_REALTIME_COARSE, HOUR_MS, 1000),
+            ("adjtimex", ClockId::CLOCK_REALTIME, HOUR_MS, 1),
             ("tai", ClockId::CLOCK_TAI, HOUR_MS, 1),
             ("monotonic", ClockId::CLOCK_MONOTONIC, 0, 1),
         ] {
@@ -74,6 +78,20 @@ fn absolute_waits_keep_their_length() {
             // By the true clock, each wait would end at once, or long after `ask` has given up.
             assert!(guest.ask(wait) >= 100, "{wait} at {offset_ms}");
         }
+    }
+}
+
+#[test]
+fn a_timer_that_cannot_be_shifted_is_a_cause_only_during_a_fault() {
+    for (timer, name) in [("timerfd", "a timerfd"), ("timer", "a POSIX timer")] {
+        let lab = Lab::new();
+        let mut guest = lab.start(lab.compile("clock", &[]), &[]);
+        guest.ask(timer);
+        lab.request(Request::Clock { offset_ms: HOUR_MS, lease: LEASE });
+        guest.ask(&format!("monotonic {timer}"));
+        assert_eq!(lab.status().causes, []);
+        guest.ask(timer);
+        assert!(lab.status().causes[0].detail.ends_with(name));
     }
 }
 

@@ -1,7 +1,9 @@
 //! Shifts the wall clock, by giving each program a vDSO that adds an offset to the kernel's time.
 
+mod deadline;
 mod exec;
 mod page;
+mod reading;
 mod tracee;
 mod vdso;
 mod wait;
@@ -13,14 +15,15 @@ use std::{
     time::Duration,
 };
 
-use self::{page::SharedPage, vdso::KernelVdso, wait::Wait};
+pub(super) use self::deadline::SYS_FUTEX_WAIT;
+use self::{deadline::Deadline, page::SharedPage, vdso::KernelVdso, wait::Wait};
 use super::{
     call::{Call, MAX_HELD, Reply},
     now,
 };
 use crate::{
     Cause, CauseKind,
-    protocol::{Request, Status},
+    protocol::{Request, Role, Status},
 };
 
 const MAX_TRACERS: usize = 1024;
@@ -119,19 +122,48 @@ impl Clock {
         thread::Builder::new().spawn(move || exec::trace(&call, &shared)).map(drop)
     }
 
-    pub fn on_wait(&mut self, call: &Call) -> io::Result<()> {
-        if self.shared.page.shifted_now().is_some() {
-            match Wait::new(call) {
-                Ok(Some(wait)) if self.waits.len() < MAX_HELD => {
-                    self.waits.push(wait);
-                    return Ok(());
-                }
-                Ok(Some(_)) => self.miss(call, &io::Error::other("too many threads wait for a time")),
-                Ok(None) => {}
-                Err(error) => self.miss(call, &error),
+    /// Returns whether the call reads or awaits the wall clock.
+    pub fn handles(call: &Call) -> bool {
+        reading::CALLS.contains(&call.number) || deadline::CALLS.contains(&call.number)
+    }
+
+    pub fn on_call(&mut self, call: &Call) -> io::Result<()> {
+        if self.shared.page.lease().is_zero() {
+            return call.reply(Reply::Continue);
+        }
+        let reply =
+            if reading::CALLS.contains(&call.number) { self.read(call).map(Some) } else { self.wait(call) };
+        match reply {
+            Ok(reply) => reply.map_or(Ok(()), |reply| call.reply(reply)),
+            Err(error) => {
+                self.miss(call, &error);
+                call.reply(Reply::Continue)
             }
         }
-        call.reply(Reply::Continue)
+    }
+
+    fn read(&self, call: &Call) -> io::Result<Reply> {
+        let result = reading::answer(call, self.shared.page.offset_ms())?;
+        if result.is_some() && call.role == Role::Node {
+            self.shared.page.note_reading();
+        }
+        Ok(result.map_or(Reply::Continue, Reply::Return))
+    }
+
+    /// Returns `None` if the listener holds the call.
+    fn wait(&mut self, call: &Call) -> io::Result<Option<Reply>> {
+        match deadline::of(call)? {
+            Some(Deadline::Fixed(what)) => Err(io::Error::other(format!("it awaits a time with {what}"))),
+            Some(Deadline::Shiftable) if self.waits.len() >= MAX_HELD => {
+                Err(io::Error::other("too many threads wait for a time"))
+            }
+            Some(Deadline::Shiftable) => {
+                let Some(wait) = Wait::new(call)? else { return Ok(Some(Reply::Continue)) };
+                self.waits.push(wait);
+                Ok(None)
+            }
+            None => Ok(Some(Reply::Continue)),
+        }
     }
 
     /// Ends the waits that are over, and returns the time until it has to be called again.

@@ -117,6 +117,13 @@ impl SharedPage {
         (offset_of!(Layout, slots) + index * size_of::<Slot>()) as u64
     }
 
+    /// Records a shifted reading that the listener has answered.
+    pub fn note_reading(&self) {
+        let shared = &self.layout.slots[0];
+        shared.read_at.store(true_now(), SeqCst);
+        shared.applied.store(self.layout.offset.load(SeqCst), SeqCst);
+    }
+
     pub fn readings(&self) -> Vec<ClockReading> {
         let offset = self.layout.offset.load(SeqCst);
         let reading = |slot: &Slot| ClockReading {

@@ -52,7 +52,7 @@ impl Wait {
                 Err(_) => Some(Reply::Continue),
                 Ok(value) if value != self.call.args[2] as u32 => Some(Reply::Fail(libc::EAGAIN)),
                 Ok(_) if is_due => Some(Reply::Fail(libc::ETIMEDOUT)),
-                Ok(_) => (self.next_check <= now).then_some(Reply::Succeed),
+                Ok(_) => (self.next_check <= now).then_some(Reply::Return(0)),
             };
         }
         if !is_due && self.next_check <= now {
@@ -64,6 +64,6 @@ impl Wait {
                 return Some(Reply::Fail(ERESTARTNOHAND));
             }
         }
-        is_due.then_some(Reply::Succeed)
+        is_due.then_some(Reply::Return(0))
     }
 }

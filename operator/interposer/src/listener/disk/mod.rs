@@ -133,7 +133,7 @@ impl Disk {
                 let written = files::statfs_without_space(&file.link)
                     .and_then(|bytes| call.memory()?.0.write_all_at(&bytes, *buffer));
                 // The kernel reports a bad address or descriptor itself.
-                return call.reply(if written.is_ok() { Reply::Succeed } else { Reply::Continue });
+                return call.reply(if written.is_ok() { Reply::Return(0) } else { Reply::Continue });
             }
             _ => {}
         }

@@ -9,7 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/timerfd.h>
+#include <sys/timex.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -41,6 +44,10 @@ static void on_alarm(int signal) {}
 static long execute(const char *line) {
     long start = read_ms(CLOCK_MONOTONIC);
     struct timeval now;
+    struct timespec raw;
+    struct timex state = {0};
+    struct sigevent silent = {.sigev_notify = SIGEV_NONE};
+    timer_t timer;
     pthread_t thread;
     ON("now") return read_ms(CLOCK_REALTIME);
     ON("coarse") return read_ms(CLOCK_REALTIME_COARSE);
@@ -48,6 +55,15 @@ static long execute(const char *line) {
     ON("monotonic") return start;
     ON("time") return time(0) * 1000;
     ON("gettimeofday") return gettimeofday(&now, 0), now.tv_sec * 1000 + now.tv_usec / 1000;
+    ON("raw now") return syscall(SYS_clock_gettime, CLOCK_REALTIME, &raw), raw.tv_sec * 1000 + raw.tv_nsec / 1000000;
+    ON("raw gettimeofday") return syscall(SYS_gettimeofday, &now, 0), now.tv_sec * 1000 + now.tv_usec / 1000;
+    ON("raw time") return syscall(SYS_time, 0) * 1000;
+    ON("adjtimex") return adjtimex(&state), state.time.tv_sec * 1000 + state.time.tv_usec / (state.status & STA_NANO ? 1000000 : 1000);
+    for (clockid_t clock = CLOCK_REALTIME; clock <= CLOCK_MONOTONIC; clock++) {
+        struct itimerspec when = {.it_value = *after(100)};
+        if (!strcmp(line, clock ? "monotonic timerfd\n" : "timerfd\n")) assert(!timerfd_settime(timerfd_create(clock, 0), TFD_TIMER_ABSTIME, &when, 0));
+        if (!strcmp(line, clock ? "monotonic timer\n" : "timer\n")) assert(!timer_create(clock, &silent, &timer) && !timer_settime(timer, TIMER_ABSTIME, &when, 0));
+    }
     ON("sleep") assert(!clock_nanosleep(CLOCK_REALTIME, TIMER_ABSTIME, after(100), 0));
     ON("futex") assert(sem_timedwait(&semaphore, after(100)) && errno == ETIMEDOUT);
     ON("woken futex") assert(!pthread_create(&thread, 0, post_later, 0) && !sem_timedwait(&semaphore, after(600000)));
