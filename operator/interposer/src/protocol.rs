@@ -159,6 +159,8 @@ pub struct Status {
     pub readings: Vec<ClockReading>,
     /// The system calls that were refused with `ENOSYS`.
     pub refused: BTreeSet<String>,
+    /// The refused calls that the node has gone on without.
+    pub tolerated: BTreeSet<String>,
     /// The run is Invalid unless this is empty. A cause that concerns one power loss is only in its answer.
     pub causes: Vec<Cause>,
     /// Only the answer to a power loss has this.
@@ -178,6 +180,7 @@ impl Status {
         self.counts.failed_syncs += failed_syncs;
         self.attached += other.attached;
         self.refused.extend(other.refused);
+        self.tolerated.extend(other.tolerated);
         for cause in other.causes {
             cause.add_to(&mut self.causes);
         }
@@ -190,10 +193,13 @@ impl Status {
     /// Returns the reasons not to blame a node that has failed with the given last output.
     pub fn causes_after_failure(&self, output: &str) -> Vec<Cause> {
         let mut causes = self.causes.clone();
-        causes.extend(self.refused.iter().map(|call| Cause::new(CauseKind::RefusedCall, call)));
-        let mentions_eintr =
-            |line: &&str| line.contains("EINTR") || line.to_lowercase().contains("interrupted system call");
-        if let Some(line) = output.lines().rfind(mentions_eintr) {
+        let line_with = |code: &str, text: &str| {
+            output.lines().rfind(|line| line.contains(code) || line.to_lowercase().contains(text))
+        };
+        let mentions_enosys = line_with("ENOSYS", "function not implemented").is_some();
+        let needed = self.refused.iter().filter(|call| mentions_enosys || !self.tolerated.contains(*call));
+        causes.extend(needed.map(|call| Cause::new(CauseKind::RefusedCall, call)));
+        if let Some(line) = line_with("EINTR", "interrupted system call") {
             Cause::new(CauseKind::InterruptedCall, line).add_to(&mut causes);
         }
         causes
@@ -281,6 +287,9 @@ impl fmt::Display for Status {
         for call in &self.refused {
             writeln!(f, "refused {call}")?;
         }
+        for call in &self.tolerated {
+            writeln!(f, "tolerated {call}")?;
+        }
         for cause in &self.causes {
             writeln!(f, "invalid {} {}", cause.kind.code(), escape(&cause.detail))?;
         }
@@ -338,6 +347,7 @@ impl FromStr for Status {
                     offset_ms: parse(offset)?,
                 }),
                 (["refused", call], _) => status.refused.extend([(*call).to_owned()]),
+                (["tolerated", call], _) => status.tolerated.extend([(*call).to_owned()]),
                 (["invalid", code, detail], _) => {
                     let kind = CauseKind::from_code(code);
                     status.causes.push(Cause::new(kind.ok_or_else(unknown)?, unescape(detail)?.display()));
@@ -460,6 +470,7 @@ mod tests {
                 },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
                 refused: ["io_setup".to_owned()].into(),
+                tolerated: ["openat2".to_owned()].into(),
                 causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),
                 loss: Some(Loss { names: NameRules::Strict, torn_seed, lost }),
             };

@@ -148,7 +148,7 @@ impl Node {
         call::enable_fast_wake_up(&filter)?;
         self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
         if role != Role::Command {
-            self.disk.iter_mut().for_each(|disk| disk.tracker.outside.note_start());
+            self.disk.iter_mut().for_each(Disk::note_start);
         }
         if self.filters.iter().all(|filter| filter.role == Role::Command) {
             self.clock.iter().for_each(Clock::forget_programs);

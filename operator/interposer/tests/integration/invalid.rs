@@ -100,11 +100,13 @@ fn a_deleted_file_is_released_and_not_mistaken_for_a_new_one() {
 }
 
 #[test]
-fn a_refused_call_matters_only_after_a_failure() {
+fn a_refused_call_matters_only_after_a_failure_of_a_node_that_needs_it() {
     let lab = Lab::new();
     assert_eq!(lab.script("put f").ask("io_uring"), ENOSYS.into());
     assert_eq!(lab.status().causes, []);
     assert_eq!(kinds(&lab.status().causes_after_failure("")), [CauseKind::RefusedCall]);
+    let mut survivor = lab.script("!io_uring");
+    until(|| survivor.ask("put f") == 0 && lab.status().causes_after_failure("").is_empty());
 }
 
 #[test]

@@ -6,17 +6,19 @@ mod faults;
 mod files;
 mod outside;
 mod peers;
+mod refusals;
 mod tracker;
 mod unattached;
 mod undo;
 
-use std::{collections::BTreeSet, io, os::unix::fs::FileExt as _, path::Path, time::Duration};
+use std::{io, os::unix::fs::FileExt as _, path::Path, time::Duration};
 
 use nix::libc;
 
 use self::{
     decode::{Operation, decode},
     faults::{Faults, Needs},
+    refusals::Refusals,
     tracker::Tracker,
 };
 use super::{
@@ -35,7 +37,7 @@ pub struct Disk {
     pub tracker: Tracker,
     /// The delayed syncs, with the times of their arrival.
     held: Vec<(Call, Duration)>,
-    refused: BTreeSet<String>,
+    refusals: Refusals,
     next_sweep: Duration,
     /// The time since which some disk fault has been in force, if one is.
     faulty_since: Duration,
@@ -48,7 +50,7 @@ impl Disk {
             faults: Faults::default(),
             tracker: Tracker::new(data, config).map_err(failed_to(action))?,
             held: Vec::new(),
-            refused: BTreeSet::new(),
+            refusals: Refusals::default(),
             next_sweep: now(),
             faulty_since: now(),
         })
@@ -63,6 +65,12 @@ impl Disk {
             self.faulty_since = now();
         }
         self.faults.set(fault, now() + lease);
+    }
+
+    /// Notes that the node or one of its sidecars is starting.
+    pub fn note_start(&mut self) {
+        self.tracker.outside.note_start();
+        self.refusals.note_start();
     }
 
     pub fn on_call(&mut self, call: Call) -> io::Result<()> {
@@ -101,7 +109,7 @@ impl Disk {
         status.fault = self.faults.active(now());
         status.is_stalled = now() < self.faults.stall_until;
         status.counts = self.faults.counts;
-        status.refused.clone_from(&self.refused);
+        self.refusals.report(status);
         status.causes.extend_from_slice(&self.tracker.causes);
     }
 
@@ -124,7 +132,9 @@ impl Disk {
         let is_affected = call.role != Role::Command;
         match &operation {
             Operation::Refused(name) => {
-                self.refused.insert((*name).to_owned());
+                if is_affected {
+                    self.refusals.add(name, now);
+                }
                 return call.reply(Reply::Fail(libc::ENOSYS));
             }
             Operation::FreeSpace { file, buffer }
@@ -138,6 +148,9 @@ impl Disk {
             _ => {}
         }
         let needs = if is_affected { operation.needs() } else { Needs::default() };
+        if needs.write || needs.sync {
+            self.refusals.note_work(now);
+        }
         if may_hold && needs.sync && self.faults.delays_sync(now) {
             if self.held.len() < MAX_HELD {
                 self.held.push((call, now));
