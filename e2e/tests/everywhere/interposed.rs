@@ -160,11 +160,18 @@ impl Storing<'_> {
             ("errors", json!("writes"), "cannot write: Input/output error"),
         ] {
             let faults = json!([{ "at": "1s", "for": "1s", "disk": ["v"], field: value }]);
-            let reasons = lab.passes(&self.write(&faults, &survival())).verdict.reasons.concat();
+            let outcome = lab.passes(&self.write(&faults, &survival()));
+            assert!(outcome.faults[0].evidence.contains("for data/blocks"), "{:?}", outcome.faults);
+            let reasons = outcome.verdict.reasons.concat();
             assert!(reasons.contains("v-0 exited under a disk fault"), "{reasons}");
             let log = lab.ok(&["logs", "v-0"]);
             assert!(log.contains(line), "{line}: {log}");
         }
+        // The node has read the block of the failed sync from the page cache, and has never written it again.
+        let verdict = self.crash("powerOff", &survival());
+        assert_verdict(&verdict, exit::FAILED, "a block is damaged");
+        let loss = &verdict.1.faults[0].evidence;
+        assert!(loss.contains("a failed sync of data/blocks"), "{loss}");
         self.down();
     }
 

@@ -38,6 +38,7 @@ die "the settings are empty\n" if -z 'data/settings';
 open(my $store, '+>>', 'data/blocks') or die "cannot write: $!\n";
 seek($store, 0, 0);
 my @blocks = grep { /\n/ } <$store>;
+die "a block is damaged\n" if grep { /\0/ } @blocks;
 # A torn write can leave a part of the last line.
 truncate($store, length join('', @blocks)) or die "cannot write: $!\n";
 fsync($store) if $defect ne 'missing-sync';
@@ -55,7 +56,8 @@ while (accept(my $client, $server)) {
         answer($client, $call eq 'block' ? $blocks[$argument - 1] : scalar @blocks);
         next;
     }
-    push @blocks, qq("id-$argument"\n);
+    # Each block has a page of its own, so that it needs new space and rewrites no earlier block.
+    push @blocks, sprintf("%-4095s\n", qq("id-$argument"));
     syswrite($store, $blocks[-1]) or die "cannot write: $!\n";
     answer($client, $blocks[-1]) if $defect eq 'early-answer';
     # An unsynced file becomes durable after 30 s, so that defect needs a recent one.

@@ -11,6 +11,7 @@
 //! * `protocol.rs` defines the requests and answers, and `cause.rs` the reasons why a run is Invalid.
 //! * `listener/filter.rs` selects the system calls, and `listener/disk/decode.rs` interprets their arguments.
 //! * `listener/disk/faults.rs` delays and fails calls, and `listener/disk/tracker.rs` feeds the model.
+//! * `listener/disk/space.rs` finds out which writes need new blocks.
 //! * `listener/disk/unattached.rs` notices processes whose calls the listener cannot see.
 //! * `power_off.rs` has the steps of a power loss.
 //! * `listener/clock` shifts the clock.

@@ -35,12 +35,18 @@ pub const MAX_OFFSET_MS: u64 = 50 * 365 * 86_400_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskFault {
     pub sync_delay: Duration,
-    /// Calls that create or grow a file fail with `ENOSPC`.
+    /// Calls that need a new file or a new block fail with `ENOSPC`.
     pub full: bool,
     /// Writes and changes of size fail with `EIO`.
     pub fail_writes: bool,
-    /// Syncs fail with `EIO`, and make nothing durable.
+    /// Syncs fail with `EIO`. A later sync saves their pages only if those were written again.
     pub fail_syncs: bool,
+}
+
+impl DiskFault {
+    pub fn fails_calls(self) -> bool {
+        self.full || self.fail_writes || self.fail_syncs
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,6 +132,11 @@ pub enum Lost {
         path: PathBuf,
         count: u64,
     },
+    /// The same for a file that has lost pages because their sync had failed.
+    FailedSync {
+        path: PathBuf,
+        count: u64,
+    },
     Creation(PathBuf),
     Removal(PathBuf),
     Rename {
@@ -156,6 +167,8 @@ pub struct Status {
     /// Whether syncs are blocked, because the power is about to fail.
     pub is_stalled: bool,
     pub counts: DiskCounts,
+    /// The first files for which the latest disk fault has failed a call.
+    pub failed_files: Vec<PathBuf>,
     pub readings: Vec<ClockReading>,
     /// The system calls that were refused with `ENOSYS`.
     pub refused: BTreeSet<String>,
@@ -179,6 +192,7 @@ impl Status {
         self.counts.io_errors += io_errors;
         self.counts.failed_syncs += failed_syncs;
         self.attached += other.attached;
+        self.failed_files.extend(other.failed_files);
         self.refused.extend(other.refused);
         self.tolerated.extend(other.tolerated);
         for cause in other.causes {
@@ -290,6 +304,9 @@ impl fmt::Display for Status {
         for call in &self.tolerated {
             writeln!(f, "tolerated {call}")?;
         }
+        for path in &self.failed_files {
+            writeln!(f, "failed {}", escape(path))?;
+        }
         for cause in &self.causes {
             writeln!(f, "invalid {} {}", cause.kind.code(), escape(&cause.detail))?;
         }
@@ -300,6 +317,7 @@ impl fmt::Display for Status {
         }
         loss.lost.iter().try_for_each(|lost| match lost {
             Lost::Bytes { path, count } => writeln!(f, "bytes {} {count}", escape(path)),
+            Lost::FailedSync { path, count } => writeln!(f, "failed-sync {} {count}", escape(path)),
             Lost::Creation(path) => writeln!(f, "creation {}", escape(path)),
             Lost::Removal(path) => writeln!(f, "removal {}", escape(path)),
             Lost::Rename { from, to } => writeln!(f, "rename {} {}", escape(from), escape(to)),
@@ -348,6 +366,7 @@ impl FromStr for Status {
                 }),
                 (["refused", call], _) => status.refused.extend([(*call).to_owned()]),
                 (["tolerated", call], _) => status.tolerated.extend([(*call).to_owned()]),
+                (["failed", path], _) => status.failed_files.push(unescape(path)?),
                 (["invalid", code, detail], _) => {
                     let kind = CauseKind::from_code(code);
                     status.causes.push(Cause::new(kind.ok_or_else(unknown)?, unescape(detail)?.display()));
@@ -358,6 +377,9 @@ impl FromStr for Status {
                 (["torn", seed], Some(loss)) => loss.torn_seed = Some(parse(seed)?),
                 (["bytes", path, count], Some(loss)) => {
                     loss.lost.push(Lost::Bytes { path: unescape(path)?, count: parse(count)? });
+                }
+                (["failed-sync", path, count], Some(loss)) => {
+                    loss.lost.push(Lost::FailedSync { path: unescape(path)?, count: parse(count)? });
                 }
                 (["creation", path], Some(loss)) => loss.lost.push(Lost::Creation(unescape(path)?)),
                 (["removal", path], Some(loss)) => loss.lost.push(Lost::Removal(unescape(path)?)),
@@ -447,6 +469,7 @@ mod tests {
             };
             let lost = vec![
                 Lost::Bytes { path: path(), count: seed },
+                Lost::FailedSync { path: path(), count: seed },
                 Lost::Creation(path()),
                 Lost::Removal(path()),
                 Lost::Rename { from: path(), to: path() },
@@ -469,6 +492,7 @@ mod tests {
                     failed_syncs: 5,
                 },
                 readings: vec![ClockReading { pid: 7, at_ms: 8, offset_ms }],
+                failed_files: vec![path()],
                 refused: ["io_setup".to_owned()].into(),
                 tolerated: ["openat2".to_owned()].into(),
                 causes: CauseKind::ALL.map(|kind| Cause::new(kind, path().display())).into(),

@@ -6,11 +6,11 @@ use netsplit_e2e::{Kind, Lab, PATIENCE, document, exit, kill, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-/// A sidecar that appends to a file without a sync, and logs the state of its disk and its clock. Its argument
+/// A sidecar that appends pages to a file without a sync, and logs the state of its disk and its clock. Its argument
 /// is the true time at which the testnet was started.
 const SIDECAR: &str = r#"
 while :; do
-    if echo line >>data/unsynced; then disk=free; else disk=full; fi 2>/dev/null
+    if printf '%4096s' line >>data/unsynced; then disk=free; else disk=full; fi 2>/dev/null
     if [ "$(date +%s)" -gt $(($1 + 1800)) ]; then clock=ahead; else clock=right; fi
     echo "$disk $clock"
     sleep 0.1

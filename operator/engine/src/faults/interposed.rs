@@ -127,6 +127,7 @@ fn power_loss(fault: &str, node: &str, evidence: &Evidence) -> Option<PowerLoss>
     let file = |path: &Path, what| LostFile { path: path.display().to_string(), what, bytes: 0, from: None };
     let convert = |lost: &Lost| match lost {
         Lost::Bytes { path, count } => LostFile { bytes: *count, ..file(path, LostKind::Bytes) },
+        Lost::FailedSync { path, count } => LostFile { bytes: *count, ..file(path, LostKind::FailedSync) },
         Lost::Creation(path) => file(path, LostKind::Creation),
         Lost::Removal(path) => file(path, LostKind::Removal),
         Lost::Rename { from, to } => {
@@ -229,7 +230,7 @@ pub(super) fn judge_setting(
 fn missing_call(effect: &Effect<String>) -> &'static str {
     match effect.disk_failure() {
         Some(DiskFailure::Full) => {
-            "has not tried to create or grow a file in its folder: add load, make the fault longer, or use `errors`"
+            "has not needed a new file or disk block in its folder: add load, make the fault longer, or use `errors`"
         }
         Some(DiskFailure::Errors(_)) => {
             "has made no call in its folder that this fault fails: add load, or make the fault longer"
@@ -280,10 +281,19 @@ fn see_node(fault: &mut Fault, node: &str, status: Option<&NodeStatus>, sent: Se
         let noun = if fault.effect.disk_failure().is_some() { "call" } else { "sync" };
         let plural = if calls == *earlier + 1 { "" } else { "s" };
         let scope = if status.runs.processes.len() > 1 { " in the node or its sidecars" } else { "" };
-        (calls > *earlier).then(|| format!("{node}: {} {noun}{plural} {what}{scope}", calls - *earlier))
+        let files = fault.effect.disk_failure().map(|_| failed_files(&evidence.status)).unwrap_or_default();
+        (calls > *earlier)
+            .then(|| format!("{node}: {} {noun}{plural} {what}{scope}{files}", calls - *earlier))
     };
     fault.measured_by_node.extend(measured.map(|text| (node.to_owned(), text)));
     Ok(())
+}
+
+fn failed_files(status: &Status) -> String {
+    // The node chooses the names, so they may contain control characters.
+    let names: Vec<String> =
+        status.failed_files.iter().map(|path| path.to_string_lossy().escape_debug().to_string()).collect();
+    if names.is_empty() { String::new() } else { format!(", for {}", names.join(", ")) }
 }
 
 #[cfg(test)]

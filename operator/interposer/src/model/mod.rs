@@ -3,12 +3,13 @@
 //! The model learns of each change *before* the kernel makes it, and never learns whether it succeeded. Two
 //! rules keep it from losing synced data:
 //!
-//! * A file only gets back what it held after its last sync began.
+//! * A page only gets back what it held after its last sync began, unless an earlier sync of it had failed.
 //! * Whatever cannot be recorded counts as synced.
 //!
 //! Changes of names and explicit changes of size form one ordered *journal*. What survives of it is always a
 //! prefix.
 
+mod failed;
 mod file;
 #[cfg(test)]
 mod tests;
@@ -20,8 +21,8 @@ use std::{
     time::Duration,
 };
 
-use self::file::DirtyFile;
 pub use self::file::{Contents, PAGE, Restore};
+use self::{failed::FailedSyncs, file::DirtyFile};
 
 /// The age at which Linux writes data back by default (`vm.dirty_expire_centisecs`).
 pub const WRITE_BACK_AGE: Duration = Duration::from_secs(30);
@@ -100,6 +101,7 @@ pub struct Model<F, K> {
     rules: NameRules,
     limits: Limits,
     files: BTreeMap<FileId, DirtyFile<F>>,
+    failed: FailedSyncs<F>,
     journal: VecDeque<(Duration, Entry<K>)>,
     memory: u64,
     disk: u64,
@@ -111,6 +113,7 @@ impl<F: Contents, K> Model<F, K> {
             rules: NameRules::default(),
             limits,
             files: BTreeMap::new(),
+            failed: FailedSyncs::new(),
             journal: VecDeque::new(),
             memory: 0,
             disk: 0,
@@ -130,14 +133,26 @@ impl<F: Contents, K> Model<F, K> {
         self.files.contains_key(&id)
     }
 
+    /// Returns whether a power loss could change the file, so that the model has to learn of its changes.
+    pub fn covers(&self, id: FileId) -> bool {
+        self.is_tracked(id) || self.failed.files().contains_key(&id)
+    }
+
     /// Returns the time of the oldest change that a power loss could take back.
     pub fn oldest_change(&self) -> Option<Duration> {
-        self.files.values().map(|file| file.since).chain(self.journal.front().map(|(at, _)| *at)).min()
+        let failures = self.failed.files().values().map(|file| file.since);
+        let changes = self.files.values().map(|file| file.since).chain(failures);
+        changes.chain(self.journal.front().map(|(at, _)| *at)).min()
     }
 
     /// Returns the files that a power loss could change.
     pub fn files(&self) -> impl Iterator<Item = &F> {
-        self.files.values().map(|file| &file.contents)
+        let failed = self.failed.files().values().map(|file| &file.contents);
+        self.files.values().map(|file| &file.contents).chain(failed)
+    }
+
+    pub fn tracked_files(&self) -> impl Iterator<Item = (FileId, &F)> {
+        self.files.iter().map(|(id, file)| (*id, &file.contents))
     }
 
     /// Returns the names that a power loss could change.
@@ -154,7 +169,7 @@ impl<F: Contents, K> Model<F, K> {
         if !self.is_tracked(id) {
             let file =
                 if self.files.len() < MAX_FILES { DirtyFile::new(contents, now) } else { Err(Gap::Full) };
-            let file = file.inspect_err(|_| self.sync(id, None))?;
+            let file = file.inspect_err(|_| self.keep(id))?;
             self.files.insert(id, file);
         }
         Ok(())
@@ -162,12 +177,20 @@ impl<F: Contents, K> Model<F, K> {
 
     /// Announces a write to a tracked file.
     pub fn write(&mut self, id: FileId, range: Range<u64>) -> Result<(), Gap> {
+        self.dirty_again(id, range.clone());
         self.change(id, |file, room| file.save(range, room))
+    }
+
+    /// Announces that a tracked file may change at any time and place until its next sync, as through a mapping.
+    pub fn copy(&mut self, id: FileId) -> Result<(), Gap> {
+        self.dirty_again(id, 0..u64::MAX);
+        self.change(id, DirtyFile::copy)
     }
 
     /// Announces that a tracked file is truncated or extended.
     pub fn resize(&mut self, id: FileId, size: u64, now: Duration) -> Result<(), Gap> {
         let is_full = self.journal.len() >= MAX_ENTRIES;
+        self.dirty_again(id, size..u64::MAX);
         self.change(id, |file, room| if is_full { Err(Gap::Full) } else { file.resize(size, room) })?;
         if self.is_tracked(id) {
             self.journal.push_back((now, Entry::Resize(id)));
@@ -188,12 +211,52 @@ impl<F: Contents, K> Model<F, K> {
     /// Announces a sync of a file or folder. The path finds a file's creation, which precedes its identity.
     pub fn sync(&mut self, id: FileId, path: Option<&Path>) {
         self.forget(id);
-        let last = self.journal.iter().rposition(|(_, entry)| match entry {
-            _ if self.rules == NameRules::Journal => true,
-            Entry::Name(change) => change.concerns.contains(&id) || path == Some(&change.path),
-            Entry::Resize(file) => *file == id,
-        });
+        self.commit_for(id, path);
+    }
+
+    /// Announces a synchronous write to the range, or a sync of only that range. The model must not learn of another
+    /// change to the file before such a write has returned.
+    pub fn sync_range(&mut self, id: FileId, path: &Path, range: Range<u64>) -> Result<(), Gap> {
+        self.commit_for(id, Some(path));
+        if range.is_empty() {
+            return Ok(());
+        }
+        self.dirty_again(id, range.clone());
+        self.change(id, |file, room| file.sync_range(range, room))?;
+        if self.files.get(&id).is_some_and(DirtyFile::is_clean) {
+            self.forget(id);
+        }
+        Ok(())
+    }
+
+    /// Notes that a sync of a file has failed. The file must not be copied, because its dirty pages are then unknown.
+    pub fn fail_sync(&mut self, id: FileId, now: Duration) -> Result<(), Gap> {
+        // Otherwise a page would get back what it held before a truncation that becomes durable later.
+        let last =
+            self.journal.iter().rposition(|(_, entry)| matches!(entry, Entry::Resize(file) if *file == id));
         self.commit(last.map_or(0, |index| index + 1));
+        let is_full = self.failed.files().len() >= MAX_FILES;
+        let mut dirty = None;
+        self.change(id, |file, room| {
+            let pages = if is_full { Err(Gap::Full) } else { file.take_dirty(room) };
+            pages.map(|pages| dirty = Some((file.contents.clone(), pages)))
+        })?;
+        if let Some((contents, pages)) = dirty {
+            self.failed.add(id, contents, now, pages);
+        }
+        Ok(())
+    }
+
+    /// Counts a file as durable as it is, because a change to it is not known. Unlike a sync, this includes the pages
+    /// whose sync had failed.
+    pub fn keep(&mut self, id: FileId) {
+        self.failed.forget(|other, _| other == id);
+        self.sync(id, None);
+    }
+
+    pub fn keep_all(&mut self) {
+        self.failed.forget(|_, _| true);
+        self.sync_until(Duration::MAX);
     }
 
     /// Makes durable the journal up to `time`, and every file that has been dirty since then or longer.
@@ -217,13 +280,14 @@ impl<F: Contents, K> Model<F, K> {
         for id in self.select(|file| is_deleted(&file.contents)) {
             self.forget(id);
         }
+        self.failed.forget(|_, file| is_deleted(file));
         self.journal.retain(|(_, entry)| !matches!(entry, Entry::Resize(id) if !self.files.contains_key(id)));
     }
 
     /// Empties the log, and returns all of it, or with a seed a random part.
     pub fn power_loss(&mut self, torn_seed: Option<u64>) -> Undo<F, K> {
-        for id in self.select(|file| !file.observe()) {
-            self.sync(id, None);
+        for id in self.select(|file| !(file.observe() && file.note_filled_holes())) {
+            self.keep(id);
         }
         let mut random = torn_seed.map(Random);
         if let Some(random) = &mut random {
@@ -232,18 +296,37 @@ impl<F: Contents, K> Model<F, K> {
         }
         // A real journal also records the size after an append, which so cannot overtake an earlier rename.
         let may_grow = self.journal.is_empty() || self.rules == NameRules::Strict;
-        let mut files: Vec<_> = std::mem::take(&mut self.files).into_values().collect();
+        let mut failed = self.failed.take_all();
+        let clean = failed.iter().filter(|(id, _)| !self.files.contains_key(id));
+        let mut files: Vec<_> = clean
+            .filter_map(|(id, file)| Some((*id, DirtyFile::new(file.contents.clone(), file.since).ok()?)))
+            .collect();
+        files.extend(std::mem::take(&mut self.files));
         // Inode numbers differ between runs, and must not influence what a seed selects.
-        files.sort_by_key(|file| file.since);
+        files.sort_by_key(|(_, file)| file.since);
+        let restore = |(id, file): (FileId, DirtyFile<F>)| {
+            let mut restore = file.into_restore(random.as_mut(), may_grow);
+            if let Some(file) = failed.remove(&id) {
+                restore.add_failed(file.pages);
+            }
+            restore
+        };
         let names = self.journal.drain(..).rev().filter_map(|(_, entry)| match entry {
             Entry::Name(change) => Some(change),
             Entry::Resize(_) => None,
         });
         self.memory = 0;
         self.disk = 0;
-        Undo {
-            files: files.into_iter().map(|file| file.into_restore(random.as_mut(), may_grow)).collect(),
-            names: names.collect(),
+        Undo { files: files.into_iter().map(restore).collect(), names: names.collect() }
+    }
+
+    /// Lets the next sync save the pages in the range whose sync had failed.
+    fn dirty_again(&mut self, id: FileId, range: Range<u64>) {
+        let pages = self.failed.take(id, range);
+        if let Some(file) = self.files.get_mut(&id) {
+            self.memory -= file.memory;
+            file.add_dirty(pages);
+            self.memory += file.memory;
         }
     }
 
@@ -254,10 +337,20 @@ impl<F: Contents, K> Model<F, K> {
     ) -> Result<(), Gap> {
         let Some(file) = self.files.get_mut(&id) else { return Ok(()) };
         let others = self.memory - file.memory;
-        let result =
-            if file.observe() { record(file, self.limits.memory - others) } else { Err(Gap::Unreadable) };
+        let room = self.limits.memory.saturating_sub(others + self.failed.memory());
+        let result = if file.observe() { record(file, room) } else { Err(Gap::Unreadable) };
         self.memory = others + file.memory;
-        result.inspect_err(|_| self.sync(id, None))
+        result.inspect_err(|_| self.keep(id))
+    }
+
+    /// Makes the part of the journal durable that a sync of this file covers.
+    fn commit_for(&mut self, id: FileId, path: Option<&Path>) {
+        let last = self.journal.iter().rposition(|(_, entry)| match entry {
+            _ if self.rules == NameRules::Journal => true,
+            Entry::Name(change) => change.concerns.contains(&id) || path == Some(&change.path),
+            Entry::Resize(file) => *file == id,
+        });
+        self.commit(last.map_or(0, |index| index + 1));
     }
 
     fn commit(&mut self, mut count: usize) {

@@ -1,4 +1,4 @@
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, collections::BTreeSet, rc::Rc};
 
 use super::*;
 
@@ -18,6 +18,14 @@ impl Contents for Bytes {
         let rest = self.borrow();
         let rest = rest.get(offset as usize..).unwrap_or_default();
         Some(rest[..length.min(rest.len())].into())
+    }
+
+    /// Any page of zeros is a hole.
+    fn data(&self) -> Option<Vec<Range<u64>>> {
+        let file = self.borrow();
+        let pages = file.chunks(PAGE as usize).zip((0..).step_by(PAGE as usize));
+        let filled = pages.filter(|(page, _)| page.iter().any(|byte| *byte != 0));
+        Some(filled.map(|(page, offset)| offset..offset + page.len() as u64).collect())
     }
 }
 
@@ -40,11 +48,16 @@ impl Disk {
     fn write(&mut self, offset: usize, bytes: &[u8]) -> Result<(), Gap> {
         let end = offset + bytes.len();
         let result = self.tracked().write(FILE, offset as u64..end as u64);
+        self.store(offset, bytes);
+        result
+    }
+
+    fn store(&self, offset: usize, bytes: &[u8]) {
+        let end = offset + bytes.len();
         let mut file = self.file.borrow_mut();
         let size = end.max(file.len());
         file.resize(size, 0);
         file[offset..end].copy_from_slice(bytes);
-        result
     }
 
     fn resize(&mut self, size: usize) {
@@ -97,6 +110,113 @@ fn a_file_returns_exactly_to_its_last_sync() {
             }
         }
     }
+}
+
+/// A disk behind a page cache. Unlike the model, it has the durable bytes themselves.
+struct PageCache {
+    durable: Vec<u8>,
+    dirty: BTreeSet<usize>,
+}
+
+fn pages_of(offset: usize, length: usize) -> Range<usize> {
+    offset / PAGE as usize..(offset + length).div_ceil(PAGE as usize)
+}
+
+impl PageCache {
+    fn write_back(&mut self, file: &[u8], pages: Range<usize>) {
+        let bytes = |page: usize| page.saturating_mul(PAGE as usize).min(file.len());
+        self.durable.resize(self.durable.len().max(bytes(pages.end)), 0);
+        for page in self.dirty.extract_if(pages, |_| true) {
+            self.durable[bytes(page)..bytes(page + 1)].copy_from_slice(&file[bytes(page)..bytes(page + 1)]);
+        }
+    }
+}
+
+#[test]
+fn partial_and_failed_syncs_leave_what_a_page_cache_leaves() {
+    for seed in 0..300 {
+        let mut random = Random(seed);
+        let mut cache = PageCache { durable: vec![255; 10_000], dirty: BTreeSet::new() };
+        let mut disk = Disk::new(&cache.durable);
+        for step in 1..30 {
+            let size = disk.file.borrow().len();
+            let (offset, length) = (random.below(size as u64 + 1) as usize, 1 + random.below(9000) as usize);
+            match random.below(9) {
+                0 => {
+                    disk.model.sync(FILE, None);
+                    cache.write_back(&disk.file.borrow(), 0..usize::MAX);
+                }
+                1 => {
+                    disk.model.fail_sync(FILE, START).unwrap();
+                    cache.dirty.clear();
+                }
+                2 | 3 => {
+                    disk.model
+                        .sync_range(FILE, Path::new("f"), offset as u64..(offset + length) as u64)
+                        .unwrap();
+                    disk.store(offset, &vec![step; length]);
+                    cache.dirty.extend(pages_of(offset, length));
+                    cache.write_back(&disk.file.borrow(), pages_of(offset, length));
+                }
+                4 => {
+                    assert!(disk.power_loss(None).0 == cache.durable, "seed {seed}, step {step}");
+                    cache.dirty.clear();
+                }
+                _ => {
+                    disk.write(offset, &vec![step; length]).unwrap();
+                    cache.dirty.extend(pages_of(offset, length));
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_mapping_keeps_only_its_synced_pages_and_needs_no_room_for_holes() {
+    for seed in 0..100 {
+        let mut random = Random(seed);
+        let mut cache = PageCache { durable: vec![0; 100 * PAGE as usize], dirty: BTreeSet::new() };
+        let mut disk = Disk::new(&cache.durable);
+        disk.model = Model::new(Limits { memory: 6 * (PAGE + 80), disk: 0 });
+        disk.tracked().copy(FILE).unwrap();
+        for step in 1..20 {
+            let (offset, length) = (random.below(20_000) as usize, 1 + random.below(4000) as usize);
+            if random.coin() {
+                disk.store(offset, &vec![step; length]);
+                cache.dirty.extend(pages_of(offset, length));
+            } else {
+                disk.model.sync_range(FILE, Path::new("f"), offset as u64..(offset + length) as u64).unwrap();
+                cache.write_back(&disk.file.borrow(), pages_of(offset, length));
+            }
+        }
+        assert!(disk.power_loss(None).0 == cache.durable, "seed {seed}");
+    }
+}
+
+#[test]
+fn the_pages_of_a_failed_sync_are_saved_only_if_they_may_have_changed() {
+    let left_after = |act: fn(&mut Disk)| {
+        let mut disk = Disk::new(b"old");
+        disk.write(0, b"new").unwrap();
+        disk.model.fail_sync(FILE, START).unwrap();
+        act(&mut disk);
+        disk.model.sync_until(Duration::MAX);
+        disk.power_loss(None).0
+    };
+    assert_eq!(left_after(|_| ()), b"old");
+    assert_eq!(left_after(|disk| disk.model.keep_all()), b"new");
+    assert_eq!(left_after(|disk| disk.tracked().copy(FILE).unwrap()), b"new");
+    assert_eq!(left_after(|disk| [0, 3].into_iter().for_each(|size| disk.resize(size))), [0; 3]);
+}
+
+#[test]
+fn a_failed_sync_brings_back_nothing_that_was_truncated() {
+    let mut disk = Disk::new(b"old");
+    disk.resize(0);
+    disk.write(0, b"new").unwrap();
+    disk.model.fail_sync(FILE, START).unwrap();
+    disk.model.sync(FILE, None);
+    assert_eq!(disk.power_loss(None).0, [0; 3]);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::{os::unix::process::ExitStatusExt as _, process::Command, time::Duratio
 
 use netsplit_interposer::{
     Cause, CauseKind, Config, Listener, Unsupported, probe, probe_running,
-    protocol::{DiskCounts, DiskFault, Request, Role},
+    protocol::{DiskCounts, DiskFault, Lost, Request, Role},
 };
 use nix::{
     libc::ENOSYS,
@@ -37,9 +37,14 @@ fn nothing_is_taken_back_after_an_unseen_sync() {
 }
 
 #[test]
-fn a_large_mapping_is_untracked() {
-    let lab = Lab::new();
-    let status = lab.cut(&mut lab.script("open large, truncate 40000000, store"), None);
+fn a_mapping_is_untracked_only_if_it_holds_much_data() {
+    let memory = memory_folder();
+    let lab = Lab::on(memory.path());
+    let status = lab.cut(&mut lab.script("open sparse, truncate 4294967296, fsync, store 3221225472"), None);
+    assert_eq!(status.causes, []);
+    assert_eq!(status.loss.unwrap().lost, [Lost::Bytes { path: "sparse".into(), count: 8192 }]);
+    lab.put("large", &vec![1; 65 << 20]);
+    let status = lab.cut(&mut lab.script("open large, store"), None);
     assert_eq!(kinds(&status.causes), [CauseKind::UntrackedFile]);
     assert!(status.causes[0].detail.starts_with("large: "));
     assert_eq!(lab.cut(&mut lab.script("put f"), None).causes, []);

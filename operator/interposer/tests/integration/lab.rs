@@ -207,13 +207,16 @@ fn hand_over(path: &Path) {
 }
 
 pub fn left(path: &Path) -> &'static str {
-    match path.exists().then(|| fs::read(path).unwrap()) {
-        None => "gone",
-        Some(bytes) if bytes == OLD => "old",
-        Some(bytes) if bytes == NEW => "new",
-        Some(bytes) if bytes.is_empty() => "empty",
-        Some(bytes) if bytes == [0; NEW.len()] => "zeros",
-        Some(_) => "mixed",
+    if path.exists() { describe(&fs::read(path).unwrap()) } else { "gone" }
+}
+
+pub fn describe(bytes: &[u8]) -> &'static str {
+    match bytes {
+        OLD => "old",
+        NEW => "new",
+        [] => "empty",
+        _ if bytes == [0; NEW.len()] => "zeros",
+        _ => "mixed",
     }
 }
 

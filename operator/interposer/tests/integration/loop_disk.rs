@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    io::Write as _,
     os::{fd::AsRawFd as _, unix::fs::MetadataExt as _},
     path::PathBuf,
     process::Command,
@@ -63,6 +64,21 @@ impl LoopDisk {
 
     pub fn sync(&self) {
         nix::unistd::syncfs(self.open_own()).unwrap();
+    }
+
+    /// Fills the file system with one file, or removes that file.
+    pub fn set_full(&self, is_full: bool) {
+        drop(self.open_own());
+        let path = self.path.join("filler");
+        if is_full {
+            // Blocks that were freed become available only when the journal is committed.
+            self.sync();
+            let mut filler = File::create_new(path).unwrap();
+            while filler.write_all(&[1; 4096]).is_ok() {}
+        } else {
+            fs::remove_file(path).unwrap();
+            self.sync();
+        }
     }
 
     #[allow(unsafe_code, reason = "nix does not wrap this ioctl")]

@@ -17,7 +17,7 @@ mod extended {
     use std::process::Command;
 
     use crate::{
-        clock,
+        clock, disk_faults,
         lab::{Lab, run, source},
         loop_disk::LoopDisk,
         ways,
@@ -26,6 +26,11 @@ mod extended {
     #[test]
     fn a_real_ext4_loses_the_same() {
         ways::check_on(&LoopDisk::new());
+    }
+
+    #[test]
+    fn a_full_ext4_refuses_the_same() {
+        disk_faults::check_space_on(&LoopDisk::new());
     }
 
     #[test]

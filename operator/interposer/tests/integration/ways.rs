@@ -1,9 +1,9 @@
 //! Ways to change a file, and what a power loss leaves of it. A real ext4 confirms the table.
 
-use std::path::Path;
+use std::{fs, path::Path};
 
 use crate::{
-    lab::{Guest, Lab, OLD, left, memory_folder, put, shared_folder, unprivileged},
+    lab::{Guest, Lab, OLD, describe, left, memory_folder, put, shared_folder, unprivileged},
     loop_disk::LoopDisk,
 };
 
@@ -39,7 +39,28 @@ const WAYS: &[(&str, &str)] = &[
     ("rename f g, put f, rename f g", "old"),
     ("put t, !rename-new t f, !rename missing f", "old"),
     ("mkdir d, put d/t, fsync, rename d e, rename e/t f, fsync .", "new"),
+    ("put f, truncate 8192, put g, fsync", "old"),
+    ("unlink f, put f, truncate 8192, put g, fsync", "zeros"),
+    ("put f, punch 8192, put g, fsync", "old"),
+    ("put f, map-private, msync", "old"),
+    ("put f, RWF_DSYNC 4194304", "old, new"),
+    ("unlink f, put f, RWF_DSYNC 4194304", "zeros, new"),
+    ("open f, pwrite 4194304, RWF_DSYNC", "new"),
+    ("open f, truncate 4202496, fsync, store, store 4194304, msync", "old, new"),
+    ("open f, truncate 4202496, fsync, store 4194304, store, msync", "new, zeros"),
 ];
+
+/// The offset of a second part of the file. Linux writes whole folios back, which can have 2 MiB.
+const FAR: usize = 4 << 20;
+
+fn left_in_parts(path: &Path) -> String {
+    match fs::read(path) {
+        Ok(bytes) if bytes.len() > FAR => {
+            format!("{}, {}", describe(&bytes[..OLD.len()]), describe(&bytes[FAR..]))
+        }
+        _ => left(path).to_owned(),
+    }
+}
 
 /// `cut` starts from a durable folder, runs the script in it, and cuts the power.
 fn check(disk: &Path, cut: impl Fn(&Path, &str)) {
@@ -47,7 +68,7 @@ fn check(disk: &Path, cut: impl Fn(&Path, &str)) {
         let folder = shared_folder(disk).keep();
         put(&folder.join("f"), OLD);
         cut(&folder, script);
-        assert_eq!(left(&folder.join("f")), *expected, "{script}");
+        assert_eq!(left_in_parts(&folder.join("f")), *expected, "{script}");
     }
 }
 

@@ -30,7 +30,7 @@ pub struct Evidence {
     pub is_closed: bool,
     pub power_losses: u32,
     /// The merged status of all listeners, with the readings of the node's own container.
-    /// Its `loss` lists the largest parts of the latest power loss.
+    /// Its `loss` lists the failed syncs and the largest parts of the latest power loss.
     pub status: Status,
     pub lost_files: u64,
     pub lost_bytes: u64,
@@ -53,7 +53,7 @@ impl Evidence {
         self.lost_files = all().map(|lost| paths_of(lost)[0]).collect::<BTreeSet<_>>().len() as u64;
         if let Some(loss) = &mut answer.loss {
             loss.lost = merge_repeats(&loss.lost);
-            loss.lost.sort_by_key(|lost| Reverse(bytes_of(lost)));
+            loss.lost.sort_by_key(|lost| Reverse((matches!(lost, Lost::FailedSync { .. }), bytes_of(lost))));
             loss.lost.truncate(MAX_LISTED);
             let mut length = 0;
             loss.lost.retain(|lost| {
@@ -114,7 +114,7 @@ fn merge_repeats(all: &[Lost]) -> Vec<Lost> {
         let place = *places.entry((discriminant(lost), paths_of(lost))).or_insert(merged.len());
         match merged.get_mut(place) {
             None => merged.push(lost.clone()),
-            Some(Lost::Bytes { count, .. }) => *count += bytes_of(lost),
+            Some(Lost::Bytes { count, .. } | Lost::FailedSync { count, .. }) => *count += bytes_of(lost),
             Some(_) => {}
         }
     }
@@ -122,15 +122,16 @@ fn merge_repeats(all: &[Lost]) -> Vec<Lost> {
 }
 
 fn bytes_of(lost: &Lost) -> u64 {
-    if let Lost::Bytes { count, .. } = lost { *count } else { 0 }
+    if let Lost::Bytes { count, .. } | Lost::FailedSync { count, .. } = lost { *count } else { 0 }
 }
 
 /// Returns the file's name, and its previous name if it was renamed.
 fn paths_of(lost: &Lost) -> [&Path; 2] {
     match lost {
-        Lost::Bytes { path, .. } | Lost::Creation(path) | Lost::Removal(path) => {
-            [path.as_path(), Path::new("")]
-        }
+        Lost::Bytes { path, .. }
+        | Lost::FailedSync { path, .. }
+        | Lost::Creation(path)
+        | Lost::Removal(path) => [path.as_path(), Path::new("")],
         Lost::Rename { from, to } => [to.as_path(), from.as_path()],
     }
 }

@@ -48,6 +48,8 @@ pub struct LostFile {
 #[serde(rename_all = "camelCase")]
 pub enum LostKind {
     Bytes,
+    /// Bytes of which some are lost because their sync had failed, and the node has not written them again.
+    FailedSync,
     Creation,
     Removal,
     Rename,
@@ -63,6 +65,9 @@ impl fmt::Display for PowerLoss {
             1 => write!(f, "{node} lost {bytes} unsynced {unit} in 1 file"),
             files => write!(f, "{node} lost {bytes} unsynced {unit} in {files} files"),
         }?;
+        if let Some(file) = self.lost.iter().find(|file| file.what == LostKind::FailedSync) {
+            write!(f, ", including the data of a failed sync of {}", file.path.escape_debug())?;
+        }
         let torn = self.torn_seed.map(|seed| format!(", torn with seed {seed}")).unwrap_or_default();
         write!(f, " (renames: {}{torn})", self.renames.as_str())
     }
@@ -75,6 +80,7 @@ impl fmt::Display for LostFile {
         match self.what {
             LostKind::Bytes if self.bytes == 1 => write!(f, "1 byte of {path}"),
             LostKind::Bytes => write!(f, "{} bytes of {path}", self.bytes),
+            LostKind::FailedSync => write!(f, "{} bytes of {path}, whose sync had failed", self.bytes),
             LostKind::Creation => write!(f, "the creation of {path}"),
             LostKind::Removal => write!(f, "the removal of {path}"),
             LostKind::Rename => write!(

@@ -105,6 +105,7 @@ fn a_failing_disk_is_proven_by_new_errors_and_is_over_once_its_node_runs() {
             evidence.status.fault.fail_syncs = true;
             evidence.status.counts.io_errors = errors;
             evidence.status.counts.failed_syncs = errors;
+            evidence.status.failed_files = vec!["data/wal".into()];
         })
     };
     let mut fault = prepared(&FaultKind::FailingDisk { disk: names(), errors: DiskErrors::Syncs });
@@ -112,7 +113,7 @@ fn a_failing_disk_is_proven_by_new_errors_and_is_over_once_its_node_runs() {
     assert!(!proves(&mut fault, sent, &failing(5)) && fault.observed().is_proof_pending);
     assert!(proves(&mut Fault { was_proven: true, ..fault.clone() }, sent, &failing(5)), "it was adopted");
     assert!(proves(&mut fault, sent, &failing(7)));
-    assert_eq!(fault.measured_by_node["a-0"], "a-0: 2 calls failed with EIO");
+    assert_eq!(fault.measured_by_node["a-0"], "a-0: 2 calls failed with EIO, for data/wal");
     fault.healed_at_ms = Some(1);
     let down = node(|_| {}).map(|status| NodeStatus { state: NodeState::Starting, ..status });
     let is_over =

@@ -13,6 +13,7 @@ use nix::libc;
 use super::{
     faults::Needs,
     files::{Folder, Name, Target, path_argument},
+    space,
 };
 use crate::listener::call::{Call, mapped_range};
 
@@ -22,12 +23,14 @@ pub enum Change {
     Write(Range<u64>),
     SyncedWrite(Range<u64>),
     Resize(u64),
-    /// Reserves space, and extends the file to at least this size.
-    Allocate(u64),
+    /// Reserves space for the range, and extends the file to at least this size.
+    Allocate(Range<u64>, u64),
     /// Moves or zeroes blocks, which the model does not take back.
     Rearrange,
     Map,
     Sync,
+    /// An `msync` of this range of the file.
+    SyncRange(Range<u64>),
 }
 
 pub enum Operation {
@@ -53,24 +56,36 @@ pub enum Operation {
 }
 
 impl Operation {
-    pub fn needs(&self) -> Needs {
+    /// `is_full` says whether space matters. It takes several calls to find out whether a write needs any.
+    pub fn needs(&self, is_full: bool) -> Needs {
         let none = Needs::default();
+        let needs_space = |file: &Target, range: &Range<u64>| {
+            is_full && space::needs_blocks(&file.link, range).unwrap_or(range.end > file.metadata.len())
+        };
         match self {
             Self::File(file, change) if file.is_inside => match change {
-                Change::Write(range) | Change::SyncedWrite(range) => Needs {
+                Change::Write(range) | Change::SyncedWrite(range) | Change::Allocate(range, _) => Needs {
                     write: true,
-                    space: range.end > file.metadata.len(),
+                    space: needs_space(file, range),
                     sync: matches!(change, Change::SyncedWrite(_)),
                 },
                 Change::Resize(_) | Change::Rearrange => Needs { write: true, ..none },
-                Change::Allocate(_) => Needs { write: true, space: true, ..none },
-                Change::Sync => Needs { sync: true, ..none },
+                Change::Sync | Change::SyncRange(_) => Needs { sync: true, ..none },
                 Change::Map => none,
             },
             Self::SyncAll { is_inside } => Needs { sync: *is_inside, ..none },
             Self::Create(name) => Needs { space: name.is_inside && name.metadata.is_none(), ..none },
             Self::Irreversible { needs_space, .. } => Needs { space: *needs_space, ..none },
             _ => none,
+        }
+    }
+
+    /// Returns the file that a disk fault would name for this operation.
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::File(Target { path, .. }, _) | Self::Create(Name { path, .. }) => Some(path),
+            Self::Irreversible { names, .. } => names.first().map(|name| name.path.as_path()),
+            _ => None,
         }
     }
 }
@@ -102,6 +117,33 @@ pub fn decode(call: &Call, folder: &Folder) -> io::Result<Operation> {
             Ok(Operation::Other)
         }
         Err(error) => Err(error),
+    }
+}
+
+/// A part of a shared mapping of a file.
+struct SharedMapping<'a> {
+    inode: &'a str,
+    path: &'a Path,
+    /// The offsets in the file.
+    range: Range<u64>,
+}
+
+impl<'a> SharedMapping<'a> {
+    /// Returns the part of a line of `/proc/PID/maps` that lies within these addresses.
+    fn within(line: &'a str, addresses: &Range<u64>) -> Option<Self> {
+        let map = mapped_range(line)?;
+        let (start, end) = (map.start.max(addresses.start), map.end.min(addresses.end));
+        let mut fields = line.split(' ');
+        if start >= end || !fields.nth(1)?.ends_with('s') {
+            return None;
+        }
+        let offset = u64::from_str_radix(fields.next()?, 16).ok()?;
+        let in_file = |address: u64| offset.saturating_add(address - map.start);
+        Some(Self {
+            inode: fields.nth(1)?,
+            path: Path::new(&line[line.find('/')?..]),
+            range: in_file(start)..in_file(end),
+        })
     }
 }
 
@@ -142,11 +184,9 @@ impl Decoder<'_> {
             libc::SYS_truncate => {
                 Ok(self.file(CWD, args[0])?.map(|file| Operation::File(file, Change::Resize(args[1]))))
             }
-            libc::SYS_fallocate => match args[1] as i32 {
-                0 => self.change(args[0], Change::Allocate(args[2].saturating_add(args[3]))),
-                libc::FALLOC_FL_KEEP_SIZE => self.change(args[0], Change::Allocate(0)),
-                _ => self.change(args[0], Change::Rearrange),
-            },
+            libc::SYS_fallocate => {
+                self.fallocate(args[0], args[1] as i32, args[2]..args[2].saturating_add(args[3]))
+            }
             libc::SYS_creat => self.open(CWD, args[0], libc::O_CREAT | libc::O_TRUNC),
             libc::SYS_open => self.open(CWD, args[0], args[1] as i32),
             libc::SYS_openat => self.open(args[0], args[1], args[2] as i32),
@@ -232,26 +272,34 @@ impl Decoder<'_> {
         })
     }
 
+    fn fallocate(&self, fd: u64, mode: i32, range: Range<u64>) -> Decoded {
+        const PUNCH_HOLE: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+        let Some(file) = self.folder.by_descriptor(self.call, fd)? else { return Ok(None) };
+        let change = match mode {
+            0 => Change::Allocate(range.clone(), range.end),
+            libc::FALLOC_FL_KEEP_SIZE => Change::Allocate(range, 0),
+            // This only releases reserved space.
+            PUNCH_HOLE if range.start >= file.metadata.len() => return Ok(None),
+            _ => Change::Rearrange,
+        };
+        Ok(Some(Operation::File(file, change)))
+    }
+
     /// Counts the call as a sync of all files, unless it certainly covers only one.
-    fn msync(&self, range: Range<u64>) -> Decoded {
+    fn msync(&self, addresses: Range<u64>) -> Decoded {
         let maps = fs::read(self.call.proc("maps"))?;
         let maps = String::from_utf8_lossy(&maps);
-        let mut files: Vec<_> = maps
-            .lines()
-            .filter(|line| {
-                mapped_range(line).is_none_or(|map| map.start < range.end && range.start < map.end)
-            })
-            .filter_map(|line| Some((line.split(' ').nth(4)?, Path::new(&line[line.find('/')?..]))))
-            .collect();
-        files.dedup();
-        if let [(inode, path)] = files[..]
-            && let Some(file) = self.folder.by_path(path)?
-            && inode.parse() == Ok(file.metadata.ino())
+        let parts: Vec<_> = maps.lines().filter_map(|line| SharedMapping::within(line, &addresses)).collect();
+        let Some(first) = parts.first() else { return Ok(None) };
+        if parts.iter().all(|part| (part.inode, part.path) == (first.inode, first.path))
+            && let Some(file) = self.folder.by_path(first.path)?
+            && first.inode.parse() == Ok(file.metadata.ino())
         {
-            return Ok(Some(Operation::File(file, Change::Sync)));
+            let start = parts.iter().map(|part| part.range.start).fold(u64::MAX, u64::min);
+            let end = parts.iter().map(|part| part.range.end).fold(0, u64::max).min(file.metadata.len());
+            return Ok(Some(Operation::File(file, Change::SyncRange(start..end))));
         }
-        let is_inside = files.iter().any(|(_, path)| self.folder.contains(path));
-        Ok((!files.is_empty()).then_some(Operation::SyncAll { is_inside }))
+        Ok(Some(Operation::SyncAll { is_inside: parts.iter().any(|part| self.folder.contains(part.path)) }))
     }
 
     fn open(&self, folder_fd: u64, address: u64, flags: i32) -> Decoded {

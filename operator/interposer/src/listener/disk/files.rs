@@ -4,6 +4,7 @@ use std::{
     ffi::OsStr,
     fs::{self, File, Metadata},
     io::{self, ErrorKind},
+    ops::Range,
     os::{
         fd::AsRawFd as _,
         unix::{
@@ -12,10 +13,12 @@ use std::{
         },
     },
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use nix::{errno::Errno, libc};
 
+use super::space;
 use crate::{
     fd_path::{link_to, open_path},
     listener::call::Call,
@@ -137,7 +140,7 @@ pub fn statfs_without_space(path: &Path) -> io::Result<[u8; size_of::<libc::stat
     Ok(bytes)
 }
 
-impl Contents for File {
+impl Contents for Rc<File> {
     fn size(&self) -> Option<u64> {
         self.metadata().ok().map(|metadata| metadata.len())
     }
@@ -152,5 +155,9 @@ impl Contents for File {
             }
         }
         Some(bytes)
+    }
+
+    fn data(&self) -> Option<Vec<Range<u64>>> {
+        space::data(self).ok()
     }
 }

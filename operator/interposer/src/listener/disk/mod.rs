@@ -7,11 +7,17 @@ mod files;
 mod outside;
 mod peers;
 mod refusals;
+mod space;
 mod tracker;
 mod unattached;
 mod undo;
 
-use std::{io, os::unix::fs::FileExt as _, path::Path, time::Duration};
+use std::{
+    io,
+    os::unix::fs::FileExt as _,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use nix::libc;
 
@@ -31,6 +37,9 @@ use crate::{
 };
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// The bounds of the list of files that got an error. It has to fit into the evidence.
+const MAX_FAILED_FILES: usize = 8;
+const MAX_FAILED_PATH: usize = 255;
 
 pub struct Disk {
     pub faults: Faults,
@@ -38,6 +47,8 @@ pub struct Disk {
     /// The delayed syncs, with the times of their arrival.
     held: Vec<(Call, Duration)>,
     refusals: Refusals,
+    /// The first files that got an error since calls last began to fail.
+    failed_files: Vec<PathBuf>,
     next_sweep: Duration,
     /// The time since which some disk fault has been in force, if one is.
     faulty_since: Duration,
@@ -51,6 +62,7 @@ impl Disk {
             tracker: Tracker::new(data, config).map_err(failed_to(action))?,
             held: Vec::new(),
             refusals: Refusals::default(),
+            failed_files: Vec::new(),
             next_sweep: now(),
             faulty_since: now(),
         })
@@ -58,7 +70,14 @@ impl Disk {
 
     pub fn set_fault(&mut self, fault: DiskFault, lease: Duration) {
         self.note_bypass();
-        if fault != DiskFault::default() && self.faults.active(now()) == DiskFault::default() {
+        let before = self.faults.active(now());
+        if fault.fails_calls() && !before.fails_calls() {
+            self.failed_files.clear();
+        }
+        if fault.full && !before.full {
+            self.tracker.note_mapped_space();
+        }
+        if fault != DiskFault::default() && before == DiskFault::default() {
             self.tracker
                 .causes
                 .retain(|cause| !matches!(cause.kind, CauseKind::TooManyCalls | CauseKind::DiskBypassed));
@@ -109,16 +128,36 @@ impl Disk {
         status.fault = self.faults.active(now());
         status.is_stalled = now() < self.faults.stall_until;
         status.counts = self.faults.counts;
+        status.failed_files.clone_from(&self.failed_files);
         self.refusals.report(status);
         status.causes.extend_from_slice(&self.tracker.causes);
     }
 
     /// Notes a write that the present fault has not reached. The cause lasts until the next fault begins.
     fn note_bypass(&mut self) {
-        if self.faults.active(now()) != DiskFault::default()
+        let fault = self.faults.active(now());
+        if fault != DiskFault::default()
             && let Some(path) = self.tracker.outside.changed_since(self.faulty_since)
         {
             Cause::new(CauseKind::DiskBypassed, outside::describe(path)).add_to(&mut self.tracker.causes);
+        }
+        if fault.full
+            && let Some(path) = self.tracker.grown_mapping()
+        {
+            let detail = format!(
+                "{}: it got new blocks through a mapping; use `errors` instead of `full`",
+                path.display()
+            );
+            Cause::new(CauseKind::DiskBypassed, detail).add_to(&mut self.tracker.causes);
+        }
+    }
+
+    fn note_failed_file(&mut self, path: &Path) {
+        let path = Some(self.tracker.folder.relative(path)).filter(|path| path != Path::new(""));
+        let path = path.unwrap_or_else(|| ".".into());
+        let fits = self.failed_files.len() < MAX_FAILED_FILES && path.as_os_str().len() <= MAX_FAILED_PATH;
+        if fits && !self.failed_files.contains(&path) {
+            self.failed_files.push(path);
         }
     }
 
@@ -129,6 +168,7 @@ impl Disk {
             Operation::Other
         });
         let now = now();
+        let fault = self.faults.active(now);
         let is_affected = call.role != Role::Command;
         match &operation {
             Operation::Refused(name) => {
@@ -137,9 +177,7 @@ impl Disk {
                 }
                 return call.reply(Reply::Fail(libc::ENOSYS));
             }
-            Operation::FreeSpace { file, buffer }
-                if is_affected && file.is_inside && self.faults.active(now).full =>
-            {
+            Operation::FreeSpace { file, buffer } if is_affected && file.is_inside && fault.full => {
                 let written = files::statfs_without_space(&file.link)
                     .and_then(|bytes| call.memory()?.0.write_all_at(&bytes, *buffer));
                 // The kernel reports a bad address or descriptor itself.
@@ -147,7 +185,7 @@ impl Disk {
             }
             _ => {}
         }
-        let needs = if is_affected { operation.needs() } else { Needs::default() };
+        let needs = if is_affected { operation.needs(fault.full) } else { Needs::default() };
         if needs.write || needs.sync {
             self.refusals.note_work(now);
         }
@@ -159,6 +197,12 @@ impl Disk {
             Cause::new(CauseKind::TooManyCalls, format!("{MAX_HELD} syncs")).add_to(&mut self.tracker.causes);
         }
         if let Some(errno) = self.faults.error(needs, now) {
+            if let Some(path) = operation.path() {
+                self.note_failed_file(path);
+            }
+            if needs.sync && fault.fail_syncs {
+                self.tracker.fail_sync(&call, &operation);
+            }
             return call.reply(Reply::Fail(errno));
         }
         if let Err(error) = self.tracker.record(&call, operation) {

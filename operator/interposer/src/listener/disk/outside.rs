@@ -72,7 +72,7 @@ pub struct OutsideFiles {
 
 impl OutsideFiles {
     pub fn record(&mut self, file: &Target, change: &Change, now: Duration) -> io::Result<()> {
-        if matches!(change, Change::Sync) || !is_place_for_data(&file.path) {
+        if matches!(change, Change::Sync | Change::SyncRange(_)) || !is_place_for_data(&file.path) {
             return Ok(());
         }
         if matches!(change, Change::Write(_) | Change::SyncedWrite(_)) {

@@ -4,16 +4,23 @@
 //! therefore remembers the calls that may be *in flight*. It cannot order two such calls on the same file or
 //! name, and counts them as durable instead.
 
+mod mapped;
+
 use std::{
     collections::BTreeMap,
     fmt::Display,
     fs::{self, File, Metadata},
     io,
+    ops::Range,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
+    rc::Rc,
     time::Duration,
 };
 
+use nix::libc;
+
+use self::mapped::Mapped;
 use super::{
     abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
@@ -25,21 +32,21 @@ use super::{
 };
 use crate::{
     Cause, CauseKind, Config,
-    fd_path::{link_to, open_path},
+    fd_path::link_to,
     invalid,
     listener::{call::Call, now},
-    model::{Contents as _, FileId, Gap, MAX_FILES, Model, NameChange, WRITE_BACK_AGE},
+    model::{FileId, Gap, MAX_FILES, Model, NameChange, WRITE_BACK_AGE},
     protocol::{Loss, Role},
 };
 
-/// Stores into a mapping are invisible, so a mapped file is copied after each sync, up to this size.
-const MAX_MAPPED_BYTES: u64 = 32 << 20;
-const MAX_MAPPED_FILES: usize = 256;
+type FileModel = Model<Rc<File>, Kept>;
 
 struct InFlight {
     call: Call,
     /// The file whose present contents must not be taken as its durable ones.
     file: Option<FileId>,
+    /// Whether the call makes what it writes durable, so that no old page of the file may be saved meanwhile.
+    is_sync: bool,
     paths: Vec<PathBuf>,
 }
 
@@ -47,7 +54,7 @@ pub struct Tracker {
     pub folder: Folder,
     /// The causes that outlast a power loss.
     pub causes: Vec<Cause>,
-    model: Model<File, Kept>,
+    model: FileModel,
     stash: Stash,
     peers: Peers,
     /// The time before the present call was decoded. A later sync by another listener may have outdated what
@@ -55,7 +62,7 @@ pub struct Tracker {
     begun_at: Duration,
     /// Each thread has at most one entry.
     in_flight: Vec<InFlight>,
-    mapped: BTreeMap<FileId, File>,
+    mapped: BTreeMap<FileId, Mapped>,
     /// The latest unrecorded change of each kind. It matters only to a power loss that could have lost it.
     gaps: Vec<(Duration, Cause)>,
     pub outside: OutsideFiles,
@@ -130,7 +137,7 @@ impl Tracker {
     /// Counts everything as synced if a file of the undo log was edited while the node was down.
     pub fn end_idle(&mut self) {
         if std::mem::take(&mut self.idle).is_outdated() {
-            self.model.sync_until(Duration::MAX);
+            self.model.keep_all();
         }
     }
 
@@ -184,17 +191,32 @@ impl Tracker {
         }
     }
 
+    /// Notes a sync that a disk fault has failed. A node cannot learn of the failure of `sync`, which so loses nothing.
+    pub fn fail_sync(&mut self, call: &Call, operation: &Operation) {
+        let is_failed = |id: FileId| match operation {
+            Operation::File(file, Change::Sync) => id == id_of(&file.metadata),
+            _ => call.number == libc::SYS_syncfs,
+        };
+        // The node may store into a page of a mapping again, without any change that the listener could see.
+        let failed =
+            self.model.tracked_files().filter(|(id, _)| is_failed(*id) && !self.mapped.contains_key(id));
+        for (id, file) in failed.map(|(id, file)| (id, Rc::clone(file))).collect::<Vec<_>>() {
+            self.announce(id, &link_to(&file), |model| model.fail_sync(id, now()));
+        }
+    }
+
     pub fn settle(&mut self) -> io::Result<()> {
+        self.model.keep_all();
         self.sync_all()?;
-        self.peers.release(|id, _| !self.model.is_tracked(id))
+        self.peers.release(|id, _| !self.model.covers(id))
     }
 
     /// Releases deleted files, and what Linux would have written back by now.
     pub fn sweep(&mut self) {
         let expired = now().saturating_sub(WRITE_BACK_AGE);
         self.in_flight.retain(|other| !other.call.has_returned());
-        self.mapped.retain(|_, file| !is_deleted(file));
-        self.model.discard(is_deleted);
+        self.mapped.retain(|_, mapped| !is_deleted(&mapped.file));
+        self.model.discard(|file| is_deleted(file));
         self.model.sync_until(expired);
         self.gaps.retain(|(at, _)| *at > expired);
         self.outside.sweep(expired);
@@ -222,14 +244,14 @@ impl Tracker {
         if self.model.oldest_change().is_some_and(|at| at <= self.visited_at) {
             let detail = "end `kubectl exec` and `netsplit exec` in the node's pod 30 s before a power loss";
             causes.push(Cause::new(CauseKind::UnattachedProcess, detail));
-            self.model.sync_until(Duration::MAX);
+            self.model.keep_all();
         }
         if self
             .causes
             .iter()
             .any(|cause| matches!(cause.kind, CauseKind::UnseenSyncs | CauseKind::SharedFile))
         {
-            self.model.sync_until(Duration::MAX);
+            self.model.keep_all();
         }
         let mut lost = Vec::new();
         let result = undo::apply(self.model.power_loss(torn_seed), &self.folder, &mut lost);
@@ -255,9 +277,15 @@ impl Tracker {
     }
 
     /// Applies to files outside of the folder too, because they can have a second name inside it.
-    fn sync(&mut self, file: &Target) -> io::Result<()> {
+    fn sync(&mut self, file: &Target, range: Option<Range<u64>>) -> io::Result<()> {
         let id = id_of(&file.metadata);
-        self.model.sync(id, Some(&file.path));
+        match range.filter(|_| !self.has_race(id)) {
+            Some(range) => {
+                let synced = self.model.sync_range(id, &file.path, range);
+                self.note_error(id, &file.link, synced);
+            }
+            None => self.model.sync(id, Some(&file.path)),
+        }
         self.outside.note_sync(id..=id);
         if file.metadata.is_file() && file.metadata.nlink() > 1 {
             // The file may have been created under its other name.
@@ -275,27 +303,37 @@ impl Tracker {
     fn change_file(&mut self, call: &Call, file: &Target, change: Change) -> io::Result<()> {
         let id = id_of(&file.metadata);
         let is_named_file = file.metadata.is_file() && file.metadata.nlink() > 0;
-        let is_ours = self.model.is_tracked(id) || (file.is_inside && is_named_file);
+        let is_ours = self.model.covers(id) || (file.is_inside && is_named_file);
         if is_ours {
             self.claim(id, &file.link, &file.path)?;
         } else if is_named_file && call.role != Role::Command {
             self.outside.record(file, &change, now())?;
         }
         match change {
-            Change::Sync => self.sync(file)?,
+            Change::Sync => self.sync(file, None)?,
+            Change::SyncRange(range) => self.sync(file, Some(range))?,
+            Change::SyncedWrite(range) if !self.mapped.contains_key(&id) && !self.has_race(id) => {
+                // Another thread may have appended since the call was decoded, so that this append lands later.
+                let end = if range.end > file.metadata.len() { u64::MAX } else { range.end };
+                self.sync(file, Some(range.start..end))?;
+                self.add_sync_in_flight(call, id);
+            }
+            // The new contents of a mapped file cannot be copied before the call has returned.
             Change::SyncedWrite(_) | Change::Rearrange => {
-                self.add_in_flight(call, Some(id), Vec::new());
-                self.sync(file)?;
+                self.add_sync_in_flight(call, id);
+                self.model.keep(id);
+                self.sync(file, None)?;
             }
             _ if !is_ours => {}
             Change::Write(range) => self.announce(id, &file.link, |model| model.write(id, range)),
-            Change::Allocate(size) if size <= file.metadata.len() => {}
+            Change::Allocate(_, size) if size <= file.metadata.len() => {}
             Change::Resize(_) if reads_names(call) && self.is_contended(&file.path) => {
                 // It is unknown which file the path will refer to.
                 self.add_in_flight(call, Some(id), vec![file.path.clone()]);
+                self.model.keep(id);
                 self.sync_all()?;
             }
-            Change::Resize(size) | Change::Allocate(size) => {
+            Change::Resize(size) | Change::Allocate(_, size) => {
                 self.announce(id, &file.link, |model| model.resize(id, size, now()));
                 self.add_in_flight(
                     call,
@@ -303,28 +341,22 @@ impl Tracker {
                     reads_names(call).then(|| file.path.clone()).into_iter().collect(),
                 );
             }
-            Change::Map if self.mapped.len() >= MAX_MAPPED_FILES && !self.mapped.contains_key(&id) => {
-                self.note_gap(CauseKind::UntrackedFile, &file.path, "too many files are mapped");
-            }
-            Change::Map => {
-                self.mapped.insert(id, open_path(&file.link)?);
-                self.copy_mapped(id);
-            }
+            Change::Map => self.map(file)?,
         }
         Ok(())
     }
 
     /// Tracks the file behind a link in `/proc`, and tells the model of a change to it.
-    fn announce(
-        &mut self,
-        id: FileId,
-        link: &Path,
-        change: impl FnOnce(&mut Model<File, Kept>) -> Result<(), Gap>,
-    ) {
-        let Err(gap) = self.track(id, link).and_then(|()| change(&mut self.model)) else { return };
+    fn announce(&mut self, id: FileId, link: &Path, change: impl FnOnce(&mut FileModel) -> Result<(), Gap>) {
+        let announced = self.track(id, link).and_then(|()| change(&mut self.model));
+        self.note_error(id, link, announced);
+    }
+
+    fn note_error(&mut self, id: FileId, link: &Path, result: Result<(), Gap>) {
+        let Err(gap) = result else { return };
         // If the link is gone, the thread was killed before it could make the change.
         let Ok(path) = fs::read_link(link) else { return };
-        self.model.sync(id, None);
+        self.model.keep(id);
         match gap {
             Gap::Full => self.note_gap(CauseKind::UndoLogFull, &path, "no room for its old contents"),
             Gap::Unreadable => {
@@ -333,36 +365,26 @@ impl Tracker {
         }
     }
 
+    /// Returns whether a call in flight may change what the model would now take as the file's durable contents.
+    fn has_race(&mut self, id: FileId) -> bool {
+        let is_tracked = self.model.is_tracked(id);
+        let races = |other: &InFlight| other.file == Some(id) && (other.is_sync || !is_tracked);
+        self.in_flight.retain(|other| !races(other) || !other.call.has_returned());
+        self.in_flight.iter().any(races)
+    }
+
     fn track(&mut self, id: FileId, link: &Path) -> Result<(), Gap> {
-        if self.model.is_tracked(id) {
+        if self.has_race(id) {
+            self.model.sync(id, None);
             return Ok(());
         }
-        self.in_flight.retain(|other| other.file != Some(id) || !other.call.has_returned());
-        if self.in_flight.iter().any(|other| other.file == Some(id)) {
-            self.model.sync(id, None);
+        if self.model.is_tracked(id) {
             return Ok(());
         }
         // A descriptor for writing would keep the node from executing the file (ETXTBSY).
         let file =
             File::open(link).ok().filter(|file| file.metadata().is_ok_and(|metadata| id_of(&metadata) == id));
-        self.model.track(id, file.ok_or(Gap::Unreadable)?, now())
-    }
-
-    fn copy_all_mapped(&mut self) {
-        for id in self.mapped.keys().copied().collect::<Vec<_>>() {
-            self.copy_mapped(id);
-        }
-    }
-
-    fn copy_mapped(&mut self, id: FileId) {
-        let Some(file) = self.mapped.get(&id) else { return };
-        let link = link_to(file);
-        if let Some(size) = file.size().filter(|size| *size <= MAX_MAPPED_BYTES) {
-            self.announce(id, &link, |model| model.write(id, 0..size));
-        } else {
-            let why = format!("it is mapped for writing, and larger than {} MiB", MAX_MAPPED_BYTES >> 20);
-            self.note_gap(CauseKind::UntrackedFile, &fs::read_link(&link).unwrap_or(link), why);
-        }
+        self.model.track(id, Rc::new(file.ok_or(Gap::Unreadable)?), now())
     }
 
     /// Records a creation, removal or rename. `has_effect` says whether it would change the present folder.
@@ -417,13 +439,22 @@ impl Tracker {
     }
 
     fn add_in_flight(&mut self, call: &Call, file: Option<FileId>, paths: Vec<PathBuf>) {
-        self.in_flight.push(InFlight { call: call.clone(), file, paths });
+        self.in_flight.push(InFlight { call: call.clone(), file, is_sync: false, paths });
+    }
+
+    fn add_sync_in_flight(&mut self, call: &Call, file: FileId) {
+        self.in_flight.push(InFlight {
+            call: call.clone(),
+            file: Some(file),
+            is_sync: true,
+            paths: Vec::new(),
+        });
     }
 
     /// Claims the file that `link` opens, and that messages call `path`.
     fn claim(&mut self, id: FileId, link: &Path, path: &Path) -> io::Result<()> {
         if self.peers.claim_count() >= 2 * MAX_FILES {
-            self.peers.release(|id, _| !self.model.is_tracked(id))?;
+            self.peers.release(|id, _| !self.model.covers(id))?;
         }
         if !self.peers.claim(id, link)? {
             Cause::new(CauseKind::SharedFile, self.folder.relative(path).display()).add_to(&mut self.causes);

@@ -5,6 +5,7 @@ use std::{
     io::{self, ErrorKind},
     os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _},
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use super::files::{Folder, existing, id_of};
@@ -48,7 +49,7 @@ impl Drop for Kept {
 }
 
 /// Stops at the first error, because each change of names relies on the later ones having been undone.
-pub fn apply(undo: Undo<File, Kept>, folder: &Folder, lost: &mut Vec<Lost>) -> io::Result<()> {
+pub fn apply(undo: Undo<Rc<File>, Kept>, folder: &Folder, lost: &mut Vec<Lost>) -> io::Result<()> {
     for restore in undo.files {
         let path = fs::read_link(link_to(&restore.file))?;
         let count = restore_contents(&restore).map_err(failed_to(format!("restore {}", path.display())))?;
@@ -56,7 +57,12 @@ pub fn apply(undo: Undo<File, Kept>, folder: &Folder, lost: &mut Vec<Lost>) -> i
             // The kernel appends this to a name that was removed.
             let name =
                 path.to_str().and_then(|text| text.strip_suffix(" (deleted)")).map_or(&*path, Path::new);
-            lost.push(Lost::Bytes { path: folder.relative(name), count });
+            let path = folder.relative(name);
+            lost.push(if restore.has_failed_sync {
+                Lost::FailedSync { path, count }
+            } else {
+                Lost::Bytes { path, count }
+            });
         }
     }
     for change in undo.names {
@@ -68,7 +74,7 @@ pub fn apply(undo: Undo<File, Kept>, folder: &Folder, lost: &mut Vec<Lost>) -> i
 }
 
 /// Returns the number of bytes that have changed.
-fn restore_contents(restore: &Restore<File>) -> io::Result<u64> {
+fn restore_contents(restore: &Restore<Rc<File>>) -> io::Result<u64> {
     let writer = reopen_for_writing(&restore.file)?;
     let mut count = writer.metadata()?.len().abs_diff(restore.size);
     for (offset, durable) in restore.patches() {
