@@ -71,7 +71,10 @@ fn a_wrong_address_prefix_names_the_parameter() {
     let spec = read("examples/cosmos.yaml").edited("binary: wasmd", "binary: wasmd, addressPrefix: osmo");
     let ended = lab.run(&["run", &lab.write("wrong.yaml", &spec)]);
     assert_ne!(ended.code, Some(exit::PASSED));
-    for part in ["remove `chain.parameters.addressPrefix`", "expected wasm, got osmo"] {
+    // The SDK checks its modules in a random order, and each has its own words for such an address.
+    for part in
+        ["look like osmo1", "remove `chain.parameters.addressPrefix`", "error validating genesis file"]
+    {
         assert!(ended.stdout.contains(part), "{ended:#?}");
     }
 }
