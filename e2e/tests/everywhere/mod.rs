@@ -4,6 +4,7 @@ pub mod by_hand;
 pub mod checks;
 pub mod clocks;
 pub mod consensus;
+pub mod crash_points;
 pub mod discovery;
 pub mod disks;
 pub mod files;

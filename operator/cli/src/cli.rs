@@ -138,6 +138,13 @@ pub enum Command {
     /// Vary one field to find the value at which an experiment's verdict changes
     #[command(after_help = after_help::SWEEP)]
     Sweep(SweepArgs),
+    /// List the disk calls before which a fault can crash the nodes of a testnet
+    ///
+    /// Starts a fresh copy of the testnet, lets it run, restarts all nodes, and lets the full nodes join again.
+    /// Each point is printed with its phase and its number of calls, in a form that you can paste into a `kill`
+    /// or a `powerOff`.
+    #[command(after_help = after_help::CRASH_POINTS)]
+    CrashPoints(CrashPointsArgs),
     /// Compare the verdicts, recovery, latency, throughput and memory of two reports
     ///
     /// To distinguish a real change from noise, each report needs at least three runs. Use `netsplit run

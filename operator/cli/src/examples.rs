@@ -65,6 +65,7 @@ pub static ALL: &[Example] = &[
     example!("examples", "litecoin.yaml", "splits four Litecoin Core nodes, so that the chain forks"),
     example!("examples", "etcd.yaml", "cuts off each etcd member in turn, which at some point includes the leader"),
     example!("examples", "power-loss.yaml", "gives etcd a slow disk and a wrong clock, and then cuts the power of all members"),
+    example!("examples", "crash-points.yaml", "crashes etcd members exactly before chosen disk calls"),
     example!("examples", "ceremony.yaml", "generates keys and genesis with `cometbft testnet`, and lets a node join"),
     example!("examples", "clique.yaml", "cuts off one of four geth signers"),
     example!("examples", "swap.yaml", "defines the two chains and the faults that swap.sh uses", "swap.sh"),

@@ -189,6 +189,9 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         }
         Command::Explore(args) => return commands::search::explore(target, &args).await.map(of_verdict),
         Command::Shrink(args) => return commands::search::shrink(target, &args).await.map(of_verdict),
+        Command::CrashPoints(args) => {
+            return commands::crash_points::run(target, &args).await.map(of_verdict);
+        }
         Command::Sweep(args) => return commands::sweep::run(target, &args).await.map(of_verdict),
         Command::Doctor(args) => {
             return commands::doctor::run(target, &args).await.map(of_verdict);

@@ -40,6 +40,7 @@ fn one_fault(testnet: &Testnet, word: &str, lasts: Duration, kind: FaultKind) ->
         settle: None,
         abort: None,
         allow_exits: false,
+        list_crash_points: false,
         folder: None,
         ttl_seconds_after_finished: None,
         origin: netsplit_spec::Origin::default(),

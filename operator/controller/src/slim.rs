@@ -7,6 +7,8 @@ use netsplit_plan::experiment::{Facts, Verdict};
 const MAX_HEIGHTS: usize = 10_000;
 /// The maximum number of links in all snapshots together, which take about 200 KiB.
 const MAX_LINKS: usize = 1_200;
+/// The maximum number of listed crash points of all nodes together, which take about 350 KiB.
+const MAX_POINTS: usize = 3_000;
 /// The maximum length of each text, in bytes. It is enough to name two sides of a hundred nodes each.
 const MAX_TEXT: usize = 4_000;
 /// The maximum size of a reduced outcome as JSON, in bytes. etcd accepts 1.5 MiB for an object, and the
@@ -48,6 +50,11 @@ fn slimmer(outcome: &RunOutcome, part: usize) -> RunOutcome {
         links: outcome.links.iter().map(snapshot).collect(),
         ..outcome.clone()
     };
+    let most = MAX_POINTS / part / outcome.crash_points.len().max(1);
+    for node in &mut slim.crash_points {
+        node.unlisted_calls +=
+            node.points.drain(most.min(node.points.len())..).map(|point| point.calls).sum::<u64>();
+    }
     let most = MAX_TEXT / part;
     for fault in &mut slim.faults {
         shorten(&mut fault.description, most);

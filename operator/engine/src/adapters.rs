@@ -43,7 +43,7 @@ fn interposition(interpose: Interpose) -> Option<Interposition> {
         Renames::Journal => NameRules::Journal,
         Renames::Strict => NameRules::Strict,
     };
-    interpose.is_on().then_some(Interposition { features, names })
+    interpose.is_on().then_some(Interposition { features, names, first_start: interpose.first_start })
 }
 
 /// Converts a node's files and command from the chain's type to the backend's type.

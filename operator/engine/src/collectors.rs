@@ -88,6 +88,7 @@ pub(crate) fn all<'a>(session: &'a Session, valid: &'a ValidExperiment) -> Vec<B
         Box::new(FailingHooks::default()),
         Box::new(crate::kubelet_waits::KubeletWaits::default()),
         Box::new(crate::listeners::Listeners::default()),
+        Box::new(crate::crash_points::CrashPoints::new(session, &valid.name)),
         Box::new(Load),
         Box::new(crate::background::CallsOfRun::default()),
         Box::new(UnusableAnswers),

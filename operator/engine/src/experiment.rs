@@ -346,6 +346,14 @@ fn outcome(
     let seen = session.faults.watch();
     let unaffected =
         |fault: &Fault| state.no_effect(state.faults().find(|judged| judged.plan.id == fault.name)?);
+    let is_proven = |fault: &Fault| {
+        let has_missed_point = |judged: &FaultState| judged.plan.id == fault.name && judged.awaits_crash();
+        fault.was_proven && unaffected(fault).is_none() && !state.faults().any(has_missed_point)
+    };
+    let evidence = |fault: &Fault| match state.crashes().find(|crash| crash.fault == fault.name) {
+        Some(crash) if is_proven(fault) => format!("{crash}; {}", fault.proof_text()),
+        _ => fault.proof_text(),
+    };
     let fault = |fault: &Fault| FaultOutcome {
         id: fault.id.clone(),
         description: fault.description.clone(),
@@ -354,8 +362,8 @@ fn outcome(
         links: fault.links(),
         nodes: fault.nodes().to_vec(),
         dropped: fault.dropped(),
-        proven: fault.was_proven && unaffected(fault).is_none(),
-        evidence: unaffected(fault).unwrap_or_else(|| fault.proof_text()),
+        proven: is_proven(fault),
+        evidence: unaffected(fault).unwrap_or_else(|| evidence(fault)),
         recovery: state.recovery(&fault.name).unwrap_or_default(),
     };
     let faults = seen.borrow().iter().filter(|f| f.owner == valid.name).map(fault).collect();
@@ -388,6 +396,8 @@ fn outcome(
         background: std::collections::BTreeMap::new(),
         pace: state.measured_pace(),
         power_losses: state.power_losses().to_vec(),
+        crashes: state.crashes().cloned().collect(),
+        crash_points: Vec::new(),
         scripts: Vec::new(),
         hangs: Vec::new(),
     })

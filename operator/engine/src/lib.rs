@@ -38,6 +38,7 @@ mod checks;
 mod collectors;
 pub mod cost;
 mod cpu_waits;
+mod crash_points;
 mod download;
 mod earlier_blocks;
 mod earlier_shutdowns;

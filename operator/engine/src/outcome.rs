@@ -9,14 +9,17 @@ mod recoveries;
 
 use std::collections::BTreeMap;
 
+pub use netsplit_plan::experiment::{Crash, LostFile, LostKind, MeasuredPace, PowerLoss, Recovery};
 use netsplit_plan::experiment::{ExitEvent, Outcome, Reason, TimelineEvent, Verdict};
-pub use netsplit_plan::experiment::{LostFile, LostKind, MeasuredPace, PowerLoss, Recovery};
 use netsplit_spec::Links;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::processes::{ProcessOutcome, mebibytes};
-pub use crate::background::BackgroundCalls;
+pub use crate::{
+    background::BackgroundCalls,
+    crash_points::{ListedPoint, ListedPoints},
+};
 use crate::{cost::Cost, forks::Mining, graph::Graph, histogram, software::Ran, table};
 
 /// The outcome of one run. The JSON keys are stable: you may add keys, but never rename one.
@@ -59,6 +62,12 @@ pub struct RunOutcome {
     /// What each `powerOff` took back on each of its nodes, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub power_losses: Vec<PowerLoss>,
+    /// The call at which each fault with `before` found its node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crashes: Vec<Crash>,
+    /// The disk calls of each node, if the experiment has `listCrashPoints`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub crash_points: Vec<ListedPoints>,
     /// The links as configured and as measured: before the first fault, under each set of faults, and after
     /// the last fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -268,6 +277,8 @@ impl RunOutcome {
             exits: Vec::new(),
             hangs: Vec::new(),
             power_losses: Vec::new(),
+            crashes: Vec::new(),
+            crash_points: Vec::new(),
             links: Vec::new(),
             series: Series::default(),
             logs: Vec::new(),

@@ -29,6 +29,7 @@ use crate::{
     Obstacle, RunView,
     adapters::network,
     background,
+    crash_points::OrderBook,
     faults::{FaultTable, Joiners},
     genesis::Startup,
     hangs::HangWatch,
@@ -86,6 +87,7 @@ pub struct Session {
     pub(crate) notes: Vec<String>,
     pub backend: Arc<dyn Backend>,
     pub faults: Arc<FaultTable>,
+    pub(crate) order_book: OrderBook,
     pub load: LoadSlot,
     pub(crate) background: background::Counts,
     /// The client of each node, in the order of the plan's nodes.
@@ -141,6 +143,7 @@ impl Session {
         }
         Ok(Arc::new(Self {
             faults,
+            order_book: OrderBook::new(Arc::clone(&backend), lease),
             background: background::Counts::default(),
             load: LoadSlot::new(extras.load.clone(), plan.time_to_finality()),
             extras,

@@ -43,33 +43,36 @@ impl Client {
         }
     }
 
-    /// Makes the command, and everything that it starts, subject to this listener's faults.
+    /// Makes the command, and everything that it starts, subject to this listener's faults. Crash points know it
+    /// by `name`.
     ///
     /// Call this after any other `pre_exec`. The command holds a connection until it is dropped.
     /// If the listener stops, `spawn` waits until the owner kills the node. It has no time limit, because the
     /// node may be paused at that moment.
-    pub fn attach(&self, command: &mut Command, role: Role) -> io::Result<()> {
-        self.attach_with(command, role, None)
+    pub fn attach(&self, command: &mut Command, role: Role, name: &str) -> io::Result<()> {
+        self.attach_with(command, role, name, None)
     }
 
     /// Works like [`Self::attach`] for a command that is not part of the node, but runs in its folder.
     ///
     /// It is killed if the listener does not let it start within twice the timeout, so `spawn` always returns.
     pub fn attach_command(&self, command: &mut Command) -> io::Result<()> {
-        self.attach_with(command, Role::Command, Some(self.timeout * 2))
+        self.attach_with(command, Role::Command, "", Some(self.timeout * 2))
     }
 
     pub(crate) fn attach_with(
         &self,
         command: &mut Command,
         role: Role,
+        name: &str,
         start_limit: Option<Duration>,
     ) -> io::Result<()> {
         let stream = self.connect()?;
         let answer = exchange(&stream, Request::Status);
         let offered = answer.map_err(|error| io::Error::other(self.cause_of(&error)))?.features;
         let features = Features { clock: offered.clock && role != Role::Command, ..offered };
-        listener::install_before_exec(command, features, role, start_limit, stream);
+        let label = [&[role as u8], name.as_bytes()].concat();
+        listener::install_before_exec(command, features, label, start_limit, stream);
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use crate::{
 };
 
 const USAGE: &str = "expected --socket PATH --state FOLDER [--name NAME] [--data FOLDER] \
-    [--clock true|false] [--names journal|strict] [--container true|false] \
+    [--clock true|false] [--names journal|strict] [--container true|false] [--first-start true|false] \
     [--max-memory BYTES] [--max-disk BYTES] [-- OWNER...]";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct Config {
     pub names: NameRules,
     /// Whether the listener is the first process of a container. It then looks out for processes that enter it.
     pub is_container: bool,
+    /// Whether a node that has never started waits for its [orders](crate::points) before it changes its folder.
+    pub first_start: bool,
     pub limits: Limits,
     /// A program with its arguments, which the listener starts as its child, without a filter. This makes the
     /// listener an ancestor of the node, as Yama requires. The program must be a subreaper.
@@ -45,6 +47,7 @@ impl Config {
             clock: false,
             names: NameRules::default(),
             is_container: false,
+            first_start: false,
             limits: Limits::default(),
             owner: Vec::new(),
         }
@@ -62,6 +65,7 @@ impl Config {
             ("--max-disk", self.limits.disk.to_string().into()),
         ];
         options.extend(self.data.clone().map(|data| ("--data", data.into())));
+        options.extend(self.first_start.then(|| ("--first-start", "true".into())));
         let options = options.into_iter().flat_map(|(option, value)| [option.into(), value]);
         options.chain(["--".into()]).chain(self.owner.clone()).collect()
     }
@@ -81,6 +85,7 @@ impl Config {
                 "--clock" => config.clock = parse(&value.to_string_lossy())?,
                 "--names" => config.names = parse(&value.to_string_lossy())?,
                 "--container" => config.is_container = parse(&value.to_string_lossy())?,
+                "--first-start" => config.first_start = parse(&value.to_string_lossy())?,
                 "--max-memory" => config.limits.memory = parse(&value.to_string_lossy())?,
                 "--max-disk" => config.limits.disk = parse(&value.to_string_lossy())?,
                 _ => return Err(invalid(format!("{option} is unknown; {USAGE}"))),

@@ -1,4 +1,4 @@
-//! Power loss, failing disks and shifted clocks for unchanged programs, without privileges.
+//! Power loss, crash points, failing disks and shifted clocks for unchanged programs, without privileges.
 //!
 //! A seccomp filter reports a node's system calls to the *listener*, which is a separate process. The node's
 //! parent, its *owner*, starts a [`Listener`] and passes each command of the node to [`Client::attach`].
@@ -13,6 +13,7 @@
 //! * `listener/disk/faults.rs` delays and fails calls, and `listener/disk/tracker.rs` feeds the model.
 //! * `listener/disk/space.rs` finds out which writes need new blocks.
 //! * `listener/disk/unattached.rs` notices processes whose calls the listener cannot see.
+//! * `points` defines crash points, and `listener/disk/points.rs` counts and holds their calls.
 //! * `power_off.rs` has the steps of a power loss.
 //! * `listener/clock` shifts the clock.
 
@@ -24,6 +25,7 @@ mod fd_path;
 mod listener;
 pub mod model;
 mod owner;
+pub mod points;
 mod power_off;
 mod probe;
 pub mod protocol;

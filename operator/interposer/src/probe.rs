@@ -74,7 +74,7 @@ fn start(listener: Command, scratch: &Path) -> io::Result<Listener> {
 }
 
 fn run_trial(listener: &Client, mut trial: Command) -> io::Result<()> {
-    listener.attach_with(&mut trial, Role::Node, Some(TIMEOUT))?;
+    listener.attach_with(&mut trial, Role::Node, "", Some(TIMEOUT))?;
     let exit = trial.stdin(Stdio::null()).stdout(Stdio::null()).status()?;
     let mut status = listener.request(Request::Status)?;
     if status.features.clock {

@@ -10,10 +10,12 @@
 //! stall LEASE
 //! power-loss [SEED]
 //! settle
+//! shutdown
 //! ```
 //!
 //! Repeating a request renews its lease, and a lease of 0 ends the fault. A message that carries a file
-//! descriptor hands over a seccomp filter, and has no answer. Its one byte is the [`Role`].
+//! descriptor hands over a seccomp filter, and has no answer. Its first byte is the [`Role`], and the
+//! others are the name of the process.
 
 use std::{
     collections::BTreeSet,
@@ -25,7 +27,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{Cause, CauseKind, invalid, model::NameRules};
+use crate::{Cause, CauseKind, invalid, model::NameRules, points::Reports};
 
 /// The longest lease, and the longest delay of a sync.
 pub const MAX_DURATION: Duration = Duration::from_hours(1);
@@ -71,6 +73,8 @@ pub enum Request {
     },
     /// Counts everything as synced. Send it when a process that is not attached has changed the folder.
     Settle,
+    /// Announces SIGTERM, with which the [phase](crate::points::Phase) of the shutdown begins.
+    Shutdown,
 }
 
 /// What an attached command and its descendants are to the node.
@@ -178,6 +182,7 @@ pub struct Status {
     pub causes: Vec<Cause>,
     /// Only the answer to a power loss has this.
     pub loss: Option<Loss>,
+    pub crash: Reports,
 }
 
 impl Status {
@@ -195,6 +200,7 @@ impl Status {
         self.failed_files.extend(other.failed_files);
         self.refused.extend(other.refused);
         self.tolerated.extend(other.tolerated);
+        self.crash.merge(other.crash);
         for cause in other.causes {
             cause.add_to(&mut self.causes);
         }
@@ -258,6 +264,7 @@ impl fmt::Display for Request {
             Self::PowerLoss { torn_seed: None } => write!(f, "power-loss"),
             Self::PowerLoss { torn_seed: Some(seed) } => write!(f, "power-loss {seed}"),
             Self::Settle => write!(f, "settle"),
+            Self::Shutdown => write!(f, "shutdown"),
         }
     }
 }
@@ -282,6 +289,7 @@ impl FromStr for Request {
             ["power-loss"] => Self::PowerLoss { torn_seed: None },
             ["power-loss", seed] => Self::PowerLoss { torn_seed: Some(parse(seed)?) },
             ["settle"] => Self::Settle,
+            ["shutdown"] => Self::Shutdown,
             _ => return Err(invalid(format!("the request {line:?} is unknown or has the wrong arguments"))),
         })
     }
@@ -310,6 +318,7 @@ impl fmt::Display for Status {
         for cause in &self.causes {
             writeln!(f, "invalid {} {}", cause.kind.code(), escape(&cause.detail))?;
         }
+        self.crash.fmt(f)?;
         let Some(loss) = &self.loss else { return Ok(()) };
         writeln!(f, "loss {}", loss.names)?;
         if let Some(seed) = loss.torn_seed {
@@ -386,6 +395,7 @@ impl FromStr for Status {
                 (["rename", from, to], Some(loss)) => {
                     loss.lost.push(Lost::Rename { from: unescape(from)?, to: unescape(to)? });
                 }
+                (words, _) if status.crash.read_line(words)? => {}
                 _ => return Err(unknown()),
             }
         }
@@ -415,7 +425,7 @@ fn duration(word: &str) -> io::Result<Duration> {
 }
 
 /// Percent-encodes the text, because a file's name can contain spaces, line breaks and invalid UTF-8.
-fn escape(text: &impl AsRef<OsStr>) -> impl fmt::Display {
+pub(crate) fn escape(text: &impl AsRef<OsStr>) -> impl fmt::Display {
     fmt::from_fn(|f| {
         text.as_ref().as_bytes().iter().try_for_each(|&byte| {
             if byte.is_ascii_graphic() && byte != b'%' {
@@ -425,6 +435,10 @@ fn escape(text: &impl AsRef<OsStr>) -> impl fmt::Display {
             }
         })
     })
+}
+
+pub(crate) fn unescape_text(word: &str) -> io::Result<String> {
+    Ok(unescape(word)?.to_string_lossy().into_owned())
 }
 
 fn unescape(word: &str) -> io::Result<PathBuf> {
@@ -482,6 +496,7 @@ mod tests {
                 fault,
                 offset_ms,
                 is_stalled: true,
+                crash: Reports::default(),
                 counts: DiskCounts {
                     writes: 6,
                     syncs: 1,

@@ -7,10 +7,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    Config, Unsupported,
-    protocol::{Features, Role},
-};
+use crate::{Config, Unsupported, protocol::Features};
 
 /// Fails, because the listener needs x86-64.
 pub fn serve(_: &Config) -> io::Result<ExitCode> {
@@ -22,6 +19,12 @@ pub fn check_kernel() -> Result<(), Unsupported> {
     Err(Unsupported::Architecture)
 }
 
-pub(crate) fn install_before_exec(_: &mut Command, _: Features, _: Role, _: Option<Duration>, _: UnixStream) {
+pub(crate) fn install_before_exec(
+    _: &mut Command,
+    _: Features,
+    _: Vec<u8>,
+    _: Option<Duration>,
+    _: UnixStream,
+) {
     unreachable!("no listener can have answered on this architecture");
 }

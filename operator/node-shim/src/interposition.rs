@@ -18,6 +18,7 @@ pub use netsplit_interposer::SOCKET_VARIABLE;
 use netsplit_interposer::{
     Client, Config,
     model::NameRules,
+    points::{self, Orders},
     protocol::{Features, Request},
 };
 
@@ -40,6 +41,8 @@ const UNSUPPORTED_EXTENSION: &str = "unsupported";
 pub struct Interposition {
     pub features: Features,
     pub names: NameRules,
+    /// See [`Config::first_start`].
+    pub first_start: bool,
 }
 
 impl Interposition {
@@ -50,6 +53,7 @@ impl Interposition {
             data: self.features.disk.then(|| data.to_owned()),
             clock: self.features.clock,
             names: self.names,
+            first_start: self.first_start,
             ..Config::new(socket(records, name), state)
         }
     }
@@ -61,6 +65,11 @@ pub fn socket(records: &Path, name: &str) -> PathBuf {
 
 pub fn sockets(records: &Path) -> io::Result<Vec<PathBuf>> {
     files_with(records, SOCKET_EXTENSION)
+}
+
+/// Gives all listeners of a node the text of their [`Orders`], with a lease that starts now.
+pub fn write_orders(records: &Path, orders: &str, lease: Duration) -> io::Result<()> {
+    crate::processes::replace(records, points::FILE, &Orders::leased(orders, lease))
 }
 
 pub fn client(socket: PathBuf) -> Client {
@@ -83,9 +92,22 @@ pub(crate) fn own_listener() -> Option<Client> {
 /// Makes all listeners count the node's folder as synced. The launcher calls this whenever it changes the
 /// folder, and at no other time: a power loss must still take back what was written before a kill.
 pub(crate) fn settle() -> io::Result<()> {
+    tell_all(Request::Settle)
+}
+
+/// Tells the listeners of a node that has had crash points that SIGTERM comes next.
+pub(crate) fn announce_shutdown() {
+    if own_listener().is_some_and(|own| own.socket.with_file_name(points::FILE).exists())
+        && let Err(error) = tell_all(Request::Shutdown)
+    {
+        crate::member::say(&format!("cannot announce the shutdown to the seccomp listener: {error}"));
+    }
+}
+
+fn tell_all(request: Request) -> io::Result<()> {
     let own = own_listener();
     let Some(records) = own.as_ref().and_then(|own| own.socket.parent()) else { return Ok(()) };
-    sockets(records)?.into_iter().try_for_each(|socket| match client(socket).request(Request::Settle) {
+    sockets(records)?.into_iter().try_for_each(|socket| match client(socket).request(request) {
         // The undo log has ended with its listener.
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) => Ok(()),
         answer => answer.map(drop),

@@ -35,7 +35,7 @@ use crate::{
     ProcessFault,
     control::{self, KILL_REQUEST},
     exits::{Cause, Exit, Journal},
-    is_crash,
+    interposition, is_crash,
     kernel::{self, ProcessTable},
     launch_error::LaunchError,
     member::{Member, say, send},
@@ -214,6 +214,7 @@ impl Launcher<'_> {
             self.readers = Readers::among(&left);
             self.members[index].follow_outputs(&left, &self.readers);
             others.retain(|pid| !self.readers.contains(*pid));
+            interposition::announce_shutdown();
             send(&others, Signal::SIGTERM);
             // A paused process handles SIGTERM only once it is resumed.
             send(&left, Signal::SIGCONT);

@@ -252,10 +252,9 @@ impl Member {
 
     /// Returns the new process, or `None` if its container does not run yet.
     fn spawn(&mut self, command: &CommandLine) -> Result<Option<Pid>, LaunchError> {
-        let role = if self.name == MAIN_PROCESS { Role::Node } else { Role::Sidecar };
         match &mut self.container {
             Some(container) => container.start(command, self.writer.as_fd()),
-            None => spawn(command.build()?, role, self.writer.as_fd()).map(Some),
+            None => spawn(command.build()?, &self.name, self.writer.as_fd()).map(Some),
         }
     }
 
@@ -282,10 +281,11 @@ impl Member {
 }
 
 /// Starts a child with both of its streams going to `output`. The caller reaps it, together with its orphans.
-pub(crate) fn spawn(mut command: Command, role: Role, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
+pub(crate) fn spawn(mut command: Command, name: &str, output: BorrowedFd<'_>) -> Result<Pid, LaunchError> {
     tie_to_parent(&mut command);
     if let Some(listener) = interposition::own_listener() {
-        listener.attach(&mut command, role).map_err(|error| error.to_string())?;
+        let role = if name == MAIN_PROCESS { Role::Node } else { Role::Sidecar };
+        listener.attach(&mut command, role, name).map_err(|error| error.to_string())?;
     }
     let started = output
         .try_clone_to_owned()

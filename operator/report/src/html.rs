@@ -13,7 +13,7 @@ use super::{
     About, STYLES,
     about::{self, time_of_day},
     chart::{Band, Chart, Line},
-    forks, graph, links, power_losses,
+    crashes, forks, graph, links, power_losses,
     search::counted,
 };
 
@@ -41,6 +41,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
     let sections = html! {
         (expectations(outcome))
         (faults(outcome))
+        (crashes::render(&outcome.crashes))
         (power_losses::render(&outcome.power_losses))
         (charts(outcome))
         @if !outcome.kinds().is_empty() {

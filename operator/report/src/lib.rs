@@ -16,6 +16,7 @@
 mod about;
 mod chart;
 pub mod compare;
+mod crashes;
 mod figures;
 mod folder;
 mod forks;

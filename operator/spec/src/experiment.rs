@@ -7,6 +7,7 @@ use serde_json::json;
 
 use crate::check::experiment::{MAX_EXPECTATIONS, MAX_FAULTS, MAX_TTL_SECONDS};
 use crate::checks::fault_name;
+use crate::crash_point::CrashPoint;
 use crate::crd::rules;
 use crate::expectation::Expectation;
 use crate::form::{
@@ -53,6 +54,10 @@ pub struct Experiment {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub allow_exits: bool,
+    /// Whether the result lists the disk calls of each node by phase, as `netsplit crash-points` prints them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub list_crash_points: bool,
     /// The object is deleted this many seconds after the run ends. By default, it is kept. This field can be
     /// changed at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -166,6 +171,10 @@ pub struct Fault {
     /// An alternative to `at` for an `upgrade`: each node is upgraded once it has halted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub halt: Option<Halt>,
+    /// Starts a `kill` or `powerOff` of one node exactly before a disk call. With `at` or another event, the calls
+    /// are counted from then on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<CrashPoint>,
     /// How long the fault lasts, from 1s to 24h. For an `upgrade`, it is how long the nodes stay down, and
     /// the default is 1s.
     #[serde(rename = "for", with = "units::serde_duration")]
@@ -208,6 +217,7 @@ impl Fault {
             wait: None,
             awaits: None,
             halt: None,
+            before: None,
             lasts,
             every: None,
             repeat: None,
@@ -228,7 +238,11 @@ impl Fault {
 
     /// Returns whether an event starts the fault, so that `at` is only its earliest start.
     pub fn has_trigger(&self) -> bool {
-        self.height.is_some() || self.log.is_some() || self.after.is_some() || self.halt.is_some()
+        self.height.is_some()
+            || self.log.is_some()
+            || self.after.is_some()
+            || self.halt.is_some()
+            || self.before.is_some()
     }
 }
 

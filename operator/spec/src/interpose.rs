@@ -3,17 +3,18 @@
 use serde::{Deserialize, Serialize};
 
 use crate::capabilities::{Capabilities, Feature};
-use crate::experiment::{Experiment, FaultKind};
+use crate::crash_point::CrashPhase;
+use crate::experiment::{Experiment, Fault, FaultKind};
 use crate::form::{Written, words};
 use crate::report::Report;
 use crate::testnet::Testnet;
 
 /// The system calls of the nodes that netsplit intercepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Interpose {
-    /// Tracks the nodes' writes and syncs, which `powerOff` needs, as does `disk` on a declared chain. It slows
-    /// writes down.
+    /// Tracks the nodes' writes and syncs, which `powerOff` and `before` need, as does `disk` on a declared
+    /// chain. It slows writes down.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub disk: bool,
@@ -21,6 +22,11 @@ pub struct Interpose {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[field(or = false)]
     pub clock: bool,
+    /// With `disk`, makes each new node wait up to 30s for an experiment before it changes its folder, which the
+    /// `phase: first-start` of a crash point needs.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub first_start: bool,
     /// What makes a creation, removal or rename survive a `powerOff`: any later sync (`journal`, the default),
     /// or only a sync of that file or its folder (`strict`).
     #[serde(skip_serializing_if = "is_default")]
@@ -37,7 +43,12 @@ impl Interpose {
     /// Adds the calls that `other` intercepts, and keeps the rule for renames.
     #[must_use]
     pub fn with(self, other: Self) -> Self {
-        Self { disk: self.disk || other.disk, clock: self.clock || other.clock, ..self }
+        Self {
+            disk: self.disk || other.disk,
+            clock: self.clock || other.clock,
+            first_start: self.first_start || other.first_start,
+            ..self
+        }
     }
 }
 
@@ -104,6 +115,12 @@ impl Capabilities {
             ..Interpose::default()
         }
     }
+
+    fn interpose_for_fault(&self, fault: &Fault) -> Interpose {
+        let first_start = fault.before.as_ref().is_some_and(|point| point.phase == CrashPhase::FirstStart);
+        let of_point = Interpose { disk: fault.before.is_some(), first_start, ..Interpose::default() };
+        self.interpose_for(fault.kind.key()).with(of_point)
+    }
 }
 
 impl Testnet {
@@ -111,13 +128,26 @@ impl Testnet {
     #[must_use]
     pub fn started_for(&self, experiment: &Experiment) -> Self {
         let chain = self.capabilities();
-        let needs = experiment.faults.iter().map(|fault| chain.interpose_for(fault.kind.key()));
-        Self { interpose: needs.fold(self.interpose, Interpose::with), ..self.clone() }
+        let lists = experiment.list_crash_points;
+        let has_genesis = self.declarations().iter().any(|chain| chain.start.is_some());
+        let listing = Interpose { disk: lists, first_start: lists && !has_genesis, ..Interpose::default() };
+        let needs = experiment.faults.iter().map(|fault| chain.interpose_for_fault(fault));
+        Self { interpose: needs.fold(self.interpose.with(listing), Interpose::with), ..self.clone() }
     }
 
     /// Checks that the calls which a fault needs are intercepted. The error is a message for the user.
     pub(crate) fn check_interpose(&self, kind: &FaultKind) -> Result<(), String> {
-        let needs = self.capabilities().interpose_for(kind.key());
+        self.provides("this fault", self.capabilities().interpose_for(kind.key()))
+    }
+
+    fn provides(&self, subject: &str, needs: Interpose) -> Result<(), String> {
+        if needs.first_start && !self.interpose.first_start {
+            return Err(format!(
+                "a crash in the first start needs a new testnet: delete `{}` and let `netsplit run` create it, or create \
+                 it with `interpose: {{disk: true, firstStart: true}}` together with the experiment",
+                self.name
+            ));
+        }
         let field = if needs.disk && !self.interpose.disk {
             "disk"
         } else if needs.clock && !self.interpose.clock {
@@ -126,7 +156,7 @@ impl Testnet {
             return Ok(());
         };
         Err(format!(
-            "this fault needs `spec.interpose.{field}` in testnet `{}`: add `interpose: {{{field}: true}}` to the \
+            "{subject} needs `spec.interpose.{field}` in testnet `{}`: add `interpose: {{{field}: true}}` to the \
              Testnet, which restarts its nodes",
             self.name
         ))
@@ -140,6 +170,9 @@ pub(crate) fn check_testnet(report: &mut Report, testnet: &Testnet) {
             "only serves faults, which `faults: off` rules out: remove one of the two",
         );
     }
+    if testnet.interpose.first_start && !testnet.interpose.disk {
+        report.problem("spec.interpose.firstStart", "needs `disk: true`, too");
+    }
     if testnet.interpose.clock && !testnet.chain.is_declared() && report.was_read("spec.chain") {
         report.problem("spec.interpose.clock", "the built-in node shifts its own clock: remove it");
     }
@@ -148,8 +181,13 @@ pub(crate) fn check_testnet(report: &mut Report, testnet: &Testnet) {
 /// Refuses the faults for which the testnet does not intercept the calls. Parsing skips this check, because the
 /// testnet of a file may yet be [started for](Testnet::started_for) the experiment.
 pub(crate) fn check_faults(report: &mut Report, experiment: &Experiment, testnet: &Testnet) {
+    let listing = Interpose { disk: experiment.list_crash_points, ..Interpose::default() };
+    if let Err(refusal) = testnet.provides("this field", listing) {
+        report.problem("spec.listCrashPoints", refusal);
+    }
+    let chain = testnet.capabilities();
     for (n, fault) in experiment.faults.iter().enumerate() {
-        if let Err(refusal) = testnet.check_interpose(&fault.kind) {
+        if let Err(refusal) = testnet.provides("this fault", chain.interpose_for_fault(fault)) {
             report.problem(&format!("spec.faults[{n}].{}", fault.kind.key()), refusal);
         }
     }

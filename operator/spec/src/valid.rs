@@ -4,6 +4,7 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use crate::crash_point::CrashPoint;
 use crate::expectation::LatencyLimits;
 use crate::experiment::{Abort, FaultKind, Ramp};
 use crate::trigger::Milestone;
@@ -45,6 +46,9 @@ pub struct ValidExperiment {
     /// Whether an honest node may exit without a fault as the cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_exits: bool,
+    /// See [`Experiment::list_crash_points`](crate::Experiment::list_crash_points).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lists_crash_points: bool,
     #[serde(default)]
     pub finality: Finality,
     /// See [`Testnet::extra_shutdown_time`](crate::Testnet::extra_shutdown_time).
@@ -105,6 +109,10 @@ pub struct ValidFault {
     /// The line that a [`Trigger::Log`] or a [`Trigger::Halt`] waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<AwaitedLine>,
+    /// The call before which the fault begins. The point is armed by the fault's `trigger`, or by that of its
+    /// [lead-in](crate::CrashPhase::lead_in).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<CrashPoint>,
     #[serde(with = "units::serde_duration")]
     pub lasts: Duration,
     /// The ramp, which only a `link` fault can have.
@@ -150,6 +158,9 @@ pub enum Trigger {
     /// The fault starts when a node logs [its line](ValidFault::line), after the baseline and after
     /// `earliest_ms`. The limit `within_ms` counts from the later of these two.
     Log { earliest_ms: u64, within_ms: u64 },
+    /// The fault has no event but [its crash point](ValidFault::before), or is the lead-in of such a fault. The point
+    /// is armed when the run is `earliest_ms` old.
+    Call { earliest_ms: u64 },
     /// The fault upgrades one node, once that node has stopped just below `height` and has logged
     /// [its line](ValidFault::line).
     Halt {
@@ -166,7 +177,7 @@ impl Trigger {
         match self {
             Self::AfterPrevious { .. } => own.checked_sub(1).map(|previous| previous..=previous),
             Self::After { first, last, .. } => Some(first..=last),
-            Self::Height { .. } | Self::Log { .. } | Self::Halt { .. } => None,
+            Self::Height { .. } | Self::Log { .. } | Self::Call { .. } | Self::Halt { .. } => None,
         }
     }
 
@@ -174,7 +185,7 @@ impl Trigger {
     pub fn awaits(self) -> Option<Milestone> {
         match self {
             Self::AfterPrevious { awaits, .. } | Self::After { awaits, .. } => awaits,
-            Self::Height { .. } | Self::Log { .. } | Self::Halt { .. } => None,
+            Self::Height { .. } | Self::Log { .. } | Self::Call { .. } | Self::Halt { .. } => None,
         }
     }
 }

@@ -7,6 +7,7 @@ mod chart;
 mod checks;
 mod clocks;
 mod command_line;
+mod crash_points;
 mod declared;
 mod edits;
 mod evicted;

@@ -5,6 +5,7 @@ mod browser;
 mod built_in;
 mod chain_check;
 mod cometbft;
+mod crash_points;
 mod dashboards;
 mod examples;
 mod genesis;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use netsplit_interposer::points::Orders;
 pub use netsplit_links::{
     CutState, ProbeTotals, Proof,
     shape::{Counters, FASTEST_MEASURED, LinkState, Share},
@@ -392,6 +393,16 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// down during the call.
     async fn offer_join(&self, _node: &str, _additions: Vec<u8>) -> Result<(), BackendError> {
         Err(BackendError::Refused("these nodes get no additions for a `join`".to_owned()))
+    }
+
+    /// Replaces the [crash points](crate::interposer::points) of these nodes, with a lease that starts now. This does not
+    /// wait, because the listeners' evidence shows which points they have.
+    fn set_crash_points(
+        &self,
+        _orders: &BTreeMap<String, Orders>,
+        _lease: Duration,
+    ) -> Result<(), BackendError> {
+        Err(BackendError::Refused("these nodes can have no crash points".to_owned()))
     }
 
     /// Shuts down all nodes (SIGTERM, then SIGKILL at the deadline), the network and the backend itself.

@@ -25,7 +25,7 @@ use kube::{Api, Client, api::DeleteParams};
 use netsplit_backend::{
     Applier, Backend, BackendError, Desired, Ends, ExecExit, ExecStdio, LinksEvidence, LogAsks, LogSink,
     NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit, ScriptRequest,
-    ScriptSink, SettingsSeen, Upgrade,
+    ScriptSink, SettingsSeen, Upgrade, interposer::points::Orders,
 };
 use parking_lot::Mutex;
 use tokio::{net::TcpStream, sync::watch, task::JoinSet, time::timeout};
@@ -405,6 +405,14 @@ impl Backend for KubernetesBackend {
 
     async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
         self.links()?.offer_join(node, additions.into())
+    }
+
+    fn set_crash_points(
+        &self,
+        orders: &BTreeMap<String, Orders>,
+        lease: Duration,
+    ) -> Result<(), BackendError> {
+        self.links()?.set_crash_points(orders, lease)
     }
 
     /// Deletes what [`start`](Backend::start) applied, without waiting for the pods to terminate.

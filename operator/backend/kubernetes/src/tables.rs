@@ -24,7 +24,7 @@ use std::{
 use async_trait::async_trait;
 use netsplit_backend::{
     BackendError, CutEvidence, CutRequest, LinksEvidence, LinksRequest, NodeSuspension, Parts, ProcessFault,
-    Settings, SettingsSeen,
+    Settings, SettingsSeen, interposer::points::Orders,
 };
 use netsplit_proto::agent::tables_server::TablesServer;
 use parking_lot::Mutex;
@@ -157,6 +157,15 @@ impl TestnetLinks {
     /// See [`Backend::offer_join`](netsplit_backend::Backend::offer_join).
     pub fn offer_join(&self, node: &str, additions: bytes::Bytes) -> Result<(), BackendError> {
         self.with(|testnet| testnet.offer_join(node, additions, Instant::now()))
+    }
+
+    /// See [`Backend::set_crash_points`](netsplit_backend::Backend::set_crash_points).
+    pub fn set_crash_points(
+        &self,
+        orders: &BTreeMap<String, Orders>,
+        lease: Duration,
+    ) -> Result<(), BackendError> {
+        self.with(|testnet| testnet.set_crash_points(orders, lease, Instant::now()))
     }
 
     /// See [`Desired::processes`](netsplit_backend::Desired::processes).

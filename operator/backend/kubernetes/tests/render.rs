@@ -402,7 +402,7 @@ fn each_container_gets_its_own_listener_on_the_nodes_volume_and_no_new_right() {
             render(&config, &nodes).unwrap().stateful_sets.remove(0).spec.template.spec.unwrap()
         };
         let features = Features { disk: true, clock: true };
-        let interposed = pod(Some(Interposition { features, names: NameRules::Strict }));
+        let interposed = pod(Some(Interposition { features, names: NameRules::Strict, first_start: false }));
         assert!(json(&interposed.init_containers).to_string().contains("--listeners"));
         let mut names = Vec::new();
         for (container, plain) in interposed.containers.into_iter().zip(pod(None).containers) {

@@ -18,6 +18,7 @@ use netsplit_backend::{
     Applier, Backend, BackendError, Desired, ExecExit, ExecStdio, LinkRequest, LinksEvidence, LogAsks,
     LogSink, NodeArtifacts, NodePlace, NodeSignal, NodeStatus, NodeStream, Observed, ScriptExit,
     ScriptRequest, ScriptSink, Upgrade,
+    interposer::points::Orders,
     rpc::Channel,
     translate::{Names, links_evidence},
 };
@@ -27,6 +28,7 @@ use netsplit_links::{
     frame::{self, Assembly},
     shape::LinkEntry,
 };
+use netsplit_node_shim::{interposition::write_orders, launch::RECORDS};
 use parking_lot::Mutex;
 use tokio::{
     net::TcpStream,
@@ -483,6 +485,17 @@ impl Backend for LocalBackend {
 
     async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
         self.software.offer_join(node, &additions)
+    }
+
+    fn set_crash_points(
+        &self,
+        orders: &BTreeMap<String, Orders>,
+        lease: Duration,
+    ) -> Result<(), BackendError> {
+        orders.iter().try_for_each(|(node, orders)| {
+            write_orders(&self.directory(node)?.join(RECORDS), &orders.to_string(), lease)
+                .map_err(io_error(format!("write the crash points of {node}")))
+        })
     }
 
     async fn stop(&self) -> Result<(), BackendError> {

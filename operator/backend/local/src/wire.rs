@@ -73,6 +73,7 @@ struct InterpositionDef {
     features: Features,
     #[serde(with = "NameRulesDef")]
     names: NameRules,
+    first_start: bool,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -81,6 +81,17 @@ Exit codes:
 Example:
   netsplit sweep split-brain.yaml --vary spec.links.latency=10ms..2s --report out";
 
+pub const CRASH_POINTS: &str = "\
+Exit codes:
+  0  The list has every phase.
+  1  The chain failed without a crash, so the list may be incomplete.
+  2  netsplit found an error or a missing prerequisite before it started anything.
+  3  The run was Invalid or interrupted, so the list may be incomplete.
+
+Examples:
+  netsplit crash-points testnet.yaml
+  netsplit crash-points testnet.yaml --for 1m --json";
+
 pub const COMPARE: &str = "\
 Exit codes:
   0  The reports were compared. With `--gate`, every figure stayed within its threshold.

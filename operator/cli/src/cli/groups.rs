@@ -12,7 +12,10 @@ pub struct Group {
 /// The groups of commands that work with any chain.
 pub const GENERAL: [Group; 6] = [
     Group { heading: "Write and check files", commands: &["init", "examples", "validate", "chain"] },
-    Group { heading: "Run experiments", commands: &["run", "explore", "shrink", "sweep", "compare"] },
+    Group {
+        heading: "Run experiments",
+        commands: &["run", "explore", "shrink", "sweep", "crash-points", "compare"],
+    },
     Group {
         heading: "Manage testnets",
         commands: &["up", "stop", "start", "down", "list", "restart", "scale", "load"],

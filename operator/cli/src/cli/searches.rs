@@ -87,6 +87,27 @@ pub struct SweepArgs {
     pub common: SearchArgs,
 }
 
+#[derive(Debug, Args)]
+pub struct CrashPointsArgs {
+    /// The file that defines the testnet
+    #[arg(value_name = "FILE")]
+    pub path: PathBuf,
+    /// The testnet to run, if the file contains several
+    #[arg(long, value_name = "NAME")]
+    pub name: Option<String>,
+    /// How long the nodes run before their restart. Rare work, such as pruning, needs more time
+    #[arg(long = "for", value_name = "DURATION", default_value = "15s")]
+    pub lasts: Duration,
+    #[command(flatten)]
+    pub set: SetArgs,
+    /// How long to wait for the first final block of a Chain with `start` [default: as for `run`]
+    #[arg(long, value_name = "DURATION")]
+    pub timeout: Option<Duration>,
+    /// Print the points as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
 /// Selects one experiment, which is run on fresh testnets.
 #[derive(Debug, Args)]
 pub struct ExperimentArgs {

@@ -4,6 +4,7 @@ mod apply;
 pub mod chain;
 pub mod compare;
 pub mod completions;
+pub mod crash_points;
 pub mod doctor;
 pub mod down;
 pub mod dry_run;

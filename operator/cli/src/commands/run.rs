@@ -24,7 +24,8 @@ use super::{
     first_start::FirstStart,
     page, rebuilt,
     request::{self, Request, Selection},
-    start, suite,
+    start::{self, Goal},
+    suite,
 };
 use crate::{
     checks,
@@ -94,6 +95,8 @@ pub(super) enum Output {
     Json,
     /// Both are printed to standard error.
     Stderr,
+    /// The timeline is printed to standard error, and the command prints its own result.
+    Progress,
     /// Neither is printed, because the command prints its own line for each run. Errors still go to standard
     /// error.
     Quiet,
@@ -233,10 +236,15 @@ impl<'a> Run<'a> {
     async fn start_and_follow(&mut self, launched: &mut Launched, testnet: &Testnet) -> Result<Ended> {
         let start_timeout = start::start_timeout(self.target, testnet, self.options.timeout);
         let is_quiet = self.options.output == Output::Quiet;
+        let (goal, reached) = if testnet.interpose.first_start {
+            (Goal::Launched, "waits for the experiment")
+        } else {
+            (Goal::FirstFinal, "is up: first block final")
+        };
         tokio::select! {
-            state = start::wait_for_first_final(self.target, launched, start_timeout, is_quiet, &mut self.first_start) => {
+            state = start::wait_for(goal, self.target, launched, start_timeout, is_quiet, &mut self.first_start) => {
                 let lasted = launched.since.elapsed().as_secs_f64();
-                self.print_progress(&format!("{} is up: first block final after {lasted:.1} s", state?.name));
+                self.print_progress(&format!("{} {reached} after {lasted:.1} s", state?.name));
             }
             signal = self.interrupt.signalled() => return Ok(Ended::before_up(signal)),
         }
@@ -365,7 +373,7 @@ impl<'a> Run<'a> {
                     .context("cannot write the verdict as JSON")?,
             ),
             Output::Stderr => say(&format!("\n{}", outcome.summary())),
-            Output::Quiet => {}
+            Output::Progress | Output::Quiet => {}
         }
         Ok(Finished { outcome, has_report, first_start: self.first_start.lasted })
     }

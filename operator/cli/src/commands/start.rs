@@ -80,11 +80,33 @@ pub async fn first_final(
     launched: &mut Launched,
     start_timeout: StartTimeout,
 ) -> Result<State> {
-    wait_for_first_final(target, launched, start_timeout, false, &mut FirstStart::default()).await
+    wait_for(Goal::FirstFinal, target, launched, start_timeout, false, &mut FirstStart::default()).await
 }
 
-/// Does the same as [`first_final`], but measures the start, and shows no progress if `is_quiet` is set.
-pub async fn wait_for_first_final(
+/// What the start of a testnet has to reach.
+#[derive(Clone, Copy)]
+pub enum Goal {
+    FirstFinal,
+    /// A node runs. With `interpose.firstStart`, it gets no further without the experiment.
+    Launched,
+}
+
+impl Goal {
+    fn is_reached(self, state: &State) -> bool {
+        match self {
+            Self::FirstFinal => {
+                state.state == "running"
+                    && !state.nodes.is_empty()
+                    && state.nodes.iter().all(|node| node.final_height > state.resumed_height)
+            }
+            Self::Launched => state.nodes.iter().any(|node| node.state == "running"),
+        }
+    }
+}
+
+/// Works like [`first_final`] for any goal. It measures the start, and shows no progress if `is_quiet` is set.
+pub async fn wait_for(
+    goal: Goal,
     target: &dyn Target,
     launched: &mut Launched,
     start_timeout: StartTimeout,
@@ -92,7 +114,8 @@ pub async fn wait_for_first_final(
     first_start: &mut FirstStart,
 ) -> Result<State> {
     let mut problems = StartProblems::default();
-    let started = follow_start(target, launched, start_timeout, is_quiet, first_start, &mut problems).await;
+    let started =
+        follow_start(goal, target, launched, start_timeout, is_quiet, first_start, &mut problems).await;
     if let Some(problem) = problems.withheld().filter(|_| started.is_err() && !is_quiet) {
         eprintln!("{} was waiting: {problem}", launched.name);
     }
@@ -100,6 +123,7 @@ pub async fn wait_for_first_final(
 }
 
 async fn follow_start(
+    goal: Goal,
     target: &dyn Target,
     launched: &mut Launched,
     start_timeout: StartTimeout,
@@ -156,10 +180,7 @@ async fn follow_start(
         deadline.update(&state, tokio::time::Instant::now());
         last = progress(&state);
         spinner.set_message(last.clone());
-        if state.state == "running"
-            && !state.nodes.is_empty()
-            && state.nodes.iter().all(|node| node.final_height > state.resumed_height)
-        {
+        if goal.is_reached(&state) {
             spinner.finish_and_clear();
             return Ok(state);
         }

@@ -201,12 +201,13 @@ struct Started {
 impl Supervised {
     /// Waits for the first blocks if another command is still starting the testnet. If the start fails, the
     /// next call to the supervisor reports the failure.
-    async fn wait_for_start(&self) -> Result<()> {
+    async fn wait_for_start(&self, needs_blocks: bool) -> Result<()> {
         let deadline = Instant::now() + OTHERS_START;
         loop {
             let state = answered(self.client.clone().get_testnet(GetTestnetRequest {}).await)?;
             let is_starting = state.state == "starting"
-                || state.state == "running"
+                || needs_blocks
+                    && state.state == "running"
                     && state.nodes.iter().any(|node| node.final_height <= state.resumed_height);
             if !is_starting || Instant::now() >= deadline {
                 return Ok(());
@@ -229,7 +230,7 @@ impl Supervised {
         launch::up(wanted, false, false, self.observed()?).await?.begin(None).await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
         let mut restarted = Self { dir: self.dir.clone(), client, started: None };
-        restarted.wait_for_start().await?;
+        restarted.wait_for_start(true).await?;
         let state = answered(restarted.client.get_testnet(GetTestnetRequest {}).await)?;
         anyhow::ensure!(state.state != "failed", "testnet `{name}` cannot start: {}", state.problem);
         Ok(())
@@ -278,7 +279,7 @@ impl Handle for Supervised {
         let takes = differences.iter().map(|difference| difference.takes).max();
         let remedy = match takes {
             None | Some(Takes::Nothing) => {
-                self.wait_for_start().await?;
+                self.wait_for_start(true).await?;
                 let testnet = serde_json::to_string(wanted).context("cannot write the testnet as JSON")?;
                 return answered(self.client.clone().change(ChangeRequest { testnet }).await).map(drop);
             }
@@ -317,7 +318,8 @@ impl Handle for Supervised {
         requested: &RequestedExperiment,
         begins_with_testnet: bool,
     ) -> Result<Updates<ExperimentEvent>> {
-        self.wait_for_start().await?;
+        // The caller has waited for its own testnet, whose first blocks may have to wait for the experiment.
+        self.wait_for_start(!begins_with_testnet).await?;
         let request = RunExperimentRequest {
             document: requested.document.clone(),
             file: requested.file.clone(),

@@ -161,7 +161,9 @@ pub(super) fn require_power_losses(fault: &mut Fault, nodes: &[NodeStatus], proo
             ));
         };
         // A node that keeps its data elsewhere would survive any power loss.
-        if evidence.status.counts.writes == 0 && evidence.status.counts.syncs == 0 && loss.files == 0 {
+        let is_unused =
+            evidence.status.counts.writes == 0 && evidence.status.counts.syncs == 0 && loss.files == 0;
+        if is_unused && fault.effect.crash_point().is_none() {
             return Proof::Unproven(format!(
                 "{node} has never written to its folder, so it had nothing to lose: let it keep its data there"
             ));

@@ -51,7 +51,7 @@ use crate::{
 };
 
 /// The number of renewals within the duration of one lease.
-const RENEWALS: u32 = 5;
+pub(crate) const RENEWALS: u32 = 5;
 /// The maximum number of healed faults that are kept. An experiment has fewer faults than this.
 const MAX_HEALED: usize = 128;
 /// The maximum number of active faults.

@@ -99,6 +99,8 @@ pub fn passed() -> RunOutcome {
         background: std::collections::BTreeMap::new(),
         pace: None,
         power_losses: Vec::new(),
+        crashes: Vec::new(),
+        crash_points: Vec::new(),
         scripts: Vec::new(),
         hangs: Vec::new(),
         exits: Vec::new(),

@@ -233,6 +233,7 @@ impl World {
             lasts: time(fault.lasts_ms),
             ramp: None,
             kill_after: None,
+            before: None,
             live: None,
             is_interposed: self.declared.is_some() && fault.what.is_interposed(),
             kind: fault.what.kind(),
@@ -275,6 +276,7 @@ impl World {
             begins_with_testnet: false,
             abort: None,
             allow_exits: self.allows_exits,
+            lists_crash_points: false,
             finality: Finality {
                 fraction: None,
                 makers: (0..VALIDATORS).collect(),

@@ -328,6 +328,7 @@ impl Generator {
             settle: Some(SETTLE),
             abort: None,
             allow_exits: false,
+            list_crash_points: false,
             ttl_seconds_after_finished: None,
             folder: self.settings.folder.clone().or_else(|| self.testnet.folder.clone()),
             origin: Origin::default(),

@@ -20,6 +20,9 @@ use crate::protocol::Role;
 /// The maximum number of syncs, and of waits, that can be delayed at once.
 pub const MAX_HELD: usize = 4096;
 
+/// Numbers the attached commands in the order of their start.
+pub type MemberId = u64;
+
 #[derive(Clone, Copy)]
 pub enum Reply {
     /// The kernel executes the call.
@@ -35,6 +38,7 @@ pub struct Call {
     id: u64,
     arch: u32,
     pub role: Role,
+    pub member: MemberId,
     pub thread: u32,
     pub number: i64,
     pub args: [u64; 6],
@@ -55,7 +59,7 @@ pub fn enable_fast_wake_up(filter: &OwnedFd) -> nix::Result<()> {
 
 impl Call {
     /// Takes a call from a readable filter. Returns `None` if a signal has withdrawn the call.
-    pub fn receive(filter: &Arc<OwnedFd>, role: Role) -> io::Result<Option<Self>> {
+    pub fn receive(filter: &Arc<OwnedFd>, role: Role, member: MemberId) -> io::Result<Option<Self>> {
         let data = libc::seccomp_data { nr: 0, arch: 0, instruction_pointer: 0, args: [0; 6] };
         let mut raw = libc::seccomp_notif { id: 0, pid: 0, flags: 0, data };
         // SAFETY: This request fills in one `seccomp_notif`.
@@ -67,6 +71,7 @@ impl Call {
                 id: raw.id,
                 arch: raw.data.arch,
                 role,
+                member,
                 thread: raw.pid,
                 number: raw.data.nr.into(),
                 args: raw.data.args,

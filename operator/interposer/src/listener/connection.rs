@@ -64,7 +64,8 @@ impl Connection {
         if let Some(ControlMessageOwned::ScmRights(fds)) = attachment {
             // SAFETY: The kernel has just created these descriptors, so nothing else owns them.
             let filters: Vec<_> = fds.into_iter().map(|fd| unsafe { OwnedFd::from_raw_fd(fd) }).collect();
-            filters.into_iter().try_for_each(|filter| node.attach(filter, buffer[0].try_into()?))?;
+            let name = String::from_utf8_lossy(buffer.get(1..count).unwrap_or_default());
+            filters.into_iter().try_for_each(|filter| node.attach(filter, buffer[0].try_into()?, &name))?;
             return Ok(true);
         }
         self.input.extend(&buffer[..count]);

@@ -27,10 +27,7 @@ use nix::{
 };
 
 use super::clock::SYS_FUTEX_WAIT;
-use crate::{
-    Unsupported,
-    protocol::{Features, Role},
-};
+use crate::{Unsupported, protocol::Features};
 
 pub const ARCH_X86_64: u32 = 0xc000_003e;
 /// The numbers of the x32 ABI have this bit.
@@ -162,8 +159,8 @@ fn install(code: &[sock_filter]) -> nix::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd as i32) })
 }
 
-fn send_descriptor(stream: &UnixStream, fd: &OwnedFd, mut byte: u8) -> nix::Result<()> {
-    let mut part = libc::iovec { iov_base: (&raw mut byte).cast(), iov_len: 1 };
+fn send_descriptor(stream: &UnixStream, fd: &OwnedFd, label: &[u8]) -> nix::Result<()> {
+    let mut part = libc::iovec { iov_base: label.as_ptr().cast_mut().cast(), iov_len: label.len() };
     let mut control = [0_u64; 3];
     // SAFETY: A zeroed `msghdr` is valid. `control` is aligned for a `cmsghdr`, and has room for it and one
     // descriptor. All buffers outlive the call.
@@ -193,7 +190,7 @@ fn kill_unless_executed(limit: Duration) -> nix::Result<()> {
 pub fn install_before_exec(
     command: &mut Command,
     features: Features,
-    role: Role,
+    label: Vec<u8>,
     start_limit: Option<Duration>,
     listener: UnixStream,
 ) {
@@ -202,7 +199,7 @@ pub fn install_before_exec(
         // A change of user clears this flag until the exec, which would keep the listener from tracing it.
         prctl::set_dumpable(true)?;
         start_limit.map_or(Ok(()), kill_unless_executed)?;
-        Ok(send_descriptor(&listener, &install(&code)?, role as u8)?)
+        Ok(send_descriptor(&listener, &install(&code)?, &label)?)
     };
     // SAFETY: The hook only makes system calls. It neither allocates nor locks.
     unsafe { command.pre_exec(hook) };

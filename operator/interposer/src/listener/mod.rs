@@ -36,7 +36,7 @@ use nix::{
 pub use self::filter::check_kernel;
 pub(crate) use self::filter::install_before_exec;
 use self::{
-    call::{Call, Reply},
+    call::{Call, MemberId, Reply},
     clock::Clock,
     connection::Connection,
     disk::Disk,
@@ -59,6 +59,7 @@ pub fn serve(config: &Config) -> io::Result<ExitCode> {
         .map_err(failed_to(format!("listen at {}", config.socket.display())))?;
     let mut node = Node {
         filters: Vec::new(),
+        next_member: 0,
         disk: config.data.as_ref().map(|data| Disk::new(data, config)).transpose()?,
         clock: config.clock.then(Clock::new).transpose().map_err(failed_to("prepare the clock"))?,
     };
@@ -132,28 +133,32 @@ fn now() -> Duration {
 struct Filter {
     fd: Arc<OwnedFd>,
     role: Role,
+    member: MemberId,
 }
 
 struct Node {
     filters: Vec<Filter>,
+    next_member: MemberId,
     disk: Option<Disk>,
     clock: Option<Clock>,
 }
 
 impl Node {
-    fn attach(&mut self, filter: OwnedFd, role: Role) -> io::Result<()> {
+    fn attach(&mut self, filter: OwnedFd, role: Role, name: &str) -> io::Result<()> {
         if self.filters.len() == MAX_FILTERS {
             return Err(io::Error::other("too many commands are attached"));
         }
         call::enable_fast_wake_up(&filter)?;
         self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
+        let member = self.next_member;
+        self.next_member += 1;
         if role != Role::Command {
-            self.disk.iter_mut().for_each(Disk::note_start);
+            self.disk.iter_mut().for_each(|disk| disk.note_start(member, name));
         }
         if self.filters.iter().all(|filter| filter.role == Role::Command) {
             self.clock.iter().for_each(Clock::forget_programs);
         }
-        self.filters.push(Filter { fd: Arc::new(filter), role });
+        self.filters.push(Filter { fd: Arc::new(filter), role, member });
         Ok(())
     }
 
@@ -167,12 +172,14 @@ impl Node {
     fn serve_filters(&mut self, events: &[PollFlags]) -> io::Result<()> {
         for (index, events) in events.iter().enumerate().rev() {
             if events.contains(PollFlags::POLLHUP) {
-                self.filters.remove(index);
+                let gone = self.filters.remove(index);
+                self.disk.iter_mut().for_each(|disk| disk.points.detach(gone.member));
                 if self.filters.is_empty() {
                     self.disk.iter_mut().for_each(|disk| disk.tracker.begin_idle());
                 }
             } else if events.contains(PollFlags::POLLIN)
-                && let Some(call) = Call::receive(&self.filters[index].fd, self.filters[index].role)?
+                && let Filter { fd, role, member } = &self.filters[index]
+                && let Some(call) = Call::receive(fd, *role, *member)?
             {
                 self.dispatch(call)?;
             }
@@ -201,6 +208,7 @@ impl Node {
         let mut status = Status { attached: self.filters.len(), ..Status::default() };
         // Before a power loss, each listener gets a request, and so informs the others in time.
         self.disk.iter_mut().for_each(|disk| disk.tracker.look_for_visitors());
+        self.disk.iter_mut().for_each(|disk| disk.points.read_orders());
         let disk = self.disk.as_mut().ok_or_else(|| invalid("the listener was started without --data"));
         let clock =
             self.clock.as_mut().ok_or_else(|| invalid("the listener was started without --clock true"));
@@ -210,6 +218,7 @@ impl Node {
             Request::Clock { offset_ms, lease } => clock?.shift(offset_ms, lease),
             Request::Stall { lease } => disk?.faults.stall_until = now() + lease,
             Request::Settle => disk.map_or(Ok(()), |disk| disk.tracker.settle())?,
+            Request::Shutdown => disk.into_iter().for_each(|disk| disk.points.begin_shutdown()),
             Request::PowerLoss { torn_seed } => {
                 if status.attached == 0 {
                     status.loss = Some(disk?.power_loss(torn_seed, &mut status.causes));

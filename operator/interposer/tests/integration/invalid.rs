@@ -187,7 +187,7 @@ fn the_clock_of_a_sidecar_is_shifted_but_proves_nothing() {
     let lab = Lab::new();
     lab.request(Request::Clock { offset_ms: 3_600_000, lease: LEASE });
     let mut command = unprivileged("date");
-    lab.listener.client.attach(&mut command, Role::Sidecar).unwrap();
+    lab.listener.client.attach(&mut command, Role::Sidecar, "app").unwrap();
     let shown = String::from_utf8(command.arg("+%s").output().unwrap().stdout).unwrap();
     assert!(shown.trim().parse::<u64>().unwrap() > std::time::UNIX_EPOCH.elapsed().unwrap().as_secs());
     assert_eq!(lab.status().readings, []);

@@ -130,12 +130,16 @@ pub struct Guest {
 }
 
 impl Guest {
-    pub fn start(mut command: Command, listener: Option<&Client>) -> Self {
+    pub fn start(command: Command, listener: Option<&Client>) -> Self {
+        Self::named("node", command, listener)
+    }
+
+    pub fn named(name: &str, mut command: Command, listener: Option<&Client>) -> Self {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(PATIENCE)).unwrap();
         command.stdin(OwnedFd::from(theirs.try_clone().unwrap())).stdout(OwnedFd::from(theirs));
         if let Some(listener) = listener {
-            listener.attach(&mut command, Role::Node).unwrap();
+            listener.attach(&mut command, Role::Node, name).unwrap();
         }
         let process = command.spawn().unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
         Self { process, stream: BufReader::new(ours) }

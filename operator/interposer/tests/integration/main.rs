@@ -3,6 +3,7 @@
 #![cfg(target_arch = "x86_64")]
 
 mod clock;
+mod crash_points;
 mod disk_faults;
 mod invalid;
 mod lab;

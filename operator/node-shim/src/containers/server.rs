@@ -13,7 +13,6 @@ use std::{
     },
 };
 
-use netsplit_interposer::protocol::Role;
 use nix::{
     poll::{PollFd, PollFlags},
     sys::{
@@ -50,7 +49,7 @@ pub fn serve(name: &str) -> io::Result<()> {
     processes::replace(&folder, &format!("{name}.{PID_EXTENSION}"), &Pid::this().to_string())?;
     let listener = frame::listen(&folder.join(name))?;
     say(&format!("the output of `{name}` is in the log of the container `node`"));
-    let mut server = Server { signals, must_stop: false, may_reap: false };
+    let mut server = Server { name: name.to_owned(), signals, must_stop: false, may_reap: false };
     while !server.must_stop {
         if server.wait(listener.as_fd())? {
             let served = server.serve(&listener.accept()?.0);
@@ -64,6 +63,7 @@ pub fn serve(name: &str) -> io::Result<()> {
 }
 
 struct Server {
+    name: String,
     signals: SignalFd,
     must_stop: bool,
     /// Whether SIGCHLD has arrived since the last request to reap.
@@ -95,7 +95,7 @@ impl Server {
             if self.wait(launcher.as_fd())? {
                 let reply = match Message::read(launcher)? {
                     Message::Start { .. } if self.must_stop => break,
-                    Message::Start { output, launch } => match start(&launch, &output) {
+                    Message::Start { output, launch } => match start(&self.name, &launch, &output) {
                         Ok(process) => {
                             has_children = true;
                             Message::Started { shim: Pid::this(), process }
@@ -126,7 +126,7 @@ impl Server {
     }
 }
 
-fn start(launch: &Launch, output: &str) -> Result<Pid, LaunchError> {
+fn start(name: &str, launch: &Launch, output: &str) -> Result<Pid, LaunchError> {
     // This also proves that the launcher may inspect and signal the processes of this container.
     let output = fs::File::options().append(true).open(output).map_err(|error| {
         format!(
@@ -134,5 +134,5 @@ fn start(launch: &Launch, output: &str) -> Result<Pid, LaunchError> {
              `shareProcessNamespace`, `runAsUser` or `runAsGroup`"
         )
     })?;
-    member::spawn(launch.command_of(&launch.command, &current_folder()?)?, Role::Sidecar, output.as_fd())
+    member::spawn(launch.command_of(&launch.command, &current_folder()?)?, name, output.as_fd())
 }

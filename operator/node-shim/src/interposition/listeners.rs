@@ -9,12 +9,14 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use netsplit_interposer::{Cause, CauseKind, Client, protocol::Status};
+use netsplit_interposer::{Cause, CauseKind, Client, points::Reports, protocol::Status};
 
 use super::{Evidence, UNSUPPORTED_EXTENSION, client, evidence, files_with, read_evidence, socket, sockets};
 use crate::{launch::MAIN_PROCESS, member::say, processes};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval while crash points are armed, because a node waits at its point until that is reported.
+const ARMED_INTERVAL: Duration = Duration::from_millis(50);
 /// The file with the last status of the node's own listener, if that was ended on purpose.
 const CLOSED_FILE: &str = "interposer-closed";
 
@@ -65,7 +67,8 @@ impl Listeners {
                 if let Some(cause) = shared.lost.get() {
                     return on_lost(cause.clone());
                 }
-                thread::sleep(CHECK_INTERVAL);
+                let is_armed = !shared.state().evidence.status.crash.points.is_empty();
+                thread::sleep(if is_armed { ARMED_INTERVAL } else { CHECK_INTERVAL });
                 shared.check();
             }
         })?;
@@ -152,7 +155,8 @@ impl State {
 
     fn close(&mut self, records: &Path) -> io::Result<()> {
         self.evidence.is_closed = true;
-        processes::replace(records, CLOSED_FILE, &Status { attached: 0, ..self.own.clone() }.to_string())?;
+        let inherited = Status { attached: 0, crash: Reports::default(), ..self.own.clone() };
+        processes::replace(records, CLOSED_FILE, &inherited.to_string())?;
         processes::replace(records, evidence::FILE, &self.evidence.encode())
     }
 

@@ -55,7 +55,11 @@ impl Drop for Pod {
 }
 
 fn start_container(folder: &Path) -> Child {
-    let wanted = Interposition { features: Features { disk: true, clock: false }, names: NameRules::Journal };
+    let wanted = Interposition {
+        features: Features { disk: true, clock: false },
+        names: NameRules::Journal,
+        first_start: false,
+    };
     let mut command = Command::new(SHIM);
     command.arg(FLAG).args(wanted.config(folder, "node", folder, folder.join(STATE)).to_args());
     command.args([SHIM, "--socket"]).arg(folder.join("socket")).args(["--", SHIM, "--launch", "launch"]);

@@ -325,7 +325,7 @@ impl Judge {
     }
 
     /// Returns the faults from which a `recover` expects the chain to recover.
-    fn recovery_faults(&self) -> impl Iterator<Item = usize> {
+    pub fn recovery_faults(&self) -> impl Iterator<Item = usize> {
         let own = if let Rule::Recover(rule) = &self.rule { Some(rule.fault) } else { None };
         own.into_iter().flat_map(|own| self.earlier.faults.iter().copied().chain([own]))
     }

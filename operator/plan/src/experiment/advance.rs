@@ -26,6 +26,7 @@ impl State {
         // shows the restart that its fault caused.
         let mut suspensions: Vec<Suspension> =
             (0..self.nodes.list.len()).map(|node| self.suspension_of(node, observed)).collect();
+        invalid.extend(self.see_points(log, watched_ms, observed));
         let had_faults = !self.faults.iter().all(FaultState::is_over);
         for n in 0..self.faults.len() {
             let up = self.seen_up(observed, n);
@@ -100,8 +101,11 @@ impl State {
             self.see_load(log.now_ms, observed);
             self.with_judges(log.now_ms, false, |judge, record| judge.see(record, observed, &fresh));
             self.see_watches(log, observed, watched_ms);
-        } else if self.phase == Phase::Baseline {
-            self.with_judges(log.now_ms, false, |judge, record| judge.see_baseline(record, observed));
+        } else {
+            if self.phase == Phase::Baseline {
+                self.with_judges(log.now_ms, false, |judge, record| judge.see_baseline(record, observed));
+            }
+            self.judge_first_start(log, observed, &fresh);
         }
         invalid.extend(self.without_effect());
         let interrupted = observed.abort.as_ref().map(|why| Problem::new(Reason::Interrupted, why.as_str()));

@@ -128,9 +128,10 @@ impl State {
     fn nodes_that_must_not_exit(&self) -> impl Iterator<Item = &NodeState> {
         // An upgrade to a program that dies has not worked, whatever is expected of the chain.
         let upgrades = || self.faults.iter().any(|fault| fault.plan.effect.upgrade().is_some());
-        let counts =
-            !self.allow_exits && self.phase != Phase::Pending && (!self.has_no_expectations() || upgrades());
-        self.nodes.list.iter().filter(move |node| counts && node.is_honest())
+        let counts = !self.allow_exits && (!self.has_no_expectations() || upgrades());
+        let has_begun =
+            |node: &NodeState| self.phase != Phase::Pending || self.has_crashed_first_start(&node.name);
+        self.nodes.list.iter().filter(move |node| counts && node.is_honest() && has_begun(node))
     }
 
     /// Returns the exits that fail the run.

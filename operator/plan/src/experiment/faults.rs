@@ -12,7 +12,7 @@ use super::observed::{FaultObserved, Observed};
 use super::reason::{Problem, Reason};
 use super::span::Span;
 use super::verdict::TimelineKind;
-use super::{Action, failing_disks::Returned};
+use super::{Action, crash_points::Arming, failing_disks::Returned};
 use crate::faults::{Effect, Kind, PlannedFault, SuspensionFault, Words};
 
 /// The state of a fault.
@@ -55,6 +55,9 @@ pub struct FaultState {
     /// The halt that an upgrade waits for.
     pub(super) halt: Option<Halt>,
     pub(super) returned: Returned,
+    /// The state of the fault's crash point, once that is armed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) arming: Option<Arming>,
 }
 
 /// Returns a problem with this text, followed by the evidence that is missing.
@@ -84,7 +87,8 @@ impl FaultState {
         let disks = disks.filter(|disk| may_slow_down(disk, &plan)).map(|disk| disk.effect.kind());
         let slowing = disks.filter(|disk| disk.nodes().iter().any(|node| clocks.contains(node)));
         let may_shut_down = plan.effect.is_shutdown() || plan.effect.disk_failure().is_some();
-        Self {
+        let mut state = Self {
+            arming: None,
             extra_disk_ms: slowing.map(Kind::extra_proof_ms).max().unwrap_or(0),
             extra_shutdown_ms: if may_shut_down { extra_shutdown_ms } else { 0 },
             halt: Halt::of(&plan),
@@ -105,7 +109,10 @@ impl FaultState {
             unanswered: Vec::new(),
             is_covered: false,
             awaits_proof: false,
-        }
+        };
+        // The node waits for its first orders, so these must have the point.
+        state.arming = state.is_in_first_start().then(Arming::default);
+        state
     }
 
     /// Returns when the fault was first proven.
@@ -257,7 +264,13 @@ impl FaultState {
         let is_own = |seen: &&FaultObserved| {
             seen.id == self.plan.id && seen.applied_at_ms.is_none_or(|at_ms| at_ms >= requested_at_ms)
         };
-        let seen = observed.faults.iter().find(is_own).unwrap_or(&nothing);
+        let mut seen = Cow::Borrowed(observed.faults.iter().find(is_own).unwrap_or(&nothing));
+        if seen.proven && self.awaits_crash() {
+            seen.to_mut().proven = false;
+            seen.to_mut().doubt =
+                Some("its listener has not reported that all held processes are gone".to_owned());
+        }
+        let seen = &*seen;
         let now_ms = log.now_ms;
         if self.applied_at_ms.is_none()
             && let Some(at_ms) = seen.applied_at_ms
@@ -453,7 +466,8 @@ impl FaultState {
                 self.plan.at_ms = now_ms.saturating_sub(zero_ms);
             }
             self.requested_at_ms = Some(now_ms);
-            self.unaffected = self.kind().nodes().to_vec();
+            // A held call shows that its node was running.
+            self.unaffected = if self.arming.is_some() { Vec::new() } else { self.kind().nodes().to_vec() };
             self.unanswered = self.upgraded().to_vec();
             self.is_covered = self.plan.effect.link().is_some();
         }

@@ -25,6 +25,7 @@ mod affected;
 pub(crate) mod agreement;
 pub(crate) mod block_time;
 mod checked;
+mod crash_points;
 mod ending;
 pub(crate) mod evidence;
 mod exit_status;
@@ -82,6 +83,7 @@ mod voting_power;
 pub use checked::{
     Answer, ChainRead, Checked, Found, LogLine, LogRead, Recount, Round, Sample, ScriptEnd, Wrong,
 };
+pub use crash_points::{ArmedPoint, CallTally, Crash, DiskCall, PointObserved, PointStage};
 pub use exit_status::ExitStatus;
 pub use exits::{ExitCause, ExitEvent, ExitObserved, ProcessExit, last_error};
 pub use facts::{ExitMoment, ExpectationKind, Expected, Facts, NodeExit};
@@ -203,7 +205,7 @@ pub struct State {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 enum Format {
     #[default]
-    V5,
+    V6,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -415,6 +417,7 @@ mod tests {
             without_after: Vec::new(),
             abort: None,
             allow_exits: false,
+            lists_crash_points: false,
             finality: Finality::default(),
             extra_shutdown_time: std::time::Duration::ZERO,
             begins_with_testnet: false,

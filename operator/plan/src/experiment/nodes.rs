@@ -60,7 +60,7 @@ pub(crate) struct NodeState {
     /// Whether a fault has killed the node, and it has not been seen running without a fault since.
     pub is_still_killed: bool,
     /// Whether the node has been seen running. From then on, its absence counts as an exit.
-    was_up: bool,
+    pub(super) was_up: bool,
     /// When its last exit was observed.
     pub exited_at_ms: Option<u64>,
     /// When it was last seen down or restarted, or a fault kept it down.

@@ -59,6 +59,9 @@ pub struct Observed {
     pub checks: BTreeMap<usize, Vec<super::Checked>>,
     /// The logs in which each fault waits for a line, keyed by the fault's index.
     pub trigger_logs: BTreeMap<usize, Vec<super::LogRead>>,
+    /// What the listeners report about each [armed point](super::State::armed_points), keyed by its fault's index.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub points: BTreeMap<usize, super::PointObserved>,
     /// The log that is searched for each fault's `halt.resumeLog`, keyed by the fault's index.
     pub resume_logs: BTreeMap<usize, super::LogRead>,
     /// Whether the baseline has to wait, for example until logs are opened. The caller limits that time.

@@ -47,14 +47,21 @@ impl State {
         if self.has_no_expectations() {
             self.zero_ms = Some(now_ms);
             self.enter(log, Phase::Running, "no expectations; faults start at once");
+        } else if self.awaits_first_start(log, observed) {
+            // The crash points and their faults have time limits of their own.
+            if let Some(problem) = self.exit_before_the_run(now_ms, observed) {
+                self.end([(Weight::Doubt, problem)]);
+            }
         } else if let Some(node) = self.nodes.list.iter().find(|node| !node.is_watched()) {
+            let since_ms =
+                self.faults.iter().filter_map(|fault| fault.healed_at_ms).fold(self.started_ms, u64::max);
             if (self.last_step_ms..now_ms).contains(&(self.started_ms + PENDING_NOTE_MS)) {
                 let what = if node.up { "has not reported its blocks" } else { "does not run" };
                 log.note(TimelineKind::Note, format!("waiting for {}, which {what}", node.name));
             }
             if let Some(problem) = self.exit_before_the_run(now_ms, observed) {
                 self.end([(Weight::Doubt, problem)]);
-            } else if now_ms.saturating_sub(self.started_ms) > PENDING_MS {
+            } else if now_ms.saturating_sub(since_ms) > PENDING_MS {
                 let problem = self.not_ready_problem(node, now_ms, observed);
                 self.end([(Weight::Doubt, problem)]);
             }
@@ -193,17 +200,22 @@ impl State {
         self.expect.iter_mut().for_each(|judge| judge.heal_requested(fault, height));
     }
 
+    /// Requests a fault or its heal, if that is due.
+    pub(super) fn drive(&mut self, n: usize, log: &mut Log, zero_ms: u64, observed: &Observed) {
+        let is_due = self.is_due(n, log, observed);
+        let fault = &mut self.faults[n];
+        let healing = fault.heal_requested_at_ms.is_some();
+        fault.drive(log, zero_ms, is_due);
+        if !healing && fault.heal_requested_at_ms.is_some() {
+            self.note_heal_request(n);
+        }
+    }
+
     fn run(&mut self, log: &mut Log, zero_ms: u64, observed: &Observed) {
         // A fault may begin at the very step at which a killed node is seen running again.
         self.note_kills();
         for n in 0..self.faults.len() {
-            let is_due = self.is_due(n, log, observed);
-            let fault = &mut self.faults[n];
-            let healing = fault.heal_requested_at_ms.is_some();
-            fault.drive(log, zero_ms, is_due);
-            if !healing && fault.heal_requested_at_ms.is_some() {
-                self.note_heal_request(n);
-            }
+            self.drive(n, log, zero_ms, observed);
         }
         if self.faults.iter().any(|fault| fault.requested_at_ms == Some(log.now_ms)) {
             self.note_obstacles(log.now_ms);
@@ -300,7 +312,12 @@ impl State {
     }
 
     /// Applies `rule` to every expectation, and notes each result that it has decided or replaced.
-    fn revise(&mut self, log: &mut Log, at_end: bool, rule: impl Fn(&mut Judge, &Record<'_>) -> bool) {
+    pub(super) fn revise(
+        &mut self,
+        log: &mut Log,
+        at_end: bool,
+        rule: impl Fn(&mut Judge, &Record<'_>) -> bool,
+    ) {
         self.with_all_judges(log.now_ms, at_end, |judge, record| {
             if rule(judge, record) {
                 let ExpectationResult { text, outcome, detail, .. } = judge.result();

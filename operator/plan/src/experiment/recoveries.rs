@@ -67,7 +67,7 @@ impl Recoveries {
 
 impl State {
     /// Returns the height of a node's newest block, final or not.
-    fn head_of(&self, node: NodeIndex, observed: &Observed) -> u64 {
+    pub(super) fn head_of(&self, node: NodeIndex, observed: &Observed) -> u64 {
         let known = &self.nodes.list[node];
         let ahead = observed.node(node, &known.name).filter(|seen| seen.unfinal_blocks > 0);
         ahead.map_or(known.height, |seen| seen.final_height.saturating_add(seen.unfinal_blocks))

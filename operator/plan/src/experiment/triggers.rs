@@ -35,11 +35,11 @@ fn line_since(logs: &[LogRead], since_ms: u64) -> Option<(NodeIndex, &LogLine)> 
 }
 
 impl State {
-    /// Returns whether a fault has to be requested now, and notes the event that starts it.
-    pub(super) fn is_due(&self, n: usize, log: &mut Log, observed: &Observed) -> bool {
+    /// Returns whether the time or the event of a fault that [awaits it](Self::awaits_trigger) has come, and notes the event.
+    pub(super) fn is_triggered(&self, n: usize, log: &mut Log, observed: &Observed) -> bool {
         let fault = &self.faults[n];
-        let earliest_ms = self.earliest_start_ms(n).filter(|_| fault.requested_at_ms.is_none());
-        let Some(earliest_ms) = earliest_ms.filter(|earliest_ms| *earliest_ms <= log.now_ms) else {
+        let Some(earliest_ms) = self.earliest_start_ms(n).filter(|earliest_ms| *earliest_ms <= log.now_ms)
+        else {
             return false;
         };
         if self.awaits_power(fault) {
@@ -51,7 +51,9 @@ impl State {
             !self.nodes.list[*node].is_still_killed || log.now_ms > line.at_ms + GAP_MS
         };
         let event = match fault.plan.trigger {
-            None | Some(Trigger::AfterPrevious { .. } | Trigger::After { .. }) => return true,
+            None | Some(Trigger::AfterPrevious { .. } | Trigger::After { .. } | Trigger::Call { .. }) => {
+                return true;
+            }
             Some(Trigger::Height { height, .. }) => {
                 (reached >= height).then(|| format!("block {reached} is final"))
             }
@@ -63,7 +65,8 @@ impl State {
             }
         };
         let Some(event) = event else { return false };
-        log.note(TimelineKind::Note, format!("{} begins: {event}", fault.plan.id));
+        let verb = if fault.awaits_crash() { "is armed" } else { "begins" };
+        log.note(TimelineKind::Note, format!("{} {verb}: {event}", fault.plan.id));
         true
     }
 
@@ -84,9 +87,11 @@ impl State {
         let plan = &self.faults[fault].plan;
         Some(match plan.trigger {
             None => zero_ms + plan.at_ms + self.delay_ms(fault, zero_ms)?,
-            Some(Trigger::Height { earliest_ms, .. } | Trigger::Log { earliest_ms, .. }) => {
-                zero_ms + earliest_ms.max(self.baseline_ms)
-            }
+            Some(
+                Trigger::Height { earliest_ms, .. }
+                | Trigger::Log { earliest_ms, .. }
+                | Trigger::Call { earliest_ms },
+            ) => zero_ms + earliest_ms.max(self.baseline_ms),
             Some(Trigger::Halt { .. }) => zero_ms,
             Some(Trigger::AfterPrevious { pause_ms, .. }) => self.pause_start_ms(fault)? + pause_ms,
             Some(Trigger::After { pause_ms, earliest_ms, .. }) => {
@@ -133,7 +138,8 @@ impl State {
                 Problem::new(Reason::FaultNotApplied, format!("fault `{}`", fault.plan.id))
                     .of_fault(&fault.plan.id)
             };
-            match fault.plan.trigger.filter(|_| fault.requested_at_ms.is_none())? {
+            match fault.plan.trigger.filter(|_| self.awaits_trigger(n))? {
+                Trigger::Call { .. } => None,
                 Trigger::Height { height, .. } => self.height_obstacle(now_ms, height, height_before, step()),
                 Trigger::Log { within_ms, .. } => {
                     self.line_obstacle(now_ms, n, within_ms, observed.logs_of(n))
@@ -259,9 +265,9 @@ impl State {
             let needs_blocks =
                 matches!(fault.plan.trigger, Some(Trigger::Height { .. } | Trigger::Halt { .. }));
             let has_halted = fault.halt.as_ref().is_some_and(|halt| halt.awaits_proof(&record));
+            let is_possible = (!needs_blocks || has_halted) && self.earliest_start_ms(n).is_some();
             fault.requested_at_ms.is_none()
-                && (!needs_blocks || has_halted)
-                && self.earliest_start_ms(n).is_some()
+                && if self.awaits_trigger(n) { is_possible } else { self.is_armed(n) }
         };
         if self.faults.iter().enumerate().any(|(n, fault)| fault.has_effect() || is_to_come(n, fault)) {
             return None;

@@ -12,7 +12,9 @@ mod process;
 
 use std::fmt::{self, Display};
 
-use netsplit_spec::{FaultId, FaultKind, NodeFault, NodeIndex, Ramp, Trigger, Upgrade, ValidFault};
+use netsplit_spec::{
+    CrashPoint, FaultId, FaultKind, NodeFault, NodeIndex, Ramp, Trigger, Upgrade, ValidFault,
+};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
@@ -218,6 +220,7 @@ impl<N> Effect<N> {
                 is_torn: process.is_torn,
                 failure: process.failure,
                 kill_after_ms: process.kill_after_ms,
+                before: process.before.clone(),
             }),
             Self::Clock(clock) => {
                 Effect::Clock(ClockFault { nodes: rename(&clock.nodes), offset: clock.offset })
@@ -245,6 +248,11 @@ impl<N> Effect<N> {
 
     pub fn is_power_off(&self) -> bool {
         self.process().is_some_and(|process| process.what == NodeFault::PowerOff)
+    }
+
+    /// See [`SuspensionFault::before`].
+    pub fn crash_point(&self) -> Option<&CrashPoint> {
+        self.process()?.before.as_deref()
     }
 
     /// See [`SuspensionFault::failure`].
@@ -307,6 +315,7 @@ impl PlannedFault {
         let mut effect = Effect::of_valid(fault, &fault.kind);
         if let Effect::Process(process) = &mut effect {
             process.is_at_halt = matches!(fault.trigger, Some(Trigger::Halt { .. }));
+            process.before = fault.before.clone().map(Box::new);
         }
         Self {
             id: fault.id.clone(),

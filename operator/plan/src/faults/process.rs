@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Display};
 
-use netsplit_spec::{NodeFault, NodeIndex, Upgrade};
+use netsplit_spec::{CrashPoint, NodeFault, NodeIndex, Upgrade};
 use serde::{Deserialize, Serialize};
 
 use super::{DiskFailure, Kind, Words, joined};
@@ -34,6 +34,9 @@ pub struct SuspensionFault<N = NodeIndex> {
     /// How long after SIGTERM a restart kills the nodes that are still shutting down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kill_after_ms: Option<u64>,
+    /// The disk call at which a kill or a power loss finds its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<Box<CrashPoint>>,
 }
 
 impl<N> SuspensionFault<N> {
@@ -48,6 +51,7 @@ impl<N> SuspensionFault<N> {
             is_torn: false,
             failure: None,
             kill_after_ms: None,
+            before: None,
         }
     }
 
@@ -84,7 +88,11 @@ impl<N> Kind<N> for SuspensionFault<N> {
     }
 
     fn on_node(&self) -> Option<String> {
-        self.detail()
+        let Some(point) = &self.before else { return self.detail() };
+        Some(
+            self.detail()
+                .map_or_else(|| format!("before {point}"), |detail| format!("{detail} before {point}")),
+        )
     }
 
     fn words(&self) -> Words {
@@ -130,6 +138,7 @@ impl<N: Display> Display for SuspensionFault<N> {
             (None, Some(to)) => write!(f, "upgrade {nodes} to {to}"),
             (None, None) if self.is_torn => write!(f, "{} {nodes} with torn writes", self.what.as_str()),
             (None, None) => write!(f, "{} {nodes}", self.what.as_str()),
-        }
+        }?;
+        self.before.iter().try_for_each(|point| write!(f, " before {point}"))
     }
 }

@@ -3,6 +3,7 @@
 mod callers;
 mod checks;
 mod clocks;
+mod crash_points;
 mod disks;
 mod endings;
 mod evidence;

@@ -221,7 +221,7 @@ spec:
     let documents = parse(&text, "e.yaml").unwrap_or_else(|problems| panic!("{problems}"));
     match &documents[..] {
         [Document::Testnet(testnet), Document::Experiment(experiment)] => {
-            validate(experiment, testnet).expect("a valid experiment")
+            validate(experiment, &testnet.started_for(experiment)).expect("a valid experiment")
         }
         other => panic!("{other:?}"),
     }

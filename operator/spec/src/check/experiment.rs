@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::custom_expectations::{Place, order_of_scripts};
 use super::repeats::{self, Occurrence, Resolver};
-use super::{NodeSelector, NodeTable, fault, label};
+use super::{NodeSelector, NodeTable, crash_point, fault, label};
 use crate::attack::Attack;
 use crate::capabilities::{Capabilities, Feature};
+use crate::crash_point::CrashPhase;
 use crate::experiment::{Experiment, Fault, FaultKind, Ramp};
 use crate::read::experiment::{Draft, ExpectDraft, FaultDraft};
 use crate::report::Report;
@@ -75,6 +76,7 @@ pub(crate) fn check(
         bounded(report, &format!("{path}.for"), fault.lasts, LASTS);
         bounded(report, &format!("{path}.killAfter"), fault.kill_after, KILL_AFTER);
         bounded(report, &format!("{path}.inTurn"), fault.in_turn(), (Duration::ZERO, LONGEST_WATCH));
+        crash_point::check(report, &path, &draft.experiment.faults[n]);
         if let Some(resolver) = &mut resolver {
             let own = occurrences.iter().filter(|occurrence| occurrence.fault == n);
             resolver.add(report, &path, fault, &ids[n], own);
@@ -116,6 +118,7 @@ pub(crate) fn check(
         without_after,
         abort: experiment.abort,
         allow_exits: experiment.allow_exits,
+        lists_crash_points: experiment.list_crash_points,
         finality: context.table.finality.clone(),
         extra_shutdown_time: context.table.extra_shutdown_time,
         begins_with_testnet: false,
@@ -323,7 +326,7 @@ fn expectation_of(
             Some(vec![ValidExpectation::Progress { within: draft.within? }])
         }
         "stall" => {
-            let faults = faults_of(report, &path, draft, experiment, occurrences)?;
+            let faults = faults_after_baseline(report, &path, draft, experiment, occurrences)?;
             let lasts = faults.first().and_then(|n| experiment.faults[occurrences[*n].fault].lasts);
             if let (Some(within), Some(lasts)) = (draft.within, lasts) {
                 check_stall_time(report, &format!("{path}.within"), within, lasts, context);
@@ -332,7 +335,8 @@ fn expectation_of(
             Some(faults.into_iter().map(|fault| ValidExpectation::Stall { within, fault }).collect())
         }
         "converge" => {
-            let (faults, within) = (faults_of(report, &path, draft, experiment, occurrences)?, draft.within?);
+            let (faults, within) =
+                (faults_after_baseline(report, &path, draft, experiment, occurrences)?, draft.within?);
             check_longer_than_block_time(report, &path, draft, context);
             Some(faults.into_iter().map(|fault| ValidExpectation::Converge { within, fault }).collect())
         }
@@ -454,6 +458,25 @@ pub(super) fn faults_of(
         }
     };
     (0..occurrences.len()).max_by_key(|n| time(*n)).map(|n| vec![n])
+}
+
+/// Works like [`faults_of`], but refuses a crash in the first start, which is over before the chain is known to work.
+fn faults_after_baseline(
+    report: &mut Report,
+    path: &str,
+    draft: &ExpectDraft,
+    experiment: &Draft,
+    occurrences: &[Occurrence],
+) -> Option<Vec<usize>> {
+    let faults = faults_of(report, path, draft, experiment, occurrences)?;
+    let mut points = faults.iter().filter_map(|n| experiment.faults[occurrences[*n].fault].before.as_ref());
+    if points.any(|point| point.phase == CrashPhase::FirstStart) {
+        report.problem(
+            path,
+            "cannot judge a crash in the first start, which precedes the baseline: write `recover`",
+        );
+    }
+    Some(faults)
 }
 
 impl TestnetContext<'_> {

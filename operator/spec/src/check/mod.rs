@@ -1,6 +1,7 @@
 //! Checks what was read against the rules. Missing parts are skipped, since the reader has reported them.
 
 mod consensus;
+mod crash_point;
 mod custom_expectations;
 pub(crate) mod declaration;
 pub(crate) mod experiment;

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::experiment::{LATEST_START, MAX_FAULTS, TestnetContext};
 use super::trigger::{Place, Start};
-use super::{NodeSelector, fault};
+use super::{NodeSelector, crash_point, fault};
 use crate::FaultId;
+use crate::crash_point::CrashPhase;
 use crate::experiment::FaultKind;
 use crate::read::experiment::{Draft, FaultDraft};
 use crate::report::Report;
@@ -28,6 +29,8 @@ pub(super) struct Occurrence {
     pub line: Option<AwaitedLine>,
     /// The node that this occurrence upgrades, in a rolling upgrade or at a halt.
     pub node: Option<NodeIndex>,
+    /// Whether this is the [lead-in](crate::CrashPhase::lead_in) of the next occurrence.
+    pub is_lead_in: bool,
 }
 
 impl Occurrence {
@@ -88,6 +91,7 @@ fn chained(first: &Occurrence, fault: &FaultDraft, Series { nodes, pause }: Seri
             Some(Trigger::AfterPrevious { pause_ms: pause.as_millis() as u64, awaits: fault.awaits })
         },
         line: first.line.as_ref().filter(|_| time == 0).cloned(),
+        is_lead_in: false,
     };
     (0..).zip(nodes).map(occurrence).collect()
 }
@@ -101,6 +105,35 @@ fn at_halt(first: &Occurrence, nodes: Vec<NodeIndex>) -> Vec<Occurrence> {
         ..*first
     };
     (1..).zip(nodes).map(occurrence).collect()
+}
+
+/// Puts a lead-in before each occurrence of a crash that needs one. The lead-in takes over the trigger.
+fn with_lead_ins(crashes: Vec<Occurrence>, fault: &FaultDraft) -> Vec<Occurrence> {
+    let Some((phase, key)) =
+        fault.before.as_ref().and_then(|point| Some((point.phase, point.phase.lead_in()?)))
+    else {
+        return crashes;
+    };
+    let down = fault.lasts.filter(|_| phase != CrashPhase::Shutdown).unwrap_or_default();
+    let pair = |(earlier, crash): (u32, Occurrence)| {
+        let at = crash.at.map(|at| at.saturating_add(down.saturating_mul(earlier)));
+        let FaultId { name, turn } = FaultId::parse(&crash.id);
+        // No user's fault can have this name.
+        let id = FaultId { name: &format!("{name}.{key}"), turn }.to_string();
+        let lead_in = Occurrence { id, at, line: crash.line, is_lead_in: true, ..crash };
+        let trigger = Some(Trigger::Call { earliest_ms: 0 });
+        [
+            lead_in,
+            Occurrence {
+                id: crash.id,
+                at: at.map(|at| at.saturating_add(down)),
+                trigger,
+                line: None,
+                ..crash
+            },
+        ]
+    };
+    (0..).zip(crashes).flat_map(pair).collect()
 }
 
 /// Returns all occurrences, in the order of the spec. Expectations refer to a fault by its index in this
@@ -119,7 +152,8 @@ pub(super) fn occurrences(
         let Start { trigger, line, estimate } =
             Place { draft, fault: n, ids, earlier: &all, context }.start(report);
         let at = fault.at.map(|at| at.max(estimate));
-        let first = Occurrence { fault: n, id: ids[n].clone(), at, trigger, line, node: None };
+        let first =
+            Occurrence { fault: n, id: ids[n].clone(), at, trigger, line, node: None, is_lead_in: false };
         let (Some(every), Some(repeat)) = (fault.every, fault.repeat) else {
             let has_turns = fault.in_turn().is_some() || matches!(trigger, Some(Trigger::Halt { .. }));
             let nodes = upgraded_nodes(&path, fault, &draft.experiment.name, context.filter(|_| has_turns));
@@ -128,7 +162,7 @@ pub(super) fn occurrences(
                     chained(&first, fault, Series { nodes: nodes.into_iter().map(Some).collect(), pause })
                 }
                 (Some(nodes), None) => at_halt(&first, nodes),
-                (None, _) => vec![first],
+                (None, _) => with_lead_ins(vec![first], fault),
             });
             continue;
         };
@@ -158,6 +192,7 @@ pub(super) fn occurrences(
             trigger: None,
             line: None,
             node: None,
+            is_lead_in: false,
         };
         let listed = if all.len() > MAX_FAULTS { 1 } else { repeat };
         if fault.waits_for_event() {
@@ -165,7 +200,7 @@ pub(super) fn occurrences(
                 nodes: vec![None; listed as usize],
                 pause: every.saturating_sub(fault.lasts.unwrap_or_default()),
             };
-            all.extend(chained(&first, fault, series));
+            all.extend(with_lead_ins(chained(&first, fault, series), fault));
         } else {
             all.extend((0..listed).map(occurrence));
         }
@@ -234,7 +269,18 @@ impl<'a> Resolver<'a> {
         let Some(written) = &fault.kind else { return };
         let Some(mut resolved) = self.resolve(report, path, written, self.experiment, id) else { return };
         let Some(lasts) = fault.lasts else { return };
-        for (turn, Occurrence { id, at, trigger, line, node, .. }) in occurrences.enumerate() {
+        if let Some(point) = &fault.before
+            && !crash_point::check_nodes(
+                report,
+                path,
+                point,
+                (&resolved.kind, resolved.live.is_some()),
+                self.context,
+            )
+        {
+            return;
+        }
+        for (turn, Occurrence { id, at, trigger, line, node, is_lead_in, .. }) in occurrences.enumerate() {
             if node.is_some() && resolved.live.is_some() {
                 let field = if fault.in_turn().is_some() { "inTurn" } else { "halt" };
                 let message =
@@ -263,17 +309,20 @@ impl<'a> Resolver<'a> {
                 if let (FaultKind::Upgrade { upgrade, .. }, Some(node)) = (&mut kind, node) {
                     *upgrade = vec![*node];
                 }
+                let lead_in =
+                    fault.before.as_ref().filter(|_| *is_lead_in).and_then(|it| it.phase.lead_in_of(&kind));
                 self.faults.push(ValidFault {
                     id: id.clone(),
                     at,
                     trigger: *trigger,
                     line: line.clone(),
+                    before: fault.before.clone().filter(|_| !is_lead_in),
                     lasts,
                     ramp: fault.ramp,
                     kill_after: fault.kill_after,
-                    kind,
+                    kind: lead_in.unwrap_or(kind),
                     live,
-                    is_interposed: self.context.chain.interpose_for(written.key()).is_on(),
+                    is_interposed: !is_lead_in && self.context.chain.interpose_for(written.key()).is_on(),
                 });
             }
         }

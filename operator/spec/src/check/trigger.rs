@@ -50,7 +50,10 @@ impl Place<'_> {
         } else if let Some(halt) = &fault.halt {
             self.halt(report, halt)
         } else {
-            Start::default()
+            Start {
+                trigger: fault.before.as_ref().map(|_| Trigger::Call { earliest_ms }),
+                ..Start::default()
+            }
         }
     }
 

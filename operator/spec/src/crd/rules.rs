@@ -169,12 +169,16 @@ pub(crate) fn fault() -> Value {
             "message": "a fault has one of `partition`, `cut`, `link`, `kill`, `powerOff`, `pause`, `restart`, `leave`, `join`, `clock`, `disk` and `upgrade`",
         },
         {
-            "rule": "(has(self.at) || has(self.height) || has(self.log) || has(self.after) || has(self.halt)) && (has(self.__for__) || has(self.upgrade))",
-            "message": "a fault needs `at`, `height`, `log`, `after` or `halt`, and `for` unless it is an `upgrade`",
+            "rule": "(has(self.at) || has(self.height) || has(self.log) || has(self.after) || has(self.halt) || has(self.before)) && (has(self.__for__) || has(self.upgrade))",
+            "message": "a fault needs `at`, `height`, `log`, `after`, `halt` or `before`, and `for` unless it is an `upgrade`",
         },
         {
             "rule": "has(self.upgrade) == has(self.to) && (!has(self.inTurn) || has(self.upgrade))",
             "message": "an `upgrade` needs `to`, and no other fault has `to` or `inTurn`",
+        },
+        {
+            "rule": "!has(self.before) || has(self.kill) || has(self.powerOff)",
+            "message": "only a `kill` or a `powerOff` can begin before a disk call: remove `before`",
         },
         {
             "rule": "has(self.clock) == has(self.offset)",

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Fields;
+use crate::crash_point::CrashPoint;
 use crate::expectation::{Expectation, ForkLimits, LatencyLimits};
 use crate::experiment::{Experiment, Fault, FaultKind, Ramp};
 use crate::report::Report;
@@ -25,6 +26,7 @@ pub(crate) struct FaultDraft {
     pub name: Option<String>,
     pub at: Option<Duration>,
     pub has_trigger: bool,
+    pub before: Option<CrashPoint>,
     pub awaits: Option<Milestone>,
     pub lasts: Option<Duration>,
     pub every: Option<Duration>,
@@ -85,6 +87,7 @@ impl FaultDraft {
             name: fault.name.clone(),
             at: was_read("at").then_some(fault.at),
             has_trigger: fault.has_trigger(),
+            before: fault.before.clone(),
             awaits: fault.awaits,
             lasts: was_read("for").then_some(fault.lasts),
             every: fault.every,

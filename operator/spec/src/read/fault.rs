@@ -114,7 +114,7 @@ pub(crate) fn has_times(report: &mut Report, fault: &Fields<'_>) {
         report.problem(&fault.path("awaits"), "has no previous fault to wait for: add `after` or `repeat`");
     }
     for (field, example, is_needed) in
-        [("at", "at: 5s", triggers.is_empty()), ("for", "for: 15s", !has(&"upgrade"))]
+        [("at", "at: 5s", triggers.is_empty() && !has(&"before")), ("for", "for: 15s", !has(&"upgrade"))]
     {
         if is_needed && fault.need(report, field, example).is_none() {
             report.not_read(&fault.path(field));
@@ -215,6 +215,10 @@ fn check_companions(report: &mut Report, fault: &Fields<'_>, has_kind: bool) {
     }
     if ["restart", "killAfter", "process"].iter().all(|field| fault.get(field).is_some()) {
         report.problem(&fault.path("killAfter"), "works only on whole nodes: remove it, or remove `process`");
+    }
+    if has_kind && is_set_without("before", "kill") && is_set_without("before", "powerOff") {
+        let message = "only a `kill` or a `powerOff` can begin before a disk call: remove it";
+        report.problem(&fault.path("before"), message);
     }
     if fault.get("upgrade").is_some() && fault.get("repeat").is_some() {
         report.problem(

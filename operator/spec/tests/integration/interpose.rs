@@ -7,7 +7,7 @@ use serde_json::json;
 
 const ETCD: &str = "chain: {name: etcd},";
 
-fn read(fields: &str, faults: &str) -> Result<(Testnet, Experiment), String> {
+pub fn read(fields: &str, faults: &str) -> Result<(Testnet, Experiment), String> {
     let text = format!(
         "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: t}}\n\
          spec: {{{fields} blockTime: 1s, nodes: [{{name: v, count: 3}}]}}\n---\n\
@@ -54,7 +54,7 @@ fn a_testnet_gets_only_what_its_faults_need_and_refuses_them_without_it() {
 fn a_run_keeps_what_the_testnet_interposes_itself() {
     let fields = format!("{ETCD} interpose: {{clock: true, renames: strict}},");
     let (testnet, experiment) = read(&fields, "{at: 1s, for: 1s, powerOff: [v]}").unwrap();
-    let all = Interpose { disk: true, clock: true, renames: Renames::Strict };
+    let all = Interpose { disk: true, clock: true, first_start: false, renames: Renames::Strict };
     assert_eq!(testnet.started_for(&experiment).interpose, all);
 }
 

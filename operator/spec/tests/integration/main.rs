@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
 mod checks;
+mod crash_points;
 mod crds;
 mod documents;
 mod hostile;

@@ -176,6 +176,7 @@ fn documents_that_were_never_text_are_checked_too() {
             repeat: None,
             ramp: None,
             kill_after: None,
+            before: None,
             kind: FaultKind::Partition {
                 partition: vec![vec!["validator".to_owned()], vec!["ful".to_owned()]],
                 rest: Some(Rest::Word("isolate".to_owned())),
@@ -192,6 +193,7 @@ fn documents_that_were_never_text_are_checked_too() {
         settle: None,
         abort: None,
         allow_exits: false,
+        list_crash_points: false,
         ttl_seconds_after_finished: None,
         origin: Origin::default(),
         folder: None,

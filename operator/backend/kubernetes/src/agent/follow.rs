@@ -302,7 +302,7 @@ impl Follower {
         let Report { cuts, sent, received, .. } = &self.last;
         let is_counting = !(cuts.is_empty() && sent.is_empty() && received.is_empty());
         let is_due = self.pairs_since.elapsed() < PROVING || reported.elapsed() >= STEADY;
-        (is_counting && is_due) || self.shim.is_suspended() || self.is_shaped_due()
+        (is_counting && is_due) || self.shim.has_fault() || self.is_shaped_due()
     }
 
     fn is_shaped_due(&self) -> bool {
@@ -318,7 +318,7 @@ impl Follower {
             |(name, suspension): (&String, _)| Ok((name.clone(), wire::node::read_suspension(suspension)?));
         let of_processes =
             message.process_holds.iter().map(of_process).collect::<Result<_, _>>().map_err(unread)?;
-        let instructed = self.shim.instruct(table.version, &message.upgrade, &message.join, of_processes);
+        let instructed = self.shim.instruct(table.version, message, of_processes);
         instructed.map_err(|error| End::Stream(format!("cannot write to the shim's folder: {error}")))?;
         // The suspension and the setting are applied before the node may start, even if the links cannot be
         // cut.

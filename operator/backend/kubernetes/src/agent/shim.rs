@@ -13,6 +13,7 @@ use netsplit_links::pod::Version;
 use netsplit_node_shim::{
     Lease, MAX_LINE, Request, State, Status, cpu_wait, exits, interposition, processes, upgrade,
 };
+use netsplit_proto::agent::{CrashPoints, LinkTable};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
     net::UnixStream,
@@ -86,6 +87,7 @@ pub(super) struct NodeShim {
     /// The folder that both containers mount.
     folder: PathBuf,
     suspends_processes: bool,
+    has_crash_points: bool,
     _task: AbortOnDropHandle<()>,
 }
 
@@ -101,17 +103,17 @@ impl NodeShim {
             applied: None,
             folder,
             suspends_processes: false,
+            has_crash_points: false,
             _task: AbortOnDropHandle::new(task),
         }
     }
 
-    /// Writes a table's upgrade, join and suspensions of individual processes to the files that the shim and
-    /// the launcher read. This must be called before [`Self::apply`], which may start the node.
+    /// Writes a table's upgrade, join, crash points and suspensions of individual processes to the files that
+    /// the shim, the launcher and the listeners read. This must be called before [`Self::apply`], which may start the node.
     pub(super) fn instruct(
         &mut self,
         version: Version,
-        upgrade: &str,
-        join: &[u8],
+        LinkTable { upgrade, join, crash_points, .. }: &LinkTable,
         suspensions: Vec<(String, (ProcessFault, Duration))>,
     ) -> io::Result<()> {
         if self.applied.is_some_and(|applied| version <= applied) {
@@ -128,12 +130,18 @@ impl NodeShim {
         if !join.is_empty() {
             netsplit_node_shim::join::offer(&self.folder, join)?;
         }
+        if let Some(CrashPoints { orders, lease_ms }) = crash_points {
+            self.has_crash_points = !orders.is_empty() && *lease_ms > 0;
+            interposition::write_orders(&self.folder, orders, Duration::from_millis(*lease_ms))?;
+        }
         processes::write_suspensions(&self.folder, &suspensions)
     }
 
-    /// Checks whether a fault suspends the node or one of its processes.
-    pub(super) fn is_suspended(&self) -> bool {
-        self.suspends_processes || self.status().is_some_and(|status| status.suspension.is_some())
+    /// Checks whether a fault suspends the node or one of its processes, or waits for one of its calls.
+    pub(super) fn has_fault(&self) -> bool {
+        self.suspends_processes
+            || self.has_crash_points
+            || self.status().is_some_and(|status| status.suspension.is_some())
     }
 
     /// Returns the launcher's report of the node's processes.

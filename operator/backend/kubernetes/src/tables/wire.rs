@@ -71,6 +71,7 @@ pub(crate) fn table(table: &Table, node: &str, peers: Vec<wire::Peer>) -> wire::
         scripts: std::collections::HashMap::new(),
         upgrade: String::new(),
         join: bytes::Bytes::new(),
+        crash_points: None,
         process_holds: std::collections::HashMap::new(),
         moment: table.moment.map(|moment| wire::Moment {
             unix_ms: moment.unix_ms,

@@ -33,7 +33,7 @@ pub fn write(out: &mut dyn Write, preview: &Preview<'_>) -> io::Result<()> {
     if valid.faults.iter().any(|fault| fault.trigger.is_some()) {
         writeln!(
             out,
-            "a fault with `height`, `log`, `after`, `awaits`, `halt` or `inTurn` waits for an event: its times below are a guess"
+            "a fault with `height`, `log`, `after`, `awaits`, `halt`, `before` or `inTurn` waits for an event: its times below are a guess"
         )?;
     }
     for stretch in &preview.stretches {

@@ -2,10 +2,12 @@
 
 mod abandoned;
 mod decode;
+mod describe;
 mod faults;
 mod files;
 mod outside;
 mod peers;
+mod points;
 mod refusals;
 mod space;
 mod tracker;
@@ -24,11 +26,12 @@ use nix::libc;
 use self::{
     decode::{Operation, decode},
     faults::{Faults, Needs},
+    points::Points,
     refusals::Refusals,
     tracker::Tracker,
 };
 use super::{
-    call::{Call, MAX_HELD, Reply},
+    call::{Call, MAX_HELD, MemberId, Reply},
     now,
 };
 use crate::{
@@ -44,6 +47,9 @@ const MAX_FAILED_PATH: usize = 255;
 pub struct Disk {
     pub faults: Faults,
     pub tracker: Tracker,
+    pub points: Points,
+    /// The calls that wait at a crash point. Each thread has at most one.
+    frozen: Vec<Call>,
     /// The delayed syncs, with the times of their arrival.
     held: Vec<(Call, Duration)>,
     refusals: Refusals,
@@ -60,6 +66,8 @@ impl Disk {
         Ok(Self {
             faults: Faults::default(),
             tracker: Tracker::new(data, config).map_err(failed_to(action))?,
+            points: Points::new(config),
+            frozen: Vec::new(),
             held: Vec::new(),
             refusals: Refusals::default(),
             failed_files: Vec::new(),
@@ -87,7 +95,8 @@ impl Disk {
     }
 
     /// Notes that the node or one of its sidecars is starting.
-    pub fn note_start(&mut self) {
+    pub fn note_start(&mut self, member: MemberId, name: &str) {
+        self.points.attach(member, name);
         self.tracker.outside.note_start();
         self.refusals.note_start();
     }
@@ -96,13 +105,14 @@ impl Disk {
         self.handle(call, true)
     }
 
-    /// Releases the syncs that are due, and returns the time until it has to be called again.
+    /// Releases the calls that are due, and returns the time until it has to be called again.
     pub fn advance(&mut self) -> io::Result<Duration> {
         let now = now();
-        let due: Vec<_> =
-            self.held.extract_if(.., |(_, since)| self.faults.release_time(*since) <= now).collect();
-        for (call, _) in due {
-            // The sync of a thread that was killed meanwhile has never begun.
+        let mut due = if self.points.advance() { std::mem::take(&mut self.frozen) } else { Vec::new() };
+        let syncs = self.held.extract_if(.., |(_, since)| self.faults.release_time(*since) <= now);
+        due.extend(syncs.map(|(call, _)| call));
+        for call in due {
+            // The call of a thread that was killed meanwhile has never begun.
             if call.is_waiting() {
                 self.handle(call, false)?;
             }
@@ -129,6 +139,7 @@ impl Disk {
         status.is_stalled = now() < self.faults.stall_until;
         status.counts = self.faults.counts;
         status.failed_files.clone_from(&self.failed_files);
+        status.crash = self.points.report();
         self.refusals.report(status);
         status.causes.extend_from_slice(&self.tracker.causes);
     }
@@ -195,6 +206,15 @@ impl Disk {
                 return Ok(());
             }
             Cause::new(CauseKind::TooManyCalls, format!("{MAX_HELD} syncs")).add_to(&mut self.tracker.causes);
+        }
+        if self.points.is_active()
+            && operation.touches_folder()
+            && !self
+                .points
+                .admits(call.member, |process| operation.describe(&call, &self.tracker.folder, process))
+        {
+            self.frozen.push(call);
+            return Ok(());
         }
         if let Some(errno) = self.faults.error(needs, now) {
             if let Some(path) = operation.path() {

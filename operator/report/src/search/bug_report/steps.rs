@@ -1,9 +1,9 @@
 //! Describes the faults that a run has applied, in terms of signals, packets and system calls.
 
-use netsplit_engine::outcome::{FaultOutcome, PowerLoss, RunOutcome};
+use netsplit_engine::outcome::{Crash, FaultOutcome, PowerLoss, RunOutcome};
 use netsplit_explore::Failure;
 use netsplit_plan::experiment::{ExitCause, Reason, TimelineKind};
-use netsplit_spec::{DiskErrors, Experiment, Fault, FaultId, FaultKind, format_duration};
+use netsplit_spec::{CrashPhase, DiskErrors, Experiment, Fault, FaultId, FaultKind, format_duration};
 
 use crate::{about::time_of_day, markdown::escaped, power_losses::rule, search::counted};
 
@@ -64,7 +64,9 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
         let omitted = items.len() - MAX_STEPS;
         items.splice(..omitted, [format!("The timeline has {} here.", counted(omitted, "more step"))]);
     }
-    items.insert(0, "Started a new network, and waited until every node had final blocks.".to_owned());
+    let is_first_start = outcome.crashes.iter().any(|crash| crash.phase == CrashPhase::FirstStart);
+    let waited = if is_first_start { "" } else { ", and waited until every node had final blocks" };
+    items.insert(0, format!("Started a new network{waited}."));
     if let Some(at_ms) = failed_ms {
         items.push(format!("At {}, the failure was seen, which ended the run.", seconds(at_ms)));
     } else if steps.iter().any(|step| step.lasted_ms.is_none()) {
@@ -72,10 +74,20 @@ pub(super) fn render(experiment: &Experiment, failure: &Failure, outcome: &RunOu
     }
     let lines = items.iter().enumerate().map(|(place, item)| format!("{}. {}", place + 1, escaped(item)));
     lines
+        .chain(crashes(&outcome.crashes))
         .chain(forced_kills(outcome))
         .chain(power_losses(&outcome.power_losses))
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+/// Names the disk call at which each kill or power loss found its node.
+fn crashes(all: &[Crash]) -> impl Iterator<Item = String> {
+    all.iter().rev().take(MAX_STEPS).rev().map(|crash| {
+        let lead_in = crash.phase.lead_in().map(|fault| format!(" A graceful {fault} came first."));
+        let text = escaped(&format!("In {}, {crash}.", crash.fault).replace('`', "\""));
+        format!("\n{text} The call was held, and never happened.{}", lead_in.unwrap_or_default())
+    })
 }
 
 /// Names the processes whose shutdown has ended as a crash, which the steps alone do not show.

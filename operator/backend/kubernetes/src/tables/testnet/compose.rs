@@ -36,6 +36,8 @@ pub(super) struct SentTable {
     setting: Option<Setting>,
     upgrade: String,
     join: bytes::Bytes,
+    /// The orders with the end of their lease, so that each renewal is sent.
+    crash_points: Option<(String, Instant)>,
     processes: BTreeMap<String, ProcessFault>,
     awaits_image: bool,
     scripts: Vec<u64>,
@@ -98,6 +100,7 @@ impl TestnetState {
                 setting: settings.of(&name),
                 upgrade: self.software.upgrade_message(&name),
                 join: self.software.joins.get(&name).cloned().unwrap_or_default(),
+                crash_points: self.software.crash_points.get(&name).cloned(),
                 processes: self.software.suspensions_of(&name),
                 awaits_image: self.software.awaits_image(&name),
                 scripts: agent.scripts.ids(),
@@ -132,6 +135,10 @@ impl TestnetState {
                     .or_else(|| suspensions.message(&name, end, now)),
                 upgrade: sent_table.upgrade.clone(),
                 join: sent_table.join.clone(),
+                crash_points: sent_table.crash_points.clone().map(|(orders, until)| wire::CrashPoints {
+                    orders,
+                    lease_ms: until.saturating_duration_since(now).as_millis() as u64,
+                }),
                 process_holds: self.software.suspensions_message(&name, end, now),
                 setting: settings.message(&name, end, now),
                 scripts: agent.scripts.message(),

@@ -1,11 +1,12 @@
-//! Adds the upgrades of nodes and the suspensions of their individual processes to the agents' tables.
+//! Adds what concerns a node's launcher and listeners to the agents' tables: upgrades, joins, crash points, and the
+//! suspensions of individual processes.
 
 use std::{
     collections::{BTreeMap, HashMap},
     time::{Duration, Instant},
 };
 
-use netsplit_backend::{ProcessFault, ProcessSuspension, Upgrade};
+use netsplit_backend::{ProcessFault, ProcessSuspension, Upgrade, interposer::points::Orders};
 use netsplit_node_shim::MAX_LEASE;
 use netsplit_proto::agent as wire;
 
@@ -28,6 +29,8 @@ pub(super) struct Software {
     process_upgrades: BTreeMap<String, BTreeMap<String, NodeUpgrade>>,
     /// The newest additions for the `join` of each node.
     pub(super) joins: BTreeMap<String, bytes::Bytes>,
+    /// The newest orders for the listeners of each node, and the end of their lease.
+    pub(super) crash_points: BTreeMap<String, (String, Instant)>,
     suspensions: Vec<ProcessSuspension>,
     lease: Duration,
     renewed: Option<Instant>,
@@ -99,6 +102,17 @@ impl TestnetState {
     /// Adds the additions to each later table of the node, and so to the one that releases it.
     pub(in super::super) fn offer_join(&mut self, node: &str, additions: bytes::Bytes, now: Instant) {
         self.software.joins.insert(node.to_owned(), additions);
+        self.publish(now, false);
+    }
+
+    pub(in super::super) fn set_crash_points(
+        &mut self,
+        all: &BTreeMap<String, Orders>,
+        lease: Duration,
+        now: Instant,
+    ) {
+        let leased = |(node, orders): (&String, &Orders)| (node.clone(), (orders.to_string(), now + lease));
+        self.software.crash_points.extend(all.iter().map(leased));
         self.publish(now, false);
     }
 
