@@ -46,17 +46,6 @@ pub struct Call {
     pub address: u64,
 }
 
-/// Lets the node and the listener hand the processor straight to each other, on Linux 6.6 or newer.
-pub fn enable_fast_wake_up(filter: &OwnedFd) -> nix::Result<()> {
-    // SAFETY: This request takes its flags by value.
-    match Errno::result(unsafe {
-        libc::ioctl(filter.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, 1_u64)
-    }) {
-        Ok(_) | Err(Errno::EINVAL) => Ok(()),
-        Err(error) => Err(error),
-    }
-}
-
 impl Call {
     /// Takes a call from a readable filter. Returns `None` if a signal has withdrawn the call.
     pub fn receive(filter: &Arc<OwnedFd>, role: Role, member: MemberId) -> io::Result<Option<Self>> {

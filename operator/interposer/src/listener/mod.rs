@@ -148,7 +148,7 @@ impl Node {
         if self.filters.len() == MAX_FILTERS {
             return Err(io::Error::other("too many commands are attached"));
         }
-        call::enable_fast_wake_up(&filter)?;
+        // SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP is left off. It gathers all of a node's threads on the listener's processor.
         self.disk.iter_mut().for_each(|disk| disk.tracker.end_idle());
         let member = self.next_member;
         self.next_member += 1;

@@ -3,6 +3,7 @@
 mod abandoned;
 mod decode;
 mod describe;
+mod descriptors;
 mod faults;
 mod files;
 mod outside;
@@ -25,6 +26,7 @@ use nix::libc;
 
 use self::{
     decode::{Operation, decode},
+    descriptors::Descriptors,
     faults::{Faults, Needs},
     points::Points,
     refusals::Refusals,
@@ -53,6 +55,7 @@ pub struct Disk {
     /// The delayed syncs, with the times of their arrival.
     held: Vec<(Call, Duration)>,
     refusals: Refusals,
+    descriptors: Descriptors,
     /// The first files that got an error since calls last began to fail.
     failed_files: Vec<PathBuf>,
     next_sweep: Duration,
@@ -70,6 +73,7 @@ impl Disk {
             frozen: Vec::new(),
             held: Vec::new(),
             refusals: Refusals::default(),
+            descriptors: Descriptors::default(),
             failed_files: Vec::new(),
             next_sweep: now(),
             faulty_since: now(),
@@ -174,6 +178,9 @@ impl Disk {
 
     fn handle(&mut self, call: Call, may_hold: bool) -> io::Result<()> {
         self.tracker.begin(&call);
+        if self.descriptors.is_write_to_stream(&call) {
+            return call.reply(Reply::Continue);
+        }
         let operation = decode(&call, &self.tracker.folder).unwrap_or_else(|error| {
             self.tracker.miss(&call, &error);
             Operation::Other
