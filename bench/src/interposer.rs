@@ -20,6 +20,7 @@ use crate::{
 /// The subcommand that must call [`time_the_clock`].
 pub const CLOCK_COMMAND: &str = "__time-the-clock";
 const ETCD_CLIENTS: usize = 16;
+const POINTS: usize = 20;
 /// One etcd member. With the bundled chain, netsplit would read back every write, and that work would hide a
 /// part of the cost.
 const ETCD: &str = r#"chain: {name: lone-etcd}
@@ -34,13 +35,20 @@ spec:
   height: "post('/v3/kv/range', {'key': 'block' | base64}).kvs | default([]) | map(attribute='version') | map('number') | sum"
   block: {get: "get('/version')", id: it.etcdserver ~ height}"#;
 
-pub fn rows(harness: &Harness, rounds: usize, seconds: u64) -> [Row; 3] {
+pub fn rows(harness: &Harness, rounds: usize, seconds: u64) -> [Row; 4] {
     let row =
         |what: &str, goal, to_reach| Row::new(&format!("`interpose` on/off: {what}"), "x", goal, to_reach);
     [
         compare(row("writes/s of one etcd member", Goal::AtLeast, 0.7), rounds, |is_on| {
             writes_a_second(&start_etcd(harness, is_on, "")?, Duration::from_secs(seconds) / 2)
         }),
+        compare(
+            Row::new("writes/s of that member, 20 crash points armed / none", "x", Goal::AtLeast, 0.95),
+            rounds,
+            |is_on| {
+                writes_during_a_run(harness, if is_on { POINTS } else { 0 }, Duration::from_secs(seconds) / 2)
+            },
+        ),
         compare(row("transfers/s of 4 validators", Goal::AtLeast, 0.7), rounds, |is_on| {
             // The built-in node shifts its clock itself.
             let interpose = if is_on { "interpose: {disk: true}" } else { "" };
@@ -85,6 +93,31 @@ fn writes_a_second(testnet: &Testnet<'_>, duration: Duration) -> Result<f64> {
         clients.into_iter().map(|client| client.join().map_err(|_| anyhow!("a client panicked"))?).sum()
     })?;
     Ok(writes as f64 / duration.as_secs_f64())
+}
+
+/// Measures while a run waits for points that never come. They are for writes and syncs, so that etcd's most frequent
+/// calls are compared with their patterns.
+fn writes_during_a_run(harness: &Harness, points: usize, duration: Duration) -> Result<f64> {
+    const LEAD: Duration = Duration::from_secs(1);
+    let testnet = start_etcd(harness, true, "")?;
+    let ends_ms = (duration + 2 * LEAD).as_millis();
+    let point = |n: usize| {
+        let call = ["write", "sync"][n % 2];
+        format!(
+            "{{kill: [member], for: 1s, before: {{call: {call}, path: 'data/*/*.never{n}', within: {ends_ms}ms}}}}"
+        )
+    };
+    let timed = format!("{{at: {ends_ms}ms, for: 1s, pause: [member]}}");
+    let faults: Vec<String> = (0..points).map(point).chain([timed]).collect();
+    thread::scope(|scope| {
+        let run = scope.spawn(|| testnet.experiment(&format!("faults: [{}]", faults.join(", "))));
+        thread::sleep(LEAD);
+        let writes = writes_a_second(&testnet, duration)?;
+        ensure!(!run.is_finished(), "the run has ended before the measurement");
+        let has_passed = run.join().map_err(|_| anyhow!("the run panicked"))?.is_ok();
+        ensure!(has_passed == (points == 0), "only the points that never come may make the run Invalid");
+        Ok(writes)
+    })
 }
 
 /// Sends one write at a time, and returns how many etcd has acknowledged.
