@@ -17,6 +17,10 @@ metadata: {name: crash-after-restore}
 spec:
   testnet: restored
   faults:
-    - {name: join, height: 12, for: 1s, join: [late]}
-    - {name: crash, log: {seen: Snapshot restored, of: [late]}, for: 1s, kill: [late]}
+    # The node joins without its data, and is killed before its first write to the block store.
+    - name: crash
+      height: 12
+      for: 1s
+      kill: [late]
+      before: {call: write, path: "data/blockstore.db/*.log", phase: join}
   expect: [{recover: {within: 15s, after: crash}}]

@@ -1,0 +1,25 @@
+# A member of etcd 3.5.5 that crashes in a defragmentation applies some writes twice (etcd-io/etcd#14685).
+#
+#   export NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.5)
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: etcd}
+spec:
+  chain: {name: etcd}
+  blockTime: 200ms
+  nodes: [{name: member, count: 3}]
+  load: {transfersPerSecond: 500}
+  background: [{name: defragmentation, every: 1s}]
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: crash-in-defragmentation}
+spec:
+  testnet: etcd
+  faults:
+    - name: crash
+      at: 2s
+      for: 1s
+      kill: [member-0]
+      before: {call: create, path: "data/db/member/snap/db.tmp.*"}
+  expect: [{agreement: {}}, {recover: {within: 15s}}]
