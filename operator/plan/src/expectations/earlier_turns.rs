@@ -55,7 +55,14 @@ impl Judge {
         experiment: &ValidExperiment,
         ids: &[String],
     ) {
-        let ValidExpectation::Recover { within, fault: mut next } = *own else { return };
+        let ValidExpectation::Recover { within, fault } = *own else { return };
+        // The lead-in of a crash has its trigger.
+        let opening = |n: usize| {
+            n - usize::from(
+                experiment.faults[n].before.as_ref().is_some_and(|it| it.phase.lead_in().is_some()),
+            )
+        };
+        let mut next = opening(fault);
         let is_covered = |n: usize| {
             let mut all = experiment.expect.iter();
             all.any(|other| matches!(other, ValidExpectation::Recover { fault, .. } if *fault == n))
@@ -71,7 +78,7 @@ impl Judge {
                 self.earlier.undecided.retain(|turn| turn.fault != fault);
                 self.earlier.undecided.push(Turn { fault, awaited_by: Some(next), judge });
             }
-            next = fault;
+            next = opening(fault);
         }
         self.earlier.undecided.sort_by_key(|turn| turn.fault);
     }

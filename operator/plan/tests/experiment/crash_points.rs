@@ -107,3 +107,12 @@ fn a_crash_in_the_first_start_precedes_the_baseline_and_is_judged() {
         "new testnet",
     );
 }
+
+#[test]
+fn a_recover_also_judges_the_fault_that_the_lead_in_awaits() {
+    let fields = "faults: [{name: a, at: 2s, for: 2s, kill: [validator]}, {after: a, awaits: progress, for: 2s, kill: [full-0], \
+                  before: {call: sync, phase: start}}]\n  expect: [recover: {within: 3s}]";
+    let stages = &[(0, Counting), (15_000, Held), (15_300, Crashed)];
+    let mut slow = World { dead: Box::new(|now| (4_000..12_000).contains(&now)), ..reporting(2, stages) };
+    ends(&run(&mut slow, fields), Phase::Failed, &Reason::NotRecovered, "`a`");
+}
