@@ -241,10 +241,8 @@ impl Decoder<'_> {
             libc::SYS_writev => (position, self.vector_length()?),
             libc::SYS_pwritev2 if args[3] == u64::MAX => (position, self.vector_length()?),
             libc::SYS_pwritev | libc::SYS_pwritev2 => (args[3], self.vector_length()?),
-            libc::SYS_sendfile => (position, args[3]),
-            // splice and copy_file_range take an optional pointer to the offset.
-            _ if args[3] == 0 => (position, args[4]),
-            _ => (self.call.memory()?.word(args[3], 0)?, args[4]),
+            libc::SYS_sendfile => (position, self.copied_length([args[1], args[2], args[3]])?),
+            _ => (self.offset(fd, args[3])?, self.copied_length([args[0], args[1], args[4]])?),
         };
         let call_flags = if self.call.number == libc::SYS_pwritev2 { args[5] as i32 } else { 0 };
         let appends = open_flags & libc::O_APPEND != 0 || call_flags & libc::RWF_APPEND != 0;
@@ -253,6 +251,19 @@ impl Decoder<'_> {
         let start = if appends { file.metadata.len() } else { offset };
         let range = start..start.saturating_add(length);
         Ok(Some(Operation::File(file, if syncs { Change::SyncedWrite(range) } else { Change::Write(range) })))
+    }
+
+    /// Returns the offset of a call that takes an optional pointer to it.
+    fn offset(&self, fd: u64, pointer: u64) -> io::Result<u64> {
+        if pointer == 0 { Ok(self.position_and_flags(fd)?.0) } else { self.call.memory()?.word(pointer, 0) }
+    }
+
+    /// Programs ask to copy far more than their source has. Outside of the folder, as in `/proc`, a size may be wrong.
+    fn copied_length(&self, [source, offset, asked]: [u64; 3]) -> io::Result<u64> {
+        match self.folder.by_descriptor(self.call, source)?.filter(|file| file.is_inside) {
+            Some(file) => Ok(asked.min(file.metadata.len().saturating_sub(self.offset(source, offset)?))),
+            None => Ok(asked),
+        }
     }
 
     fn position_and_flags(&self, fd: u64) -> io::Result<(u64, i32)> {

@@ -29,6 +29,7 @@ static long execute(const char *command, const char *first, const char *second) 
     ON("pwrite") return pwrite(fd, data, *second ? atol(second) : sizeof data, atol(first));
     ON("RWF_DSYNC") return pwritev2(fd, &(struct iovec){data, sizeof data}, 1, atol(first), RWF_DSYNC);
     ON("splice-input") return mkfifo("input", 0666) ? -1 : splice(open("input", O_RDWR), 0, fd, 0, sizeof data, 0);
+    ON("copy") return copy_file_range(open(first, O_RDONLY), 0, fd, 0, 1 << 30, 0);
     ON("fsync") return fsync(*first ? open(first, O_RDONLY) : fd);
     ON("fsync-O_PATH") return fsync(open(first, O_PATH));
     ON("fdatasync") return fdatasync(fd);
