@@ -14,7 +14,7 @@ pub fn render(losses: &[PowerLoss]) -> Markup {
         section {
             h2 { "Power losses" }
             p.note {
-                "A file's data survives only if the file was synced, or if it was written at least 30 s earlier. "
+                "A file's data survives only if the file was synced, or was written back 30 s after its first unsynced change. "
                 "With " code { "renames: " (first.renames.as_str()) } ", " (rule(first.renames))
                 @if losses.iter().any(|loss| loss.torn_seed.is_some()) {
                     " With torn writes, a seed selects further changes that survive."

@@ -236,6 +236,6 @@ fn power_losses(losses: &[PowerLoss]) -> Option<String> {
     let items: Vec<String> = latest.map(item).collect();
     let list = if items.is_empty() { "No change was lost.".to_owned() } else { items.join("\n") };
     Some(format!(
-        "\nData survives such a power loss if it was synced or is at least 30 s old. For directories, {rule}\n\n{list}"
+        "\nData survives such a power loss if it was synced, or if its file was written back 30 s after its first unsynced change. For directories, {rule}\n\n{list}"
     ))
 }
