@@ -90,7 +90,7 @@ Exit codes:
 
 Examples:
   netsplit crash-points testnet.yaml
-  netsplit crash-points testnet.yaml --for 1m --json";
+  netsplit crash-points testnet.yaml --for 1m --phase running --json";
 
 pub const COMPARE: &str = "\
 Exit codes:

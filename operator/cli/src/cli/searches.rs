@@ -4,6 +4,7 @@ use std::{path::PathBuf, str::FromStr};
 
 use clap::Args;
 use netsplit_explore::{Kind, sweep::Range};
+use netsplit_spec::CrashPhase;
 
 use super::SetArgs;
 use crate::units::{Duration, Rate};
@@ -98,6 +99,9 @@ pub struct CrashPointsArgs {
     /// How long the nodes run before their restart. Rare work, such as pruning, needs more time
     #[arg(long = "for", value_name = "DURATION", default_value = "15s")]
     pub lasts: Duration,
+    /// List only the points of this phase
+    #[arg(long, value_name = "PHASE", value_parser = CrashPhase::ALL.map(CrashPhase::as_str))]
+    pub phase: Option<String>,
     #[command(flatten)]
     pub set: SetArgs,
     /// How long to wait for the first final block of a Chain with `start` [default: as for `run`]

@@ -47,7 +47,10 @@ pub async fn run(target: &dyn Target, args: &CrashPointsArgs) -> Result<ExitCode
         output: Output::Progress,
     };
     let asked = request::generated(experiment, &file)?;
-    let outcome = Run::new(target, &asked, options, &interrupt).on_new(&testnet).await?.outcome;
+    let mut outcome = Run::new(target, &asked, options, &interrupt).on_new(&testnet).await?.outcome;
+    for node in &mut outcome.crash_points {
+        node.points.retain(|point| args.phase.as_ref().is_none_or(|phase| phase == point.phase.as_str()));
+    }
     let is_complete = outcome.verdict.phase == Phase::Passed;
     if !is_complete {
         eprintln!("\n{}\nthe list may be incomplete, because the run did not pass", outcome.summary());

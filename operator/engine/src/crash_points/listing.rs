@@ -29,7 +29,7 @@ pub struct ListedPoint {
     pub phase: CrashPhase,
     pub process: String,
     pub call: CallKind,
-    /// A pattern with a star for each number.
+    /// A pattern without the numbers and hashes of the path.
     pub path: String,
     /// How often the call came in this phase.
     pub calls: u64,

@@ -60,7 +60,7 @@ fn class(after_bracket: &str, given: char) -> Option<(bool, &str)> {
     }
 }
 
-/// Returns a pattern for the path in which a star stands for each number, hash and random name.
+/// Returns a pattern for the path without its numbers, hashes and random names.
 pub fn generalize(path: &str) -> String {
     let mut pattern = String::with_capacity(path.len());
     let mut rest = path;
@@ -81,7 +81,7 @@ pub fn generalize(path: &str) -> String {
             pattern.push('*');
         } else {
             pattern.push_str(stem);
-            pattern.extend((stem != word).then_some('*'));
+            pattern.extend((stem != word).then_some("[0-9]*"));
         }
     }
     pattern
@@ -115,17 +115,19 @@ mod tests {
     }
 
     #[test]
-    fn numbers_hashes_and_random_names_become_stars() {
+    fn numbers_hashes_and_random_names_are_left_out() {
         for (path, pattern) in [
-            ("data/state.db/000012.log", "data/state.db/*.log"),
+            ("data/state.db/000012.log", "data/state.db/[0-9]*.log"),
             ("member/wal/0000000000000000-000000000000001a.wal", "member/wal/*-*.wal"),
-            ("blocks/blk00003.dat", "blocks/blk*.dat"),
+            ("blocks/blk00003.dat", "blocks/blk[0-9]*.dat"),
             ("p2p/.tmpA1b2Cx", "p2p/.*"),
+            ("objects/abcdef12", "objects/*"),
             ("p2p/db", "p2p/db"),
             ("é [x*", "é \\[x\\*"),
         ] {
             assert_eq!(generalize(path), pattern);
             assert!(matches(pattern, path), "{path}");
         }
+        assert!(!matches(&generalize("CURRENT.7"), "CURRENT.bak"));
     }
 }

@@ -179,7 +179,7 @@ fn a_closed_point_names_similar_calls_and_holds_nothing() {
     lab.arm(&Point { is_closed: true, ..armed });
     node.run("fsync");
     let similar: Vec<String> = lab.reaches(Stage::Closed).similar.iter().map(shown).collect();
-    assert_eq!(similar[..3], ["create wal-* 2", "write wal-* 2", "sync db 1"]);
+    assert_eq!(similar[..3], ["create wal-[0-9]* 2", "write wal-[0-9]* 2", "sync db 1"]);
 }
 
 #[test]
@@ -191,13 +191,26 @@ fn a_survey_names_each_call_that_changes_something() {
     let mut node =
         lab.script("mkdir d, open f1, write, truncate 5, link f1 g, fsync ., rename g h, unlink h");
     lab.order(&survey(2), LEASE);
-    node.run("!mkdir d, open f1, truncate 5, reserve 9999, !unlink d, !unlink x, !rename x y, fdatasync");
+    node.run(
+        "!mkdir d, open f1, truncate 5, reserve 9999, !unlink d, !unlink x, !rename x y, fdatasync, write",
+    );
     lab.request(Request::Shutdown);
     node.run("open f1 O_TRUNC");
     let seen: Vec<_> =
         lab.status().crash.survey.iter().map(|(phase, tally)| format!("{phase}: {}", shown(tally))).collect();
-    let start =
-        ["mkdir d", "create f*", "write f*", "truncate f*", "create g", "sync .", "rename h", "remove h"];
-    assert_eq!(seen[..2], ["running: sync f* 1", "shutdown: truncate f* 1"]);
-    assert_eq!(seen[2..], start.map(|call| format!("start: {call} 1")));
+    let start = [
+        "mkdir d",
+        "create f[0-9]*",
+        "write f[0-9]*",
+        "truncate f[0-9]*",
+        "create g",
+        "sync .",
+        "rename h",
+        "remove h",
+    ];
+    assert_eq!(
+        seen[..3],
+        ["running: sync f[0-9]* 1", "running: write f[0-9]* 1", "shutdown: truncate f[0-9]* 1"]
+    );
+    assert_eq!(seen[3..], start.map(|call| format!("start: {call} 1")));
 }

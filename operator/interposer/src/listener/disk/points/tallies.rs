@@ -19,6 +19,8 @@ const LINE_BYTES: usize = 48;
 #[derive(Default)]
 pub struct Counts {
     by_name: Vec<u64>,
+    /// The indices in the order of their first calls.
+    order: Vec<usize>,
     unnamed: u64,
 }
 
@@ -26,6 +28,7 @@ impl Counts {
     pub fn add(&mut self, name: Option<usize>) {
         let Some(name) = name else { return self.unnamed += 1 };
         self.by_name.resize(self.by_name.len().max(name + 1), 0);
+        self.order.extend((self.by_name[name] == 0).then_some(name));
         self.by_name[name] += 1;
     }
 }
@@ -56,8 +59,10 @@ impl Names {
     }
 
     fn counted<'a>(&'a self, counts: &'a Counts) -> impl Iterator<Item = (Tally, &'a String)> {
-        let counted = self.all.iter().zip(&counts.by_name).filter(|(_, count)| **count > 0);
-        counted.map(|((call, path), count)| (Tally { call: call.clone(), count: *count }, path))
+        counts.order.iter().map(|name| {
+            let (call, path) = &self.all[*name];
+            (Tally { call: call.clone(), count: counts.by_name[*name] }, path)
+        })
     }
 
     /// Returns the calls that the point may have been meant for: those with its path, and then those of its kind
