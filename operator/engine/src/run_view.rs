@@ -43,6 +43,12 @@ impl RunView {
         self.phase = self.verdict.as_ref().map_or(state.phase(), |verdict| verdict.phase);
         self.zero_ms = state.zero_ms();
         self.has_blocks = state.has_blocks();
+        // The time of a fault that waits for an event is a guess until the fault begins.
+        let run_ms = self.zero_ms.map_or(0, |zero_ms| state.last_step_ms().saturating_sub(zero_ms));
+        for own in self.faults.iter_mut().filter(|own| own.trigger.is_some()) {
+            let begun = state.faults().find(|begun| begun.plan.id == own.id);
+            own.at_ms = begun.map_or(own.at_ms.max(run_ms.next_multiple_of(1_000)), |begun| begun.plan.at_ms);
+        }
         let known = self.timeline.len();
         self.timeline.extend(state.timeline().iter().skip(known).cloned());
     }
