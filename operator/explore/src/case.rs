@@ -5,7 +5,9 @@ use std::{
     time::Duration,
 };
 
-use netsplit_spec::{Expectation, Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration};
+use netsplit_spec::{
+    CrashPhase, Expectation, Experiment, Fault, FaultKind, Load, Milestone, Testnet, format_duration,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{Family, Kind};
@@ -199,5 +201,10 @@ fn describe(fault: &Fault, follows_previous: bool) -> String {
     let kill =
         fault.kill_after.map(|time| format!(", with a kill {} into the shutdown", format_duration(time)));
     let kill = kill.unwrap_or_default();
+    let start = match &fault.before {
+        Some(point) if point.phase == CrashPhase::FirstStart => format!("before {point}"),
+        Some(point) => format!("before {point}, armed {start},"),
+        None => start,
+    };
     format!("{what} {start} for {}{kill}{times}", format_duration(fault.lasts))
 }

@@ -10,19 +10,19 @@ pub fn render(crashes: &[Crash]) -> Markup {
         @if !crashes.is_empty() {
             section {
                 h2 { "Crash points" }
-                p.note { "The call never happened, and the crashed processes changed nothing in the node's folder after it." }
+                p.note { "The call in bold never happened, and the crashed processes changed nothing in the node's folder after it." }
                 table.timeline {
-                    tr { th { "fault" } th { "node" } th { "phase" } th { "crashed before" } th { "calls just before" } }
+                    tr { th { "fault" } th { "node" } th { "phase" } th { "last calls" } }
                     @for crash in crashes {
                         tr {
                             td { (crash.fault) }
                             td { (crash.node) }
                             td { (crash.phase.as_str()) }
-                            td { (call(&crash.before)) }
                             td {
                                 @for earlier in &crash.earlier {
                                     div { (call(&earlier.call)) @if earlier.count > 1 { " (" (earlier.count) " times)" } }
                                 }
+                                b { (call(&crash.before)) }
                             }
                         }
                     }

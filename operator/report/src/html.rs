@@ -152,7 +152,7 @@ fn faults(outcome: &RunOutcome) -> Markup {
     html! {
         section {
             h2 { "Faults" }
-            table {
+            table.faults {
                 @for fault in &outcome.faults {
                     tr {
                         td class=(if fault.proven { "fine" } else { "off" }) {

@@ -51,11 +51,11 @@ impl CrashPoint {
 }
 
 impl fmt::Display for CrashPoint {
-    /// Writes a text such as `` `rename data/*` number 2 in the shutdown ``.
+    /// Writes a text such as `` `rename data/*` (call 2) in the shutdown ``.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.count() {
             1 => write!(f, "`{} {}`", self.call.as_str(), self.pattern())?,
-            count => write!(f, "`{} {}` number {count}", self.call.as_str(), self.pattern())?,
+            count => write!(f, "`{} {}` (call {count})", self.call.as_str(), self.pattern())?,
         }
         self.phase.noun().map_or(Ok(()), |noun| write!(f, " in the {noun}"))
     }

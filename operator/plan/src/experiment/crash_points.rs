@@ -215,7 +215,7 @@ impl State {
         }
         if arming.confirmed_at_ms.is_none() {
             arming.confirmed_at_ms = Some(log.now_ms);
-            log.note(TimelineKind::Note, format!("{} waits for {point} on {name}", fault.plan.id));
+            log.note(TimelineKind::Note, format!("{} is armed on {name}: before {point}", fault.plan.id));
         }
         if let (None, Some(call)) = (&arming.crash, &seen.held) {
             let crash = Crash {
@@ -225,7 +225,7 @@ impl State {
                 before: call.clone(),
                 earlier: seen.earlier.clone(),
             };
-            log.note(TimelineKind::Note, format!("{} begins: {name} waits before {call}", fault.plan.id));
+            log.note(TimelineKind::Note, format!("{} begins: {name} is held before {call}", fault.plan.id));
             arming.crash = Some(Box::new(crash));
         }
         if seen.stage == PointStage::Crashed && arming.crash.is_some() {

@@ -65,7 +65,7 @@ impl State {
             }
         };
         let Some(event) = event else { return false };
-        let verb = if fault.awaits_crash() { "is armed" } else { "begins" };
+        let verb = if fault.awaits_crash() { "is due" } else { "begins" };
         log.note(TimelineKind::Note, format!("{} {verb}: {event}", fault.plan.id));
         true
     }

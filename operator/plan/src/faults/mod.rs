@@ -141,7 +141,12 @@ impl<N: Clone + Ord> Effect<N> {
                 kill_after_ms: fault.kill_after.map(|after| after.as_millis() as u64),
                 ..SuspensionFault::new(NodeFault::Restart, restart.clone())
             }),
-            _ => Self::of(kind, fault.ramp),
+            _ => match Self::of(kind, fault.ramp) {
+                Self::Process(process) => {
+                    Self::Process(SuspensionFault { before: fault.before.clone().map(Box::new), ..process })
+                }
+                other => other,
+            },
         }
     }
 
@@ -315,7 +320,6 @@ impl PlannedFault {
         let mut effect = Effect::of_valid(fault, &fault.kind);
         if let Effect::Process(process) = &mut effect {
             process.is_at_halt = matches!(fault.trigger, Some(Trigger::Halt { .. }));
-            process.before = fault.before.clone().map(Box::new);
         }
         Self {
             id: fault.id.clone(),

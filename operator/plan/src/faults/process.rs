@@ -89,10 +89,7 @@ impl<N> Kind<N> for SuspensionFault<N> {
 
     fn on_node(&self) -> Option<String> {
         let Some(point) = &self.before else { return self.detail() };
-        Some(
-            self.detail()
-                .map_or_else(|| format!("before {point}"), |detail| format!("{detail} before {point}")),
-        )
+        Some(format!("{} before {point}", self.detail().as_deref().unwrap_or(self.what.as_str())))
     }
 
     fn words(&self) -> Words {

@@ -63,12 +63,12 @@ impl fmt::Display for Crash {
         write!(f, "{} crashed before {}", self.node, self.before)?;
         self.phase.noun().map_or(Ok(()), |noun| write!(f, " in its {noun}"))?;
         let earlier = &self.earlier[self.earlier.len().saturating_sub(EARLIER_IN_TEXT)..];
-        if earlier.is_empty() { Ok(()) } else { write!(f, ", after {}", joined(earlier)) }
+        if earlier.is_empty() { Ok(()) } else { write!(f, ", after {}", joined(earlier, ", then ")) }
     }
 }
 
-fn joined(calls: &[CallTally]) -> String {
-    calls.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+fn joined(calls: &[CallTally], separator: &str) -> String {
+    calls.iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
 }
 
 /// Describes a point that has not come.
@@ -82,7 +82,7 @@ pub(super) fn miss(node: &str, point: &CrashPoint, end: End, seen: &PointObserve
     };
     let instead = match seen.calls {
         _ if seen.similar.is_empty() => format!("{node} has changed nothing in its folder in that time"),
-        0 => format!("{node} made these similar calls: {}", joined(&seen.similar)),
+        0 => format!("{node} made these similar calls: {}", joined(&seen.similar, ", ")),
         calls => format!("{node} made only {calls} of them"),
     };
     format!(
