@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use netsplit_spec::{NodeIndex, units::format_duration};
+use netsplit_spec::{NodeFault, NodeIndex, units::format_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -160,6 +160,9 @@ impl Recover {
             let problem = block.problem(record, &doubt).on_nodes([name]);
             return is_over.then(|| Ruling::invalid_because(problem).missed_at(one.window.to_ms));
         }
+        if let Some(problem) = self.wiped_before_recovery(record) {
+            return Some(Ruling::invalid_because(problem));
+        }
         let slowest_ms = all.iter().filter_map(|one| one.took_ms).max().unwrap_or_default();
         let nodes = if all.len() < record.nodes.list.len() { "every honest node" } else { "every node" };
         let mut detail = format!("{nodes} finalized a new block {} after the heal", seconds(slowest_ms));
@@ -172,6 +175,24 @@ impl Recover {
             Ruling::passed(evidence, detail, Some(slowest_ms))
                 .unless_all_paused(windows, limit_ms, "recover"),
         )
+    }
+
+    /// Returns a problem if a `join` has deleted what a crash left, before the node had shown that it can run on it.
+    fn wiped_before_recovery(&self, record: &Record<'_>) -> Option<Problem> {
+        let own = &record.faults[self.fault];
+        let crash = own.plan.effect.process().filter(|crash| crash.what.is_kill())?;
+        record.faults.iter().filter(|other| other.requested_at_ms > own.requested_at_ms).find_map(|other| {
+            let join = other.plan.effect.process().filter(|it| it.what == NodeFault::Join)?;
+            let down_ms = other.applied_at_ms?;
+            let is_late = |node: &&NodeIndex| self.first.time(**node).is_some_and(|time| time.earliest_ms() > down_ms);
+            let name = record.nodes.name(*crash.nodes.iter().filter(|node| join.nodes.contains(node)).find(is_late)?);
+            let text = format!(
+                "`{}` has deleted the data of {name} before it had a new block: start that fault with `after` and \
+                 `awaits: progress`",
+                other.plan.id
+            );
+            Some(Problem::new(Reason::AllNodesHeld, text).on_nodes([name]))
+        })
     }
 
     /// Returns the ruling for the nodes in `due`, whose limits have expired.
