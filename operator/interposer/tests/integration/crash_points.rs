@@ -63,9 +63,10 @@ fn shown(Tally { call, count }: &Tally) -> String {
 }
 
 #[test]
-fn the_call_never_happens_and_no_other_process_changes_the_folder() {
+fn the_call_never_happens_and_no_other_process_changes_the_folder_or_logs() {
     let lab = Lab::new();
     let (mut node, mut sidecar) = (lab.process("node"), lab.process("app"));
+    let mut logger = lab.process("logger");
     lab.arm(&point(CallKind::Rename, "db/*.sst", 2));
     node.run("mkdir db, put a, write, rename a db/1.sst, put b");
     node.send("rename b db/2.sst");
@@ -79,6 +80,8 @@ fn the_call_never_happens_and_no_other_process_changes_the_folder() {
     assert_eq!(earlier, ["create a 1", "write a 2", "rename a 1", "create b 1", "write b 1"]);
 
     sidecar.blocks_in("mkdir late", nix::libc::SYS_mkdir);
+    logger.blocks_in("chmod 644", nix::libc::SYS_write);
+    logger.kill().unwrap();
     node.kill().unwrap();
     until(|| lab.status().attached == 1);
     assert_eq!(lab.report().stage, Stage::Held);

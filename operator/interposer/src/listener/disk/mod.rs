@@ -178,6 +178,11 @@ impl Disk {
 
     fn handle(&mut self, call: Call, may_hold: bool) -> io::Result<()> {
         self.tracker.begin(&call);
+        // A node that had crashed at the point would not log or answer either.
+        if self.points.is_frozen(call.member) {
+            self.frozen.push(call);
+            return Ok(());
+        }
         if self.descriptors.is_write_to_stream(&call) {
             return call.reply(Reply::Continue);
         }

@@ -236,6 +236,9 @@ impl Points {
 
     pub fn attach(&mut self, id: MemberId, name: &str) {
         self.read_orders();
+        if self.members.is_empty() {
+            self.recent.clear();
+        }
         let phase = self.survey.map(|survey| survey.next_start);
         self.members.insert(id, Member { name: name.to_owned(), phase });
         self.next_member = id + 1;
@@ -261,6 +264,12 @@ impl Points {
         self.members.values_mut().for_each(|member| member.phase = phase);
     }
 
+    /// Returns whether a member has reached a point, after which all its calls have to wait.
+    pub fn is_frozen(&self, id: MemberId) -> bool {
+        let mut held = self.armed.iter().filter(|armed| armed.stage == Stage::Held);
+        held.any(|armed| self.members.get(&id).is_some_and(|member| armed.concerns(member)))
+    }
+
     /// Returns whether a member's call in the folder may go on. `describe` gets the member's name, and returns `None`
     /// for a call that changes nothing.
     pub fn admits(&mut self, id: MemberId, describe: impl FnOnce(&str) -> Option<DiskCall>) -> bool {
@@ -269,13 +278,11 @@ impl Points {
             gate.opens_at.get_or_insert_with(|| now() + points::FIRST_START_WAIT);
             return false;
         }
-        let is_frozen =
-            |all: &[Armed]| all.iter().any(|armed| armed.stage == Stage::Held && armed.concerns(member));
         for armed in &mut self.armed {
             let counted = armed.adopt_calls_of_peers();
             armed.follow(&counted);
         }
-        if is_frozen(&self.armed) {
+        if self.is_frozen(id) {
             return false;
         }
         let Some(call) = describe(&member.name) else { return true };
