@@ -6,7 +6,8 @@ use netsplit_backend::{Evidence, NodeStatus};
 use netsplit_chain_api::LoadReport;
 use netsplit_observe::NodeView;
 use netsplit_plan::experiment::{
-    Accepted, BranchBlock, LoadObserved, Observed, OtherFault, Problem, Reason, State, recording::Aim,
+    Accepted, BranchBlock, FaultState, LoadObserved, Observed, OtherFault, Phase, Problem, Reason, State,
+    recording::Aim,
 };
 use netsplit_spec::{Feature, ValidExpectation, ValidExperiment};
 
@@ -302,7 +303,9 @@ impl Collector for BeforeFaults {
         let watched = |views: &[NodeView]| views.iter().filter(|view| view.following).count();
         let has_lost_nodes =
             self.0.as_deref().is_some_and(|before| watched(&snapshot.views) < watched(before));
-        if state.faults().next().is_none() && !has_lost_nodes {
+        // A crash in a first start is over before the nodes have connected.
+        let is_calm = state.faults().all(FaultState::is_in_first_start);
+        if state.phase() == Phase::Pending || (is_calm && !has_lost_nodes) {
             self.0 = Some(snapshot.views.clone());
         }
     }

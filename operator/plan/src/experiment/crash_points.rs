@@ -19,7 +19,6 @@ use super::{
     limits::{PROOF_MS, PULL_MS},
     log::{Log, seconds},
 };
-use crate::expectations::Judge;
 
 /// How far the listeners of a node have come with a point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +82,7 @@ impl FaultState {
         Some((*self.plan.effect.kind().nodes().first()?, self.plan.effect.crash_point()?))
     }
 
-    pub(super) fn is_in_first_start(&self) -> bool {
+    pub fn is_in_first_start(&self) -> bool {
         self.point().is_some_and(|(_, point)| point.phase == CrashPhase::FirstStart)
     }
 
@@ -286,7 +285,7 @@ impl State {
             if is_own && judge.result.is_none() {
                 judge.see(record, observed, fresh);
             }
-            is_own && Judge::judge(judge, record)
+            is_own && (judge.fail_for_hang(record) || judge.judge(record))
         });
         if self.expect.iter().any(|judge| judge.result().outcome == Outcome::Failed)
             && self.exits().next().is_none()

@@ -63,7 +63,9 @@ impl State {
                 self.end([(Weight::Doubt, problem)]);
             } else if now_ms.saturating_sub(since_ms) > PENDING_MS {
                 let problem = self.not_ready_problem(node, now_ms, observed);
-                self.end([(Weight::Doubt, problem)]);
+                if !self.awaits_hang(log) {
+                    self.end([(Weight::Doubt, problem)]);
+                }
             }
         } else if !self.awaits_earlier_blocks(now_ms) {
             self.zero_ms = Some(now_ms);
@@ -100,8 +102,10 @@ impl State {
     /// Describes a node that has exited and that only a user would start again, so that waiting is of no use.
     fn exit_before_the_run(&self, now_ms: u64, observed: &Observed) -> Option<Problem> {
         let is_long_ago = |since_ms: u64| now_ms > since_ms + EXIT_GRACE_MS;
-        let name =
-            &self.nodes.list.iter().find(|node| node.stays_down_since_ms.is_some_and(is_long_ago))?.name;
+        let stays_down = |node: &&NodeState| {
+            node.stays_down_since_ms.is_some_and(is_long_ago) && !self.has_crashed_first_start(&node.name)
+        };
+        let name = &self.nodes.list.iter().find(stays_down)?.name;
         let seen = observed.nodes.iter().find(|seen| seen.name == *name)?;
         let describe = |status: &ExitStatus| {
             ExitObserved::cause_of(status, &seen.exits)
@@ -228,7 +232,8 @@ impl State {
         }
         let over = self.faults.iter().all(FaultState::is_over);
         let healed_ms = self.faults.iter().filter_map(|fault| fault.healed_at_ms).max();
-        let from_ms = healed_ms.unwrap_or(zero_ms + self.baseline_ms);
+        // A crash in a first start is healed before the baseline.
+        let from_ms = healed_ms.unwrap_or_default().max(zero_ms + self.baseline_ms);
         let awaits_refusals = self.closing.began_ms.is_none()
             && self.load.awaits_recovery(log.now_ms, &self.nodes)
             && self.expect.iter().any(Judge::is_latency);

@@ -98,6 +98,7 @@ fn a_crash_in_the_first_start_precedes_the_baseline_and_is_judged() {
     let passed = crash(&mut world, fields);
     assert_eq!(passed.verdict.phase, Phase::Passed, "{:#?}", passed.verdict);
     assert!(passed.state.zero_ms() > passed.state.faults().next().unwrap().healed_at_ms);
+    assert!(passed.verdict.lasted_ms >= 2_000, "`settle` counts from the baseline");
     let mut stuck = World { dead: after(0), ..reporting(0, stages) };
     ends(&crash(&mut stuck, fields), Phase::Failed, &Reason::NotRecovered, "no new final block");
     ends(
@@ -115,4 +116,13 @@ fn a_recover_also_judges_the_fault_that_the_lead_in_awaits() {
     let stages = &[(0, Counting), (15_000, Held), (15_300, Crashed)];
     let mut slow = World { dead: Box::new(|now| (4_000..12_000).contains(&now)), ..reporting(2, stages) };
     ends(&run(&mut slow, fields), Phase::Failed, &Reason::NotRecovered, "`a`");
+}
+
+#[test]
+fn a_join_does_not_count_as_the_recovery_from_an_earlier_crash() {
+    let fields = "faults: [{name: a, at: 2s, for: 2s, kill: [full-0]}, {at: 6s, for: 2s, join: [full-0]}]\n  \
+                  expect: [recover: {within: 5s, after: a}]";
+    assert_eq!(run(&mut World::default(), fields).verdict.phase, Phase::Passed);
+    let mut stuck = World { dead: Box::new(|now| (2_000..8_500).contains(&now)), ..World::default() };
+    ends(&run(&mut stuck, fields), Phase::Invalid, &Reason::AllNodesHeld, "has deleted the data of full-0");
 }

@@ -33,10 +33,17 @@ impl Silence {
     ) -> Option<Self> {
         // A node that hung before the first fault says nothing about the experiment.
         let first_fault_ms = record.faults.iter().filter_map(|fault| fault.requested_at_ms).min()?;
+        // A node that was crashed in its first start may never have answered.
+        let is_new = || {
+            record
+                .faults
+                .iter()
+                .any(|fault| fault.is_in_first_start() && fault.plan.effect.touched().eq([node]))
+        };
         let counts = seen.up
             && seen.is_silent
             && seen.new_blocks.is_empty()
-            && seen.answered_at_ms? + MUTE_MS >= first_fault_ms
+            && seen.answered_at_ms.map_or_else(is_new, |at_ms| at_ms + MUTE_MS >= first_fault_ms)
             && !record.history.is(node, Condition::Affected)
             && record.interference(record.step()).is_none();
         let mut silence = counts.then(|| before.unwrap_or_default())?;
