@@ -184,7 +184,7 @@ impl Recover {
         record.faults.iter().filter(|other| other.requested_at_ms > own.requested_at_ms).find_map(|other| {
             let join = other.plan.effect.process().filter(|it| it.what == NodeFault::Join)?;
             let down_ms = other.applied_at_ms?;
-            let is_late = |node: &&NodeIndex| self.first.time(**node).is_some_and(|time| time.earliest_ms() > down_ms);
+            let is_late = |node: &&NodeIndex| self.first.time(**node).is_some_and(|time| time.latest_ms() > down_ms);
             let name = record.nodes.name(*crash.nodes.iter().filter(|node| join.nodes.contains(node)).find(is_late)?);
             let text = format!(
                 "`{}` has deleted the data of {name} before it had a new block: start that fault with `after` and \
