@@ -33,14 +33,15 @@ async fn is_reachable(session: &Session, node: &PlannedNode) -> bool {
     answers(CLOSED_PORT).await || answers(session.chain.ports(node.index).api).await
 }
 
-/// Probes a node if it is mute. `call` is the request that the node has yet to answer, which stays open across samples.
+/// Probes a node if it is mute or has never answered. `call` is the request that the node has yet to answer, which stays
+/// open across samples.
 pub(crate) async fn probe(
     session: &Arc<Session>,
     node: &PlannedNode,
     view: &NodeView,
     call: &mut JoinSet<bool>,
 ) -> Probe {
-    if !view.is_mute(unix_ms()) {
+    if !view.is_mute(unix_ms()) && !view.has_never_answered() {
         return Probe::default();
     }
     let has_answered = matches!(call.try_join_next(), Some(Ok(true)));

@@ -117,11 +117,16 @@ impl NodeView {
             && self.answered_at_ms.is_some_and(|at_ms| at_ms + MUTE_MS <= now_ms)
     }
 
+    /// Whether the node is being called and has not answered once, like one that is stuck in its first start.
+    pub fn has_never_answered(&self) -> bool {
+        self.answered_at_ms.is_none() && self.asked_at_ms.is_some()
+    }
+
     /// See [`NodeObserved::is_silent`](netsplit_plan::experiment::NodeObserved::is_silent).
     pub(crate) fn is_silent(&self, now_ms: u64) -> bool {
         // A stream that is made of polls stays open only while the node answers them.
         let answers_polls = self.following && self.clock.is_none();
-        self.is_mute(now_ms)
+        (self.is_mute(now_ms) || self.has_never_answered())
             && !answers_polls
             && self.refused_at_ms.is_none_or(|at_ms| at_ms + MUTE_MS <= now_ms)
     }

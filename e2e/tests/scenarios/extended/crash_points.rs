@@ -1,6 +1,7 @@
 //! Crashes before a disk call, on this machine.
 
-use netsplit_e2e::Lab;
+use netsplit_e2e::{Lab, document, exit};
+use serde_json::json;
 
 use crate::{
     chains::{passes, read},
@@ -51,4 +52,18 @@ fn the_points_of_each_phase_are_listed() {
 #[test]
 fn a_sidecar_has_points_of_its_own() {
     on(&Here::new()).a_sidecar_has_points_of_its_own();
+}
+
+/// etcd creates its log before it writes its members there (etcd-io/etcd#2877).
+#[test]
+fn etcd_hangs_after_a_crash_in_its_first_start() {
+    let testnet = json!({ "chain": { "name": "etcd" }, "blockTime": "200ms", "nodes": [{ "name": "m" }] });
+    let before = json!({ "call": "write", "path": "*/wal/*.wal", "phase": "first-start" });
+    let faults = json!([{ "kill": ["m-0"], "for": "2s", "before": before }]);
+    let spec = json!({ "testnet": "new", "faults": faults, "expect": [{ "recover": { "within": "2s" } }] });
+    let lab = Lab::new();
+    let file = lab
+        .write("new.yaml", &(document("Testnet", "new", &testnet) + &document("Experiment", "new", &spec)));
+    let (code, outcome) = lab.experiment(&file);
+    assert!(code == exit::FAILED && outcome.words().contains("m-0 hung"), "{}", outcome.words());
 }

@@ -115,7 +115,8 @@ pub struct NodeObserved {
     pub unread_head: Option<u64>,
     /// Whether the node is being called, but has not answered for [`MUTE_MS`](super::limits::MUTE_MS).
     pub is_mute: bool,
-    /// Whether the node is mute, and has not answered any other call for that long either, not even with an error.
+    /// Whether the node is mute or has never answered, and has not answered any other call lately, not even with an
+    /// error.
     pub is_silent: bool,
     /// Whether the node's network stack has answered netsplit in the sample that `cpu_wait` is from. It is needed only
     /// for a silent node.
