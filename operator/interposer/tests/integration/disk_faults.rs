@@ -39,7 +39,8 @@ const SPACE: &[(&str, &str)] = &[
     ("allocate 16384", "pwrite 8192, allocate 16384, !pwrite 65536 20000"),
     ("reserve 16384", "write, write, !write"),
     ("pwrite 0 10", "pwrite 10 10, pwrite 4096 0, !pwrite 4096 1"),
-    ("pwrite 0 10", "copy 4, !copy 0"),
+    ("pwrite 0 10", "copy 4"),
+    ("write", "!copy 0"),
 ];
 
 fn check_space(lab: &Lab, set_full: impl Fn(bool)) {
