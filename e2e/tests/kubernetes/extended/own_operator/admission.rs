@@ -156,9 +156,10 @@ fn refused() -> Vec<Refused> {
         (fault("disk: [a], delay: 1s, full: true"), "a `disk` has one of `delay`, `full` and `errors`"),
         (fault("kill: [a], every: 9s"), "`every` and `repeat` go together"),
         (fault("kill: [a], rest: bridge"), "only a `partition` has a `rest`"),
+        (fault("pause: [a], before: {call: sync, path: a}"), "can begin before a disk call"),
         (
             "{testnet: net, faults: [{for: 1s, kill: [a]}]}".to_owned(),
-            "a fault needs `at`, `height`, `log`, `after` or `halt`",
+            "a fault needs `at`, `height`, `log`, `after`, `halt` or `before`",
         ),
         (fault("upgrade: [a]"), "an `upgrade` needs `to`"),
         (fault("kill: [a], every: 9s, repeat: 0"), "should be greater than or equal to 1"),
