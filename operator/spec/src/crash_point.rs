@@ -39,14 +39,22 @@ pub struct CrashPoint {
 }
 
 impl CrashPoint {
-    pub const DEFAULT_WITHIN: Duration = Duration::from_mins(1);
-
     pub fn pattern(&self) -> &str {
         self.path.as_deref().unwrap_or("*")
     }
 
     pub fn count(&self) -> u32 {
         self.count.unwrap_or(1)
+    }
+
+    pub fn within(&self) -> Duration {
+        self.within.unwrap_or(Duration::from_mins(1))
+    }
+
+    /// Returns the place of the fault whose trigger arms this point, if the crash has the place `crash` in a validated
+    /// experiment. That is the crash's [lead-in](CrashPhase::lead_in), or else the crash itself.
+    pub fn opening(&self, crash: usize) -> usize {
+        crash - usize::from(self.phase.lead_in().is_some())
     }
 }
 

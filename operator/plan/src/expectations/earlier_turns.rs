@@ -56,12 +56,7 @@ impl Judge {
         ids: &[String],
     ) {
         let ValidExpectation::Recover { within, fault } = *own else { return };
-        // The lead-in of a crash has its trigger.
-        let opening = |n: usize| {
-            n - usize::from(
-                experiment.faults[n].before.as_ref().is_some_and(|it| it.phase.lead_in().is_some()),
-            )
-        };
+        let opening = |n: usize| experiment.faults[n].before.as_ref().map_or(n, |point| point.opening(n));
         let mut next = opening(fault);
         let is_covered = |n: usize| {
             let mut all = experiment.expect.iter();

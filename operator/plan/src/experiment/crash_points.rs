@@ -113,11 +113,8 @@ impl State {
 
     /// Returns the fault whose point the trigger of this fault arms.
     fn armed_by(&self, n: usize) -> Option<usize> {
-        let has_lead_in = |n: usize| Some(self.faults.get(n)?.point()?.1.phase.lead_in().is_some());
-        [(n, false), (n + 1, true)]
-            .into_iter()
-            .find(|(n, wanted)| has_lead_in(*n) == Some(*wanted))
-            .map(|(n, _)| n)
+        let opening = |crash: usize| Some(self.faults.get(crash)?.point()?.1.opening(crash));
+        [n, n + 1].into_iter().find(|crash| opening(*crash) == Some(n))
     }
 
     /// Returns whether the fault's point is armed, or that of the crash which it leads in.
@@ -245,16 +242,17 @@ impl State {
 
     fn end_of_point(&self, n: usize, confirmed_ms: u64, now_ms: u64, observed: &Observed) -> Option<End> {
         let (node, point) = self.faults[n].point()?;
+        let lead_in = point.opening(n);
         let (began_ms, is_over) = match point.phase {
             CrashPhase::Running => (confirmed_ms, false),
             CrashPhase::FirstStart => (confirmed_ms, self.head_of(node, observed) > 0),
-            CrashPhase::Shutdown => (confirmed_ms, self.faults[n - 1].applied_at_ms.is_some()),
+            CrashPhase::Shutdown => (confirmed_ms, self.faults[lead_in].applied_at_ms.is_some()),
             CrashPhase::Start | CrashPhase::Join => (
-                self.faults[n - 1].healed_at_ms?,
-                self.recoveries.reached_at_ms(n - 1, Milestone::Progress).is_some(),
+                self.faults[lead_in].healed_at_ms?,
+                self.recoveries.reached_at_ms(lead_in, Milestone::Progress).is_some(),
             ),
         };
-        let within_ms = point.within.unwrap_or(CrashPoint::DEFAULT_WITHIN).as_millis() as u64;
+        let within_ms = point.within().as_millis() as u64;
         if is_over { Some(End::Phase) } else { (now_ms > began_ms + within_ms).then_some(End::Time) }
     }
 

@@ -75,7 +75,7 @@ fn joined(calls: &[CallTally], separator: &str) -> String {
 pub(super) fn miss(node: &str, point: &CrashPoint, end: End, seen: &PointObserved) -> String {
     let until = match end {
         End::Time => {
-            format!("within {}", format_duration(point.within.unwrap_or(CrashPoint::DEFAULT_WITHIN)))
+            format!("within {}", format_duration(point.within()))
         }
         End::Phase if point.phase == CrashPhase::Shutdown => format!("before {node} had exited"),
         End::Phase => format!("before {node} had a new block"),
