@@ -47,6 +47,11 @@ impl Armed {
         self.point.process.as_ref().is_none_or(|name| *name == member.name)
     }
 
+    /// Returns whether the point is held, and none of its processes is left among these members.
+    fn holds_none_of(&self, members: &BTreeMap<MemberId, Member>) -> bool {
+        self.stage == Stage::Held && !members.values().any(|member| self.concerns(member))
+    }
+
     fn matches(&self, call: &DiskCall) -> bool {
         let mut paths = [&call.path].into_iter().chain(&call.to);
         self.point.call == call.kind && paths.any(|path| pattern::matches(&self.point.pattern, path))
@@ -249,7 +254,7 @@ impl Points {
         let Some(gone) = self.members.remove(&id) else { return };
         self.has_thawed = true;
         for armed in self.armed.iter_mut().filter(|armed| armed.concerns(&gone)) {
-            if armed.stage == Stage::Held && !self.members.values().any(|member| armed.concerns(member)) {
+            if armed.holds_none_of(&self.members) {
                 armed.stage = Stage::Crashed;
             }
         }
@@ -325,8 +330,7 @@ impl Points {
     pub fn report(&self) -> Reports {
         let point = |armed: &Armed| {
             // A container without a process of the point has nothing to crash. It still holds a process that starts.
-            let is_idle =
-                armed.stage == Stage::Held && !self.members.values().any(|member| armed.concerns(member));
+            let is_idle = armed.holds_none_of(&self.members);
             let is_closed = armed.stage == Stage::Closed;
             PointReport {
                 id: armed.point.id,
