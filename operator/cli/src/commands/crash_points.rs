@@ -84,7 +84,14 @@ fn survey(testnet: &Testnet, running: Duration) -> Result<Experiment> {
             .map_err(|problems| Usage(problems.to_string()))?;
         Ok(experiment)
     };
-    experiment(&[&restart, &join]).or_else(|_| experiment(&[&restart]))
+    let without_join = experiment(&[&restart])?;
+    if joiners.is_empty() {
+        return Ok(without_join);
+    }
+    Ok(experiment(&[&restart, &join]).unwrap_or_else(|refusal| {
+        eprintln!("the list leaves out the phase `join`, because the full nodes cannot join: {refusal}");
+        without_join
+    }))
 }
 
 /// Lists the points in one table for each group, whose nodes mostly make the same calls.
