@@ -10,6 +10,7 @@
 //! * `model` decides what is durable and what a power loss takes back. It is pure.
 //! * `protocol.rs` defines the requests and answers, and `cause.rs` the reasons why a run is Invalid.
 //! * `listener/filter.rs` selects the system calls, and `listener/disk/decode.rs` interprets their arguments.
+//! * `listener/disk/paths.rs` resolves their paths, also for a node that runs in an image on one machine.
 //! * `listener/disk/faults.rs` delays and fails calls, and `listener/disk/tracker.rs` feeds the model.
 //! * `listener/disk/space.rs` finds out which writes need new blocks.
 //! * `listener/disk/unattached.rs` notices processes whose calls the listener cannot see.

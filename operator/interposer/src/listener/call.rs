@@ -6,9 +6,9 @@ use std::{
     io::{self, ErrorKind},
     os::{
         fd::{AsRawFd as _, OwnedFd},
-        unix::fs::FileExt as _,
+        unix::fs::{FileExt as _, MetadataExt as _},
     },
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
@@ -39,6 +39,8 @@ pub struct Call {
     arch: u32,
     pub role: Role,
     pub member: MemberId,
+    /// Whether the thread has another root folder than the listener, as in an image on one machine.
+    pub has_own_root: bool,
     pub thread: u32,
     pub number: i64,
     pub args: [u64; 6],
@@ -61,6 +63,7 @@ impl Call {
                 arch: raw.data.arch,
                 role,
                 member,
+                has_own_root: false,
                 thread: raw.pid,
                 number: raw.data.nr.into(),
                 args: raw.data.args,
@@ -145,6 +148,12 @@ impl Call {
         fs::read(self.proc("stat")).is_ok_and(|stat| {
             stat.rsplit(|byte| *byte == b')').next().is_some_and(|rest| rest.starts_with(b" D"))
         })
+    }
+
+    /// Returns whether a folder is the thread's root.
+    pub fn is_root(&self, folder: &Path) -> io::Result<bool> {
+        let (root, folder) = (fs::metadata(self.proc("root"))?, fs::metadata(folder)?);
+        Ok((root.dev(), root.ino()) == (folder.dev(), folder.ino()))
     }
 
     pub fn proc(&self, entry: impl std::fmt::Display) -> PathBuf {

@@ -134,6 +134,20 @@ struct Filter {
     fd: Arc<OwnedFd>,
     role: Role,
     member: MemberId,
+    /// See [`Call::has_own_root`]. A command enters its image before it is attached, so one look is enough.
+    has_own_root: Option<bool>,
+}
+
+impl Filter {
+    fn receive(&mut self) -> io::Result<Option<Call>> {
+        let Some(mut call) = Call::receive(&self.fd, self.role, self.member)? else { return Ok(None) };
+        if self.has_own_root.is_none() {
+            self.has_own_root = call.is_root(Path::new("/")).ok().map(|is_shared| !is_shared);
+        }
+        // The slower way to resolve paths is right for any root.
+        call.has_own_root = self.has_own_root.unwrap_or(true);
+        Ok(Some(call))
+    }
 }
 
 struct Node {
@@ -158,7 +172,7 @@ impl Node {
         if self.filters.iter().all(|filter| filter.role == Role::Command) {
             self.clock.iter().for_each(Clock::forget_programs);
         }
-        self.filters.push(Filter { fd: Arc::new(filter), role, member });
+        self.filters.push(Filter { fd: Arc::new(filter), role, member, has_own_root: None });
         Ok(())
     }
 
@@ -178,8 +192,7 @@ impl Node {
                     self.disk.iter_mut().for_each(|disk| disk.tracker.begin_idle());
                 }
             } else if events.contains(PollFlags::POLLIN)
-                && let Filter { fd, role, member } = &self.filters[index]
-                && let Some(call) = Call::receive(fd, *role, *member)?
+                && let Some(call) = self.filters[index].receive()?
             {
                 self.dispatch(call)?;
             }

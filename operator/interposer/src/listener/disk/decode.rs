@@ -12,7 +12,8 @@ use nix::libc;
 
 use super::{
     faults::Needs,
-    files::{Folder, Name, Target, path_argument},
+    files::{Folder, Name, Target},
+    paths::{self, path_argument},
     space,
 };
 use crate::listener::call::{Call, mapped_range};
@@ -111,8 +112,10 @@ pub fn reads_names(call: &Call) -> bool {
 pub fn decode(call: &Call, folder: &Folder) -> io::Result<Operation> {
     match (Decoder { call, folder }).operation() {
         Ok(operation) => Ok(operation.unwrap_or(Operation::Other)),
-        // The kernel rejects a bad address or a closed descriptor too.
-        Err(error) if error.raw_os_error() == Some(libc::EFAULT) => Ok(Operation::Other),
+        // The kernel rejects a bad address, a cycle of links or a closed descriptor too.
+        Err(error) if matches!(error.raw_os_error(), Some(libc::EFAULT | libc::ELOOP)) => {
+            Ok(Operation::Other)
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound && call.proc("fd").exists() => {
             Ok(Operation::Other)
         }
@@ -224,7 +227,7 @@ impl Decoder<'_> {
     }
 
     fn file(&self, folder_fd: u64, address: u64) -> io::Result<Option<Target>> {
-        self.folder.by_path(&path_argument(self.call, folder_fd, address)?)
+        self.folder.by_path(&paths::follow(self.call, path_argument(self.call, folder_fd, address)?)?)
     }
 
     fn change(&self, fd: u64, change: Change) -> Decoded {
@@ -303,8 +306,9 @@ impl Decoder<'_> {
         let parts: Vec<_> = maps.lines().filter_map(|line| SharedMapping::within(line, &addresses)).collect();
         let Some(first) = parts.first() else { return Ok(None) };
         if parts.iter().all(|part| (part.inode, part.path) == (first.inode, first.path))
-            && let Some(file) = self.folder.by_path(first.path)?
-            && first.inode.parse() == Ok(file.metadata.ino())
+            && let Some(file) = self.folder.by_path(&paths::of_mapping(self.call, first.path))?
+            // An overlayfs may show two inode numbers for one file. No file of an image has a name in the folder.
+            && (first.inode.parse() == Ok(file.metadata.ino()) || (self.call.has_own_root && !file.is_inside))
         {
             let start = parts.iter().map(|part| part.range.start).fold(u64::MAX, u64::min);
             let end = parts.iter().map(|part| part.range.end).fold(0, u64::max).min(file.metadata.len());
@@ -316,8 +320,10 @@ impl Decoder<'_> {
     fn open(&self, folder_fd: u64, address: u64, flags: i32) -> Decoded {
         let path = path_argument(self.call, folder_fd, address)?;
         let exclusive = libc::O_CREAT | libc::O_EXCL;
+        let is_exclusive = flags & exclusive == exclusive;
+        let path = if is_exclusive { path } else { paths::follow(self.call, path)? };
         if flags & libc::O_TRUNC != 0
-            && flags & exclusive != exclusive
+            && !is_exclusive
             && let Some(file) = self.folder.by_path(&path)?
         {
             return Ok(Some(Operation::File(file, Change::Resize(0))));

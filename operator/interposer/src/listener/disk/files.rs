@@ -1,16 +1,12 @@
 //! Finds the files that a call's descriptors and paths refer to.
 
 use std::{
-    ffi::OsStr,
     fs::{self, File, Metadata},
     io::{self, ErrorKind},
     ops::Range,
     os::{
         fd::AsRawFd as _,
-        unix::{
-            ffi::OsStrExt as _,
-            fs::{FileExt as _, MetadataExt as _},
-        },
+        unix::fs::{FileExt as _, MetadataExt as _},
     },
     path::{Path, PathBuf},
     rc::Rc,
@@ -91,21 +87,6 @@ impl Folder {
     }
 }
 
-/// Returns a path that means to the listener what the call's path means to its thread.
-pub fn path_argument(call: &Call, folder_fd: u64, address: u64) -> io::Result<PathBuf> {
-    let bytes = call.memory()?.path(address)?;
-    let given = Path::new(OsStr::from_bytes(&bytes));
-    for (prefix, entry) in [("/proc/self", ""), ("/proc/thread-self", ""), ("/dev/fd", "fd"), ("/", "root")] {
-        if let Ok(rest) = given.strip_prefix(prefix) {
-            return Ok(call.proc(entry).join(rest));
-        }
-    }
-    Ok(match folder_fd as i32 {
-        libc::AT_FDCWD => call.proc("cwd").join(given),
-        fd => call.proc(format_args!("fd/{fd}")).join(given),
-    })
-}
-
 /// Turns the errors that the node also gets for a path into `None`.
 fn reachable<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result.as_ref().map_err(io::Error::raw_os_error) {
@@ -119,6 +100,15 @@ pub fn existing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         result => result.map(Some),
     }
+}
+
+/// Opens the file behind a link in `/proc` by its name, if that name leads the listener to the same file.
+///
+/// A descriptor that was opened through a container's mount forgets most of its path when the container ends, as
+/// in an upgrade of its image.
+pub fn open_by_name(link: &Path, id: FileId) -> Option<File> {
+    let file = open_path(&fs::read_link(link).ok()?).ok()?;
+    file.metadata().is_ok_and(|metadata| id_of(&metadata) == id).then_some(file)
 }
 
 pub fn id_of(metadata: &Metadata) -> FileId {

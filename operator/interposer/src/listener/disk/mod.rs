@@ -7,6 +7,7 @@ mod descriptors;
 mod faults;
 mod files;
 mod outside;
+mod paths;
 mod peers;
 mod points;
 mod refusals;

@@ -24,7 +24,7 @@ use self::mapped::Mapped;
 use super::{
     abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
-    files::{Folder, Name, Target, id_of, is_deleted},
+    files::{Folder, Name, Target, id_of, is_deleted, open_by_name},
     outside::{self, OutsideFiles},
     peers::{Peers, Scope},
     unattached::{Snapshot, Visitors},
@@ -72,6 +72,8 @@ pub struct Tracker {
     visited_at: Duration,
     /// What the undo log covered when the last attached process exited. It is empty while one runs.
     idle: Snapshot,
+    /// Whether any call has come from a process with its own root.
+    has_containers: bool,
 }
 
 impl Tracker {
@@ -114,6 +116,7 @@ impl Tracker {
             visited_at: Duration::ZERO,
             abandoned: Abandoned::next_to(&config.socket),
             idle: Snapshot::default(),
+            has_containers: false,
         })
     }
 
@@ -158,6 +161,7 @@ impl Tracker {
     /// Forgets calls that have returned. This must precede the decoding, whose result they could outdate.
     pub fn begin(&mut self, call: &Call) {
         self.begun_at = now();
+        self.has_containers |= call.has_own_root;
         self.in_flight.retain(|other| {
             other.call.thread != call.thread && !(reads_names(call) && other.call.has_returned())
         });
@@ -381,10 +385,17 @@ impl Tracker {
         if self.model.is_tracked(id) {
             return Ok(());
         }
+        let own = self.open_on_own_mount(id, link).map(|file| (link_to(&file), file));
+        let link = own.as_ref().map_or(link, |(link, _)| link);
         // A descriptor for writing would keep the node from executing the file (ETXTBSY).
         let file =
             File::open(link).ok().filter(|file| file.metadata().is_ok_and(|metadata| id_of(&metadata) == id));
         self.model.track(id, Rc::new(file.ok_or(Gap::Unreadable)?), now())
+    }
+
+    /// Returns `None` if the link itself is as good, or is the only way to the file.
+    fn open_on_own_mount(&self, id: FileId, link: &Path) -> Option<File> {
+        self.has_containers.then(|| open_by_name(link, id)).flatten()
     }
 
     /// Records a creation, removal or rename. `has_effect` says whether it would change the present folder.

@@ -62,7 +62,8 @@ impl Tracker {
                 self.note_gap(CauseKind::UntrackedFile, &file.path, "too many files are mapped");
                 return Ok(());
             }
-            let mut mapped = Mapped { file: open_path(&file.link)?, allocated: None };
+            let file = self.open_on_own_mount(id, &file.link).map_or_else(|| open_path(&file.link), Ok)?;
+            let mut mapped = Mapped { file, allocated: None };
             mapped.note_space();
             self.mapped.insert(id, mapped);
         }
