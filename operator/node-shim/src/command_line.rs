@@ -2,7 +2,18 @@
 
 use std::{os::unix::process::CommandExt as _, path::PathBuf, process::Command};
 
-use crate::{containers, interposition, launch::find, processes, upgrade};
+use crate::{
+    containers,
+    image_root::Entry,
+    interposition,
+    launch::{MAIN_PROCESS, current_folder, find},
+    launch_error::LaunchError,
+    processes, upgrade,
+};
+
+/// The variables that would lead a program away from the home folder that it is given.
+pub(crate) const HOME_VARIABLES: [&str; 4] =
+    ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
 
 #[derive(Clone, Default)]
 pub(crate) struct CommandLine {
@@ -10,18 +21,35 @@ pub(crate) struct CommandLine {
     pub environment: Vec<(String, String)>,
     /// The node's folder, which is also its home. A node without a launch file inherits both.
     pub folder: Option<PathBuf>,
+    /// The sidecar whose own image has the program. Any other command runs in the node's image.
+    pub image_of: Option<String>,
 }
 
 impl CommandLine {
-    /// Looks the program up in this process's container, and builds the command.
-    pub fn build(&self) -> Result<Command, String> {
+    /// Looks the program up and builds the command. Call this for each start, because an upgrade may have replaced
+    /// the [container](crate::image_root).
+    pub fn build(&self) -> Result<Command, LaunchError> {
+        let Some(entry) = Entry::published(self.image_of.as_deref().unwrap_or(MAIN_PROCESS))? else {
+            return self.build_here();
+        };
+        let folder = self.folder.clone().map_or_else(current_folder, Ok)?;
+        entry.build(&self.words, &self.environment, &folder, |_| {}).map_err(|error| match &self.image_of {
+            Some(name) => {
+                LaunchError { message: format!("{} (in the image of `{name}`)", error.message), ..error }
+            }
+            None => error,
+        })
+    }
+
+    /// Builds a command that sees the same files as this process.
+    fn build_here(&self) -> Result<Command, LaunchError> {
         let (program, arguments) = self.words.split_first().ok_or("a command has no program")?;
         let mut command = Command::new(find(program));
         command.args(arguments);
         if let Some(folder) = &self.folder {
             // Many programs write below HOME, which must not be the user's own.
             command.current_dir(folder).env("HOME", folder);
-            for inherited in ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"] {
+            for inherited in HOME_VARIABLES {
                 command.env_remove(inherited);
             }
         } else {

@@ -8,16 +8,22 @@ use nix::{
     unistd::getuid,
 };
 
-use crate::launch::RECORDS;
+use crate::{image_root, launch::RECORDS};
 
 /// The variable with which a Chain or a group asks for this.
 const VARIABLE: &str = "NETSPLIT_ISOLATE_HOME";
-const USERS: &str = "/etc/passwd";
+pub(crate) const USERS: &str = "/etc/passwd";
+
+/// Returns whether a node's environment asks for a home of its own in /etc/passwd.
+pub fn wants_own_home(environment: &[(String, String)]) -> bool {
+    environment.iter().any(|(name, value)| name == VARIABLE && value == "1")
+}
 
 /// If the node's environment asks for it, shows this process and its children a copy of /etc/passwd in which
 /// `folder` is their home.
 pub(crate) fn isolate(environment: &[(String, String)], folder: &Path) -> Result<(), String> {
-    if !environment.iter().any(|(name, value)| name == VARIABLE && value == "1") {
+    // A container on one machine has got the changed file together with its layer.
+    if !wants_own_home(environment) || image_root::published_folder().is_some() {
         return Ok(());
     }
     mount_copy(folder).map_err(|error| {
@@ -30,22 +36,25 @@ pub(crate) fn isolate(environment: &[(String, String)], folder: &Path) -> Result
 
 fn mount_copy(folder: &Path) -> io::Result<()> {
     const NONE: Option<&str> = None;
-    let users = match fs::read(USERS) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        read => read?,
-    };
-    let home = folder.to_str().filter(|home| !home.contains([':', '\n']));
-    let home = home.ok_or_else(|| io::Error::other("that file cannot hold the path of the node's folder"))?;
-    // For an unlisted user ID, programs have only `HOME`.
-    let Some(changed) = with_home(&String::from_utf8_lossy(&users), getuid().as_raw(), home) else {
-        return Ok(());
-    };
+    let Some(changed) = changed_users(getuid().as_raw(), folder)? else { return Ok(()) };
     let copy = folder.join(RECORDS).join("passwd");
     fs::write(&copy, changed)?;
     unshare(CloneFlags::CLONE_NEWNS)?;
     // Without this, the next mount could propagate to the whole machine.
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
     Ok(mount(Some(&copy), USERS, NONE, MsFlags::MS_BIND, NONE)?)
+}
+
+/// Reads /etc/passwd, and returns it with `folder` as this user's home. Returns `None` for an unlisted user, for
+/// whom programs have only `HOME`.
+pub(crate) fn changed_users(user: u32, folder: &Path) -> io::Result<Option<String>> {
+    let users = match fs::read(USERS) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read?,
+    };
+    let home = folder.to_str().filter(|home| !home.contains([':', '\n']));
+    let home = home.ok_or_else(|| io::Error::other("that file cannot hold the path of the node's folder"))?;
+    Ok(with_home(&String::from_utf8_lossy(&users), user, home))
 }
 
 /// Returns the list of users with another home for one of them, or `None` if that user is not listed.

@@ -22,7 +22,7 @@ use crate::{
     BY_SIGNAL,
     command_line::CommandLine,
     containers::Container,
-    interposition,
+    image_root, interposition,
     launch_error::LaunchError,
     launcher,
     member::Member,
@@ -80,7 +80,7 @@ pub struct Sidecar {
     pub command: Vec<String>,
     /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
-    /// The image of the sidecar's own container, which only a pod has.
+    /// The image of the sidecar's own container. A node that runs the host's programs ignores it.
     pub image: Option<String>,
     /// The commands that initialize a new folder, after the patches.
     pub init: Vec<Vec<String>>,
@@ -290,7 +290,7 @@ impl Launch {
             if is_new {
                 forget(folder).map_err(cannot("record the start of `init`"))?;
             }
-            self.run_init(&sidecar.init, folder, Container::of(sidecar))?;
+            self.run_init(&sidecar.init, folder, Some(sidecar))?;
             write_atomically(folder, &ready, 0o644, &[])
                 .and_then(|()| remove(&folder.join(WIPE_MARKER)))
                 .map_err(cannot("record the end of `init`"))?;
@@ -302,11 +302,12 @@ impl Launch {
         &self,
         commands: &[Vec<String>],
         folder: &Path,
-        mut container: Option<Container>,
+        sidecar: Option<&Sidecar>,
     ) -> Result<(), LaunchError> {
+        let mut container = sidecar.and_then(Container::of);
         interposition::settle().map_err(|error| format!("cannot start `init`: {error}"))?;
         for words in commands {
-            let command = self.command_line(words, folder);
+            let command = self.command_line(words, folder, sidecar);
             let status = match &mut container {
                 Some(container) => container.run(&command)?,
                 None => command.build()?.status().map_err(|error| not_started(&words[0], &error))?,
@@ -319,16 +320,17 @@ impl Launch {
         Ok(())
     }
 
-    fn command_line(&self, words: &[String], folder: &Path) -> CommandLine {
+    fn command_line(&self, words: &[String], folder: &Path, sidecar: Option<&Sidecar>) -> CommandLine {
         CommandLine {
             words: words.to_vec(),
             environment: self.environment.clone(),
             folder: Some(folder.to_owned()),
+            image_of: sidecar.filter(|sidecar| sidecar.image.is_some()).map(|sidecar| sidecar.name.clone()),
         }
     }
 
     pub(crate) fn command_of(&self, words: &[String], folder: &Path) -> Result<Command, String> {
-        self.command_line(words, folder).build()
+        self.command_line(words, folder, None).build().map_err(|error| error.message)
     }
 }
 
@@ -393,6 +395,10 @@ pub(crate) fn find(program: &str) -> PathBuf {
 }
 
 pub(crate) fn not_started(program: &str, error: &io::Error) -> LaunchError {
+    // The program was checked in its image already, and the host's files say nothing about it.
+    if image_root::published_folder().is_some() {
+        return format!("cannot start `{program}` in its image: {error}").into();
+    }
     let is_not_found = error.kind() == ErrorKind::NotFound;
     if is_not_found && find(program).is_file() {
         return format!("cannot start `{program}`: its interpreter or its dynamic loader is missing").into();
@@ -444,12 +450,12 @@ pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
     }
     let mut members = Vec::new();
     for sidecar in &launch.sidecars {
-        let mut member =
-            Member::new(&sidecar.name, launch.command_line(&sidecar.command, &folder), sidecar.port)?;
+        let command = launch.command_line(&sidecar.command, &folder, Some(sidecar));
+        let mut member = Member::new(&sidecar.name, command, sidecar.port)?;
         member.container = Container::of(sidecar);
         members.push(member);
     }
-    members.push(Member::new(MAIN_PROCESS, launch.command_line(&launch.command, &folder), None)?);
+    members.push(Member::new(MAIN_PROCESS, launch.command_line(&launch.command, &folder, None), None)?);
     supervise(members, launch.grace.unwrap_or(GRACE))
 }
 

@@ -18,6 +18,7 @@
 //! * `fault.rs` and `lease.rs` define the faults of a process and their lease, for both backends.
 //! * `launcher.rs` and `member.rs` start a node's processes, kill or pause single ones, and shut them down.
 //! * `containers.rs` runs a sidecar in a container of its own.
+//! * `image_root.rs` runs processes inside an image on one machine.
 //! * `interposition.rs` attaches processes to their seccomp listener, and cuts the power, for both backends.
 //! * `exits.rs` decides which exit is a crash.
 //! * `subreaper.rs` runs a user's script, inside a node or on the host.
@@ -33,6 +34,7 @@ pub mod exits;
 mod fault;
 pub mod frame;
 mod home;
+pub mod image_root;
 pub mod interposition;
 pub mod join;
 pub mod kernel;

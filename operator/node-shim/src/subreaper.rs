@@ -34,8 +34,10 @@ use nix::{
 };
 
 use crate::{
-    BY_SIGNAL, interposition, kernel,
-    launch::{self, Launch},
+    BY_SIGNAL,
+    image_root::Entry,
+    interposition, kernel,
+    launch::{self, Launch, MAIN_PROCESS},
     launcher::TICK,
     member, reaper,
     script::{Event, MAX_EVENT_BYTES, Script},
@@ -109,10 +111,18 @@ fn command(mut script: Script, arguments: &[String]) -> Result<Command, String> 
         Launch { command: vec![value.clone()], ..Launch::default() }
     };
     node.upgrade(Upgrade::from_environment()?);
-    let program = launch::find(node.command.first().ok_or("the node has no program")?);
+    let entry = Entry::published(MAIN_PROCESS)?;
+    let name = node.command.first().ok_or("the node has no program")?;
+    let program = match &entry {
+        Some(entry) => entry.find(name, &node.environment)?,
+        None => launch::find(name),
+    };
     script.environment.push(("NETSPLIT_PROGRAM".to_owned(), program.to_string_lossy().into_owned()));
     script.expand();
     node.environment.extend(script.environment);
+    if let Some(entry) = entry {
+        return entry.command(&script.words, &node.environment, &launch::current_folder()?);
+    }
     if has_launch_file {
         return node.command_of(&script.words, &launch::current_folder()?);
     }

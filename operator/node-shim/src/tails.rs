@@ -4,11 +4,15 @@
 //! lines and skips others. It does so whether a script redirects the node's output into the file, or the node
 //! writes the file itself.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use nix::unistd::Pid;
 
 use crate::{
+    image_root::View,
     kernel,
     launch::RECORDS,
     member::say,
@@ -32,9 +36,10 @@ impl FileFollower {
         let arguments = kernel::read_lossy(format!("/proc/{pid}/cmdline"))?;
         let arguments = || arguments.split('\0').skip(1);
         arguments().find(|word| is_follow_option(word))?;
-        let folder = format!("/proc/{pid}/cwd");
-        let named: Vec<Channel> =
-            arguments().filter_map(|word| Channel::of(Path::new(&folder).join(word))).collect();
+        let process = PathBuf::from(format!("/proc/{pid}"));
+        let view = View::of(&process).ok()?;
+        let folder = view.current_folder(&process).ok()?;
+        let named: Vec<Channel> = arguments().filter_map(|word| view.channel(&folder.join(word))).collect();
         let files: Vec<_> = relays::inputs(pid).filter(|(input, _)| input.is_file).collect();
         let is_stale =
             files.iter().any(|(file, descriptor)| !descriptor.ends_with("0") && !named.contains(file));

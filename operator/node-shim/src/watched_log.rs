@@ -9,6 +9,7 @@ use std::{
 };
 
 use crate::{
+    image_root::View,
     log_file::{LogEnd, LogOffsets},
     relays::Channel,
 };
@@ -21,7 +22,9 @@ const REMEMBERED_BYTES: u64 = 256;
 pub(crate) struct WatchedLog {
     pub channel: Channel,
     file: File,
+    /// The file's name, which the process that writes to it resolves in `view`.
     path: PathBuf,
+    view: View,
     /// The offset at which the shutdown's output begins.
     shutdown_offset: u64,
     last_seen: End,
@@ -57,8 +60,17 @@ impl WatchedLog {
         let channel = Channel::from_metadata(&metadata).filter(|channel| channel.is_file)?;
         let file = File::open(descriptor).ok()?;
         let path = fs::read_link(descriptor).unwrap_or_else(|_| descriptor.to_owned());
+        let view = View::of(descriptor.ancestors().nth(2).unwrap_or(descriptor)).ok()?;
         let last_seen = End::of(&file, &metadata).ok()?;
-        Some(Self { channel, file, path, shutdown_offset: last_seen.size, last_seen, was_emptied: false })
+        Some(Self {
+            channel,
+            file,
+            path,
+            view,
+            shutdown_offset: last_seen.size,
+            last_seen,
+            was_emptied: false,
+        })
     }
 
     /// Notes whether the file was emptied since the last call.
@@ -91,8 +103,8 @@ impl WatchedLog {
             vec![LogEnd::read(&self.file, since(if is_intact { self.shutdown_offset } else { 0 }))?];
         // Whatever the shutdown wrote before the file was emptied is lost.
         ends[0].is_truncated |= !is_intact;
-        if Channel::of(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
-            ends.push(LogEnd::read(&File::open(&self.path)?, since(0))?);
+        if self.view.channel(&self.path).is_some_and(|now| now.is_file && now != self.channel) {
+            ends.push(LogEnd::read(&self.view.with(&self.path, |path| File::open(path))?, since(0))?);
         }
         Ok(ends)
     }

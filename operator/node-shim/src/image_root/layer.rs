@@ -1,0 +1,134 @@
+//! The writable layer of a container, which is the upper folder of an overlayfs over the image.
+
+use std::{
+    env,
+    fs::{self, File, Permissions},
+    io::{self, ErrorKind},
+    net::Ipv4Addr,
+    os::{fd::AsRawFd as _, unix::fs::PermissionsExt as _},
+    path::{Path, PathBuf},
+};
+
+use nix::{
+    errno::Errno,
+    mount::{MsFlags, mount},
+    unistd::gethostname,
+};
+
+use super::{Layout, below, cannot, mounts};
+use crate::launch::remove;
+
+/// The marker of a `volatile` mount, which the kernel creates without any permission.
+const DIRTY_MARKER: &str = "work/work/incompat/volatile/dirty";
+
+/// Replaces `layer` with an empty folder, and returns its canonical path.
+pub(super) fn create(layer: &Path) -> io::Result<PathBuf> {
+    remove_layers(layer)?;
+    // The layer has a `/tmp` that anyone may write to, and the container may create setuid programs.
+    fs::create_dir_all(layer)
+        .and_then(|()| set_mode(layer, 0o700))
+        .and_then(|()| layer.canonicalize())
+        .map_err(cannot(format!("create {}", layer.display())))
+}
+
+/// Mounts the image with its layer, and returns the mount point. This changes the thread's current folder.
+pub(super) fn mount_over_image(layout: &Layout) -> io::Result<PathBuf> {
+    // The options cannot hold a path with `:` or `,`, so they name a descriptor and two relative paths.
+    let image = File::open(&layout.image).map_err(cannot(format!("open {}", layout.image.display())))?;
+    // Without `volatile`, the end of the container would sync the host's whole file system.
+    let options = format!(
+        "lowerdir=/proc/thread-self/fd/{},upperdir=upper,workdir=work,volatile,index=off,metacopy=off{}",
+        image.as_raw_fd(),
+        if is_in_user_namespace()? { ",userxattr" } else { "" }
+    );
+    let mount_overlay = || mount(Some("image"), "root", Some("overlay"), MsFlags::empty(), Some(&*options));
+    let prepare = || lay_out(layout).map_err(cannot(format!("write to {}", layout.layer.display())));
+    prepare()?;
+    let is_mounted = mount_overlay().is_ok();
+    // Even a failed mount may leave folders behind that would stop a user's `rm -r`.
+    unlock_work_folder().map_err(cannot("make the container's layer removable"))?;
+    if !is_mounted {
+        // Some file systems cannot be an upper layer, such as NFS, or the overlayfs of a Docker container.
+        mount(Some("layer"), &layout.layer, Some("tmpfs"), MsFlags::empty(), Some("mode=700"))
+            .map_err(cannot("mount a tmpfs for the container's layer"))?;
+        prepare()?;
+        mount_overlay().map_err(explain)?;
+    }
+    Ok(layout.layer.join("root"))
+}
+
+/// In a user namespace, overlayfs mounts without `userxattr` too, but then cannot replace a folder of the image.
+fn is_in_user_namespace() -> io::Result<bool> {
+    match fs::read_to_string("/proc/self/uid_map") {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        map => Ok(!map?.split_whitespace().eq(["0", "0", "4294967295"])),
+    }
+}
+
+fn explain(errno: Errno) -> io::Error {
+    let hint = match errno {
+        Errno::ENODEV => "; load the kernel module with `sudo modprobe overlay`",
+        Errno::EPERM | Errno::EINVAL => "; without root, this needs Linux 5.11 or newer",
+        _ => "",
+    };
+    let error = io::Error::from(errno);
+    io::Error::new(error.kind(), format!("cannot mount the image with overlayfs: {error}{hint}"))
+}
+
+/// Creates the folders of the overlay, and changes into their parent.
+///
+/// Every path that is later mounted on is a real folder of the upper layer. It hides any link that the image has in
+/// its place, which the host would follow out of the image.
+fn lay_out(layout: &Layout) -> io::Result<()> {
+    env::set_current_dir(&layout.layer)?;
+    ["upper", "work", "root"].into_iter().try_for_each(fs::create_dir)?;
+    let upper = Path::new("upper");
+    for folder in mounts::points(&layout.folder).into_iter().chain(["/etc", "/tmp"].map(Path::new)) {
+        fs::create_dir_all(below(upper, folder))?;
+    }
+    set_mode(&upper.join("tmp"), 0o1777)?;
+    let address = layout.address.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    let name = gethostname()?;
+    let hosts = format!("127.0.0.1 localhost\n::1 localhost ip6-localhost\n{address} {}\n", name.display());
+    fs::write(upper.join("etc/hosts"), hosts)?;
+    // A node's network has no name server.
+    fs::write(upper.join("etc/resolv.conf"), "")
+}
+
+fn unlock_work_folder() -> io::Result<()> {
+    unlock_folders(Path::new("work"))?;
+    match set_mode(Path::new(DIRTY_MARKER), 0o600) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        changed => changed,
+    }
+}
+
+/// Removes a tree, even if it has folders that their owner may not read or change. It need not exist.
+pub fn remove_layers(folder: &Path) -> io::Result<()> {
+    let removed = match remove(folder) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            unlock_folders(folder).and_then(|()| remove(folder))
+        }
+        removed => removed,
+    };
+    removed.map_err(cannot(format!("remove {}", folder.display())))
+}
+
+/// Gives the owner all permissions for each folder of a tree. It follows no link.
+fn unlock_folders(top: &Path) -> io::Result<()> {
+    let mut pending = vec![top.to_owned()];
+    while let Some(path) = pending.pop() {
+        let metadata = fs::symlink_metadata(&path)?;
+        if metadata.is_dir() {
+            set_mode(&path, metadata.permissions().mode() | 0o700)?;
+            for entry in fs::read_dir(&path)? {
+                pending.push(entry?.path());
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(mode))
+}
