@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
 # `observe` Prometheus, a browser and Node.js.
-# `chains` is for other chains' nodes, `dist` for the .deb, `check` for the gates.
+# `chains` is for other chains' nodes, `images` for the tests and the benchmark of container images,
+# `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
 set -euo pipefail
 
@@ -57,6 +58,19 @@ for_chains() {
     need litecoind litecoind
 }
 
+for_images() {
+    need docker-registry docker-registry
+    need htpasswd apache2-utils
+    need openssl openssl
+    need buildah buildah
+    need podman podman
+    need skopeo skopeo
+    need umoci umoci
+    # The busybox of the package `busybox` needs the host's libraries, so it cannot run in an image.
+    if ! command -v busybox >/dev/null || ldd "$(command -v busybox)" >/dev/null 2>&1; then missing+=(busybox-static); fi
+    compgen -G '/lib/ld-musl-*.so.1' >/dev/null || missing+=(musl)
+}
+
 for_dist() {
     need dpkg-shlibdeps dpkg-dev
     need strip binutils
@@ -67,9 +81,10 @@ build) for_build; for_rocksdb ;;
 cluster) for_cluster ;;
 observe) for_observe ;;
 chains) for_chains ;;
+images) for_images ;;
 dist) for_dist ;;
 check) need shellcheck shellcheck ;;
-*) echo "usage: setup.sh [build|cluster|observe|chains|dist|check]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [build|cluster|observe|chains|images|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 
@@ -77,8 +92,14 @@ if ! command -v apt-get >/dev/null; then
     echo "netsplit needs: ${missing[*]} (package names of Debian). Install them and run this again." >&2
     exit 1
 fi
+# Debian would start docker-registry on all interfaces, so its systemd unit is masked first. The tests start their own.
+mask=()
+if [[ " ${missing[*]} " == *" docker-registry "* && -d /etc/systemd/system ]]; then
+    mask=(ln -sf /dev/null /etc/systemd/system/docker-registry.service)
+fi
 if [ "$(id -u)" != 0 ]; then
     echo "netsplit needs packages that are not installed. Run this, then try again:" >&2
+    [ ${#mask[@]} = 0 ] || echo "  sudo ${mask[*]}" >&2
     echo "  sudo apt-get update && sudo apt-get install -y ${missing[*]}" >&2
     exit 1
 fi
@@ -86,5 +107,6 @@ echo "installing ${missing[*]}"
 # `make test` installs packages for its gates and for its tests at the same time, and apt-get would refuse the second.
 exec 9<"${BASH_SOURCE[0]}"
 flock 9
+"${mask[@]}"
 apt-get update -qq 9<&-
 DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null 9<&-
