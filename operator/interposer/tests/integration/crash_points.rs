@@ -67,6 +67,9 @@ fn the_call_never_happens_and_no_other_process_changes_the_folder_or_logs() {
     let lab = Lab::new();
     let (mut node, mut sidecar) = (lab.process("node"), lab.process("app"));
     let mut logger = lab.process("logger");
+    // A guest that is still starting would be held while it maps the clock's page.
+    sidecar.run("has-space");
+    logger.run("has-space");
     lab.arm(&point(CallKind::Rename, "db/*.sst", 2));
     node.run("mkdir db, put a, write, rename a db/1.sst, put b");
     node.send("rename b db/2.sst");
