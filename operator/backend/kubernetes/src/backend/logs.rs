@@ -29,6 +29,8 @@ const ROTATION_EVERY: Duration = Duration::from_secs(10);
 const ANSWER_LIMIT: Duration = Duration::from_secs(6);
 /// The time within which a container is reported as terminated after its stream has ended.
 const ENDED_LIMIT: Duration = Duration::from_secs(5);
+/// The time within which the kubelet ends a stream after its container has terminated. It checks once a second.
+const STREAM_END_LIMIT: Duration = Duration::from_secs(2);
 /// The silence after which clients and proxies may close a stream. The next stream resumes where that one
 /// ended.
 const IDLE: Duration = Duration::from_secs(50);
@@ -49,6 +51,7 @@ struct Follower<'a> {
     pods: watch::Receiver<Pods>,
     /// The read position, or `None` between two containers.
     place: watch::Sender<Option<Place>>,
+    is_streaming: watch::Sender<bool>,
     sink: &'a dyn LogSink,
 }
 
@@ -60,7 +63,14 @@ pub(super) async fn follow(
     asks: LogAsks,
     sink: &dyn LogSink,
 ) {
-    let follower = Follower { api, pod, pods, place: watch::Sender::new(None), sink };
+    let follower = Follower {
+        api,
+        pod,
+        pods,
+        place: watch::Sender::new(None),
+        is_streaming: watch::Sender::new(false),
+        sink,
+    };
     tokio::select! {
         None = follower.read_all() => sink.lost("its pod is no longer watched".to_owned()),
         () = follower.confirm(asks) => {}
@@ -124,7 +134,9 @@ impl Follower<'_> {
         self.place.send_replace(Some(place));
         loop {
             let mut heard = Instant::now();
+            self.is_streaming.send_replace(true);
             let ended = self.stream(&mut heard).await;
+            self.is_streaming.send_replace(false);
             let is_idle = heard.elapsed() > IDLE;
             let mut pods = self.pods.clone();
             let is_gone = |pods: &Pods| pods.incarnation(&self.pod).as_ref() != Some(&container);
@@ -254,7 +266,14 @@ impl Follower<'_> {
         let Some(Place { container, first: Some(first), .. }) = self.place.borrow().clone() else {
             return Ok(());
         };
-        if self.stamp(None).await? != Some(first) && self.running() == Some(container) {
+        if self.stamp(None).await? == Some(first) {
+            return Ok(());
+        }
+        // The kubelet serves the log of a new container before the pod's status names that container. The old one's
+        // stream ends in that case, and `read_container` decides whether it was complete.
+        let mut is_streaming = self.is_streaming.subscribe();
+        let goes_on = timeout(STREAM_END_LIMIT, async { is_streaming.wait_for(|is| !is).await.is_ok() });
+        if goes_on.await.is_err() && self.running() == Some(container) {
             self.sink.lost("the kubelet rotated its log".to_owned());
         }
         Ok(())
