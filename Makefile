@@ -47,6 +47,9 @@ setup-cluster: ## install what the Kubernetes test cluster needs (Debian package
 setup-chains: ## install the third-party nodes that the tests run (litecoind, etcd)
 	@scripts/setup.sh chains
 
+setup-images: ## install what the tests of container images need (docker-registry, buildah, podman, skopeo, umoci, BusyBox, musl)
+	@scripts/setup.sh images
+
 setup-observe: ## install what the tests of metrics, dashboards and the live page need (Prometheus, Chromium, Node.js)
 	@scripts/setup.sh observe
 	@e2e/tools/python.sh -c ''
@@ -237,4 +240,4 @@ $(TOOLS)/bin/mypy: $(PIP)
 $(PIP):
 	python3 -m venv $(TOOLS)/python && mkdir -p $(TOOLS)/bin
 
-.PHONY: contracts help toolchain setup setup-cluster setup-observe setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean
+.PHONY: contracts help toolchain setup setup-cluster setup-observe setup-images setup-chains setup-bench cometbft build images push cluster-up cluster-down install setup-dist dist dist-try release allow-namespaces scripts workflows demo-build demo demo-kubernetes check fmt fmt-check lint doc walls deny typos links chart gen test test-all test-chains wasmd ethereum bitcoin test-quick sim bench soak clean

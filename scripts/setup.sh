@@ -68,7 +68,7 @@ for_images() {
     need umoci umoci
     # The busybox of the package `busybox` needs the host's libraries, so it cannot run in an image.
     if ! command -v busybox >/dev/null || ldd "$(command -v busybox)" >/dev/null 2>&1; then missing+=(busybox-static); fi
-    compgen -G '/lib/ld-musl-*.so.1' >/dev/null || missing+=(musl)
+    need musl-gcc musl-tools
 }
 
 for_dist() {
