@@ -1,10 +1,13 @@
 name: netsplit
-description: Runs experiments on a blockchain test network, fails unless all pass, and keeps their reports
+description: Runs experiments and searches on a blockchain test network, fails unless all pass, and keeps their reports
 
 inputs:
   experiments:
     description: One experiment a line, as the arguments of `netsplit run`, such as `faults.yaml --name crash`
-    required: true
+    default: ""
+  explore:
+    description: One search a line, as the arguments of `netsplit explore`, such as `faults.yaml --for 10m`. They run after the experiments
+    default: ""
   archive:
     description: The file netsplit-VERSION-linux-ARCH.tar.gz, or a pattern for it. Without it, netsplit must be on the PATH
     default: ""
@@ -29,6 +32,7 @@ runs:
       run: exec bash "$GITHUB_ACTION_PATH/scripts/action.sh"
       env:
         EXPERIMENTS: ${{ inputs.experiments }}
+        EXPLORE: ${{ inputs.explore }}
         ARCHIVE: ${{ inputs.archive }}
         REPORTS: ${{ inputs.reports }}
     - if: always() && inputs.artifact != ''

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The step of action.yml: runs each experiment, keeps its report, and ends with the exit code of the worst verdict.
-# It reads the action's inputs from EXPERIMENTS, ARCHIVE and REPORTS.
+# The step of action.yml: runs each experiment and search, keeps its report, and exits with the code of the worst verdict.
+# It reads the action's inputs from EXPERIMENTS, EXPLORE, ARCHIVE and REPORTS.
 set -euo pipefail
 : "${GITHUB_OUTPUT:=/dev/null}" "${GITHUB_STEP_SUMMARY:=/dev/null}" "${GITHUB_PATH:=/dev/null}" "${REPORTS:=netsplit-reports}"
 # By exit code. A chain that failed is the worst news, then a mistake, then a run that proves nothing.
@@ -11,12 +11,20 @@ annotate() { # TEXT
     echo "::error title=netsplit::${1//%/%25}"
 }
 
+is_report() { # FOLDER
+    local file
+    for file in report.html report.json suite.json explore.json state.json; do
+        [ ! -e "$1/$file" ] || return 0
+    done
+    return 1
+}
+
 # Otherwise the next step would publish an earlier Passed as the result of this one. The folders are moved rather than
 # deleted: they may hold a user's files, and netsplit, which could tell those apart, may be missing.
 withdraw_reports() { # FOLDER...
     local folder aside=
     for folder in "$@"; do
-        [ -e "$folder/report.html" ] || [ -e "$folder/report.json" ] || [ -e "$folder/suite.json" ] || continue
+        is_report "$folder" || continue
         [ -n "$aside" ] || aside=$(mktemp -d "${RUNNER_TEMP:-${TMPDIR:-/tmp}}/netsplit-earlier.XXXXXX") || return
         mv -- "$folder" "$aside/" || return
         echo "moved the earlier report $folder to $aside"
@@ -53,9 +61,9 @@ cancel() {
 }
 
 # Runs netsplit in the background, since bash runs no trap while it waits for a command in the foreground.
-run_netsplit() { # ARGUMENT...
+run_netsplit() { # COMMAND ARGUMENT...
     local code=0
-    netsplit run "$@" </dev/null &
+    netsplit "$@" </dev/null &
     child=$!
     [ -z "$cancelled" ] || cancel
     wait "$child" || code=$?
@@ -68,8 +76,14 @@ run_netsplit() { # ARGUMENT...
     return $code
 }
 
-mapfile -t lines < <(tr -d '\r' <<<"${EXPERIMENTS-}" | grep -vE '^\s*(#|$)')
-[ ${#lines[@]} != 0 ] || refuse "the input 'experiments' is empty: name one file a line"
+lines_of() { # INPUT
+    tr -d '\r' <<<"$1" | grep -vE '^\s*(#|$)'
+}
+
+mapfile -t experiments < <(lines_of "${EXPERIMENTS-}")
+mapfile -t searches < <(lines_of "${EXPLORE-}")
+lines=("${experiments[@]}" "${searches[@]}")
+[ ${#lines[@]} != 0 ] || refuse "the inputs 'experiments' and 'explore' are both empty: name one file a line"
 [ -z "${ARCHIVE-}" ] || unpack "$ARCHIVE"
 command -v netsplit >/dev/null || refuse "netsplit is not on the PATH: name its archive in the input 'archive'"
 version=$(netsplit --version) || refuse "netsplit does not start on this runner"
@@ -81,14 +95,18 @@ worst=0 number=0 summaries=()
 for line in "${lines[@]}"; do
     # Split at spaces and nothing else: no shell reads what a workflow's author, or a pull request, has written.
     read -ra arguments <<<"$line"
+    command=run prefix=
+    [ $number -lt ${#experiments[@]} ] || command=explore prefix='explore '
     file=${arguments[0]%/}
     file=${file##*/}
     # Numbered, since two lines may name one file. Artifacts refuse some characters in names.
-    report=$((++number))-$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
-    echo "=== netsplit run ${arguments[*]}"
+    report=$((++number))-${prefix/ /-}$(tr -c 'A-Za-z0-9._\n-' _ <<<"${file%.*}")
+    echo "=== netsplit $command ${arguments[*]}"
     code=0
     if [ -z "$cancelled" ]; then
-        run_netsplit "${arguments[@]}" --report "$REPORTS/$report" || code=$?
+        # A search would resume the one in its folder, and report the findings of an earlier build.
+        [ $command = run ] || withdraw_reports "$REPORTS/$report" || refuse "cannot move the earlier search out of $REPORTS/$report"
+        run_netsplit "$command" "${arguments[@]}" --report "$REPORTS/$report" || code=$?
     else
         echo "not run, because the step was cancelled"
         code=3
@@ -96,12 +114,12 @@ for line in "${lines[@]}"; do
     fi
     # Killed, or crashed: that proves nothing about the chain.
     [ $code -le 3 ] || code=3
-    [ $code = 0 ] || annotate "${verdicts[code]}: ${arguments[*]}"
+    [ $code = 0 ] || annotate "${verdicts[code]}: $prefix${arguments[*]}"
     [ "${weights[code]}" -le "${weights[worst]}" ] || worst=$code
-    # A suite has an index and a summary in place of one report.
+    # A suite has an index and a summary in place of one report, and a search has only the index.
     [ ! -e "$REPORTS/$report/summary.md" ] || summaries+=("$report")
     [ -e "$REPORTS/$report/report.html" ] || [ -e "$REPORTS/$report/index.html" ] || report=none
-    echo "| \`${line//|/\\|}\` | ${verdicts[code]} | $report |" >>"$GITHUB_STEP_SUMMARY"
+    echo "| \`$prefix${line//|/\\|}\` | ${verdicts[code]} | $report |" >>"$GITHUB_STEP_SUMMARY"
 done
 for report in "${summaries[@]}"; do
     printf '\n## %s\n\n' "$report" | cat - "$REPORTS/$report/summary.md" >>"$GITHUB_STEP_SUMMARY"

@@ -139,6 +139,35 @@ fn the_action_runs_every_experiment_and_ends_with_the_worst_verdict() {
     assert_eq!(given, "run 0.yaml --name $(other) --report netsplit-reports/2-0\n");
 }
 
+#[test]
+fn the_action_starts_each_search_anew_after_the_experiments() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    fs::write(folder.join("netsplit"), NETSPLIT).unwrap();
+    sh(folder, "chmod +x netsplit; mkdir -p out/2-explore-1; touch out/2-explore-1/state.json");
+    for (experiments, searches, code, rows) in [
+        (
+            "0.yaml",
+            "1.yaml --for 10m",
+            1,
+            "| `0.yaml` | Passed | 1-0 |\n| `explore 1.yaml --for 10m` | Failed | 2-explore-1 |\n",
+        ),
+        ("", "0.yaml", 0, "|---|\n| `explore 0.yaml` | Passed | 1-explore-0 |\n"),
+    ] {
+        let line = format!(
+            r#": >summary; export GITHUB_OUTPUT=output GITHUB_STEP_SUMMARY=summary RUNNER_TEMP=$PWD PATH=$PWD:$PATH
+               REPORTS=out EXPERIMENTS='{experiments}' EXPLORE='{searches}' "$CHECKOUT/scripts/action.sh""#
+        );
+        let ended = attempt(folder, &line);
+        assert_eq!(ended.status.code(), Some(code), "{ended:?}");
+        let summary = sh(folder, "cat summary");
+        assert!(summary.ends_with(rows), "{summary}");
+    }
+    assert_eq!(sh(folder, "cat out/2-explore-1/*"), "explore 1.yaml --for 10m --report out/2-explore-1\n");
+    assert_eq!(sh(folder, "ls netsplit-earlier.*/2-explore-1"), "state.json\n");
+    sh(folder, r#"grep -F 'EXPLORE: ${{ inputs.explore }}' "$CHECKOUT/action.yml""#);
+}
+
 /// A fake `netsplit` that cancels its own step as a runner would, and writes a report if it is signalled.
 const CANCELLED_NETSPLIT: &str = r#"#!/bin/bash
 [ "$1" != --version ] || exec echo netsplit 1.2.3
