@@ -13,7 +13,10 @@ use std::{
     sync::OnceLock,
 };
 
-use crate::programs::{QUIET_HOST, programs};
+use crate::{
+    images::{ImageFile, archive_command},
+    programs::{QUIET_HOST, programs},
+};
 
 pub use namespace::Namespace;
 pub use volume::{Claim, Volume};
@@ -308,19 +311,10 @@ impl Cluster {
 
     /// Makes an image that has each file or folder under the given name in its root folder, and loads it into
     /// our own cluster.
-    pub fn load_image(&self, image: &str, files: &[(&Path, String)], user: &str) {
+    pub fn load_image(&self, image: &str, files: &[ImageFile<'_>], user: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let archive = folder.path().join("image.tar").display().to_string();
-        let mut make = Command::new("python3");
-        make.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/image.py"));
-        make.args([archive.as_str(), image]);
-        make.args(files.iter().map(|(file, name)| format!("{}=/{name}", file.display())));
-        make.args(["--entry", "/unused", "--user", user]);
-        let ldd = Command::new("ldd")
-            .args(files.iter().map(|(file, _)| file).filter(|file| file.is_file()))
-            .output();
-        make.args(ldd.is_ok_and(|ldd| ldd.status.success()).then_some("--libraries"));
-        self.ok(make);
+        self.ok(archive_command(&archive, image, files, user));
         self.ok(self.script(&["import", &archive]));
     }
 

@@ -1,8 +1,11 @@
 //! Runs testnets in a temporary folder, and leaves nothing behind.
 
 use std::{
-    fs,
-    os::unix::{fs::PermissionsExt as _, process::CommandExt as _},
+    env, fs,
+    os::unix::{
+        fs::{PermissionsExt as _, symlink},
+        process::CommandExt as _,
+    },
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::{
@@ -20,6 +23,7 @@ use tempfile::TempDir;
 use crate::{
     cluster::Cluster,
     exit,
+    images::{ImageFile, archive_command, output_of},
     outcome::{Link, Outcome, Status},
     process::{self, Kind, Process, kill},
     programs::{QUIET_HOST, programs},
@@ -30,6 +34,9 @@ const COMMAND_LIMIT: Duration = Duration::from_mins(4);
 
 /// The folder in the working directory to which experiments write their reports.
 const REPORT: &str = "report";
+
+/// The folder that comes first in the `PATH` of commands. Its `docker` and `podman` hide those of the machine.
+const ENGINES: &str = "engines";
 
 /// The lock that serializes the scenarios of one process. .config/nextest.toml sets how many processes run.
 static ALONE: Mutex<()> = Mutex::new(());
@@ -96,6 +103,41 @@ impl Lab {
         lab
     }
 
+    /// Lets commands on this machine use images. By default they use none, so that a missing program never
+    /// leads to a pull. A scenario that calls this names only images that it has made itself.
+    #[must_use]
+    pub fn with_images(mut self) -> Self {
+        self.set("NETSPLIT_IMAGES", Path::new("auto"));
+        self
+    }
+
+    /// Makes an image that has these files and their libraries, and imports it with `netsplit images load`.
+    pub fn load_image(&self, image: &str, files: &[ImageFile<'_>], user: &str) {
+        let archive = self.root.path().join("image.tar").display().to_string();
+        output_of(&mut archive_command(&archive, image, files, user));
+        self.ok(&["images", "load", &archive]);
+        fs::remove_file(archive).expect("the lab's directory is writable");
+    }
+
+    /// Returns the folder of the lab's own image cache.
+    pub fn image_cache(&self) -> PathBuf {
+        self.root.path().join("image-cache")
+    }
+
+    /// Returns the only folder in which commands find credentials for registries.
+    pub(crate) fn docker_config(&self) -> PathBuf {
+        self.root.path().join("docker")
+    }
+
+    /// Replaces the lab's `docker` or `podman`, which otherwise has no images, with a script.
+    pub(crate) fn replace_engine(&self, engine: &str, script: &str) {
+        let path = self.root.path().join(ENGINES).join(engine);
+        fs::remove_file(&path)
+            .and_then(|()| fs::write(&path, script))
+            .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o755)))
+            .expect("the lab's directory is writable");
+    }
+
     /// Sets a variable for every command from now on.
     pub fn set(&mut self, variable: &'static str, value: &Path) {
         self.environment.retain(|(name, _)| *name != variable);
@@ -144,8 +186,12 @@ impl Lab {
     fn at(programs: PathBuf, user: Option<u32>) -> Self {
         let alone = ALONE.lock();
         let root = tempfile::Builder::new().prefix("ns-e2e-").tempdir().expect("a temporary directory");
-        for dir in ["state", "work"] {
+        for dir in ["state", "work", "docker", ENGINES] {
             fs::create_dir(root.path().join(dir)).expect("the lab's directory is writable");
+        }
+        for engine in ["docker", "podman"] {
+            symlink("/bin/false", root.path().join(ENGINES).join(engine))
+                .expect("the lab's directory is writable");
         }
         Self {
             programs,
@@ -210,7 +256,11 @@ impl Lab {
     pub fn command(&self, program: &Path) -> Command {
         let mut command = Command::new(program);
         command.current_dir(self.work()).env("NETSPLIT_STATE_DIR", self.state());
+        if self.on.is_none() {
+            command.env("NETSPLIT_IMAGES", "never");
+        }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        self.hide_images_of_machine(&mut command);
         if let Some(user) = self.user {
             command.uid(user).gid(user).env("HOME", self.work());
         }
@@ -219,6 +269,19 @@ impl Lab {
             process::start_in_own_session(&mut command);
         }
         command
+    }
+
+    /// Keeps a command from the machine's image cache, credentials, Docker and podman.
+    fn hide_images_of_machine(&self, command: &mut Command) {
+        let own = self.environment.iter().find(|(name, _)| *name == "PATH");
+        let rest = own.map_or_else(|| env::var_os("PATH").unwrap_or_default(), |(_, path)| path.into());
+        let mut path = self.root.path().join(ENGINES).into_os_string();
+        path.push(":");
+        path.push(rest);
+        let config = self.docker_config();
+        command.env("PATH", path).env("NETSPLIT_IMAGE_CACHE", self.image_cache());
+        command.env("REGISTRY_AUTH_FILE", config.join("auth.json"));
+        command.env("DOCKER_CONFIG", &config).env("XDG_CONFIG_HOME", &config);
     }
 
     /// Starts a command in the background.
@@ -421,6 +484,11 @@ impl Background {
     /// Returns what the command has written to standard output so far.
     pub fn printed(&self) -> String {
         read(&self.stdout)
+    }
+
+    /// Returns what the command has written to standard error so far.
+    pub fn progress(&self) -> String {
+        read(&self.stderr)
     }
 
     /// Waits until the command has written `text` to standard output or standard error.

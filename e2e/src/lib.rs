@@ -9,6 +9,7 @@ mod cluster;
 mod edit;
 mod generous;
 mod http;
+mod images;
 mod lab;
 mod leases;
 mod outcome;
@@ -26,6 +27,7 @@ pub use cluster::{Claim, Cluster, Images, Namespace, Volume};
 pub use edit::Edit;
 pub use generous::{PATIENCE, with_generous_limits, without_links};
 pub use http::http_get;
+pub use images::{Builder, ImageFile, Pushed, Registry};
 pub use lab::{Background, Ended, Lab};
 pub use leases::faults_beyond_their_lease;
 pub use outcome::{

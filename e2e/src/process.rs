@@ -1,5 +1,5 @@
 //! Finds the processes of one lab by the state directory in their environment, which also works for orphaned
-//! processes.
+//! processes. A process in an image inherits no variable, and is found by its working directory.
 
 use std::{fs, os::unix::process::CommandExt as _, path::Path, process::Command};
 
@@ -58,21 +58,30 @@ pub struct Process {
 
 /// Returns all processes that were started with this state directory, except zombies.
 pub fn of_state_dir(dir: &Path) -> Vec<Process> {
-    let wanted = format!("NETSPLIT_STATE_DIR={}", dir.display());
     let entries = fs::read_dir("/proc").expect("this is Linux with /proc");
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| *pid != std::process::id().cast_signed()).filter_map(|pid| read(pid, &wanted)).collect()
+    pids.filter(|pid| *pid != std::process::id().cast_signed()).filter_map(|pid| read(pid, dir)).collect()
 }
 
 /// Reads a process's details. Returns `None` if it belongs to another lab or has exited in the meantime.
-fn read(pid: i32, wanted: &str) -> Option<Process> {
+fn read(pid: i32, dir: &Path) -> Option<Process> {
+    let wanted = format!("NETSPLIT_STATE_DIR={}", dir.display());
     let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
     let mut entries = environment.split(|byte| *byte == 0);
-    entries.clone().find(|entry| *entry == wanted.as_bytes())?;
+    if !entries.clone().any(|entry| entry == wanted.as_bytes()) && !works_in_a_node(pid, dir) {
+        return None;
+    }
     let node = entries.find_map(|entry| entry.strip_prefix(b"NETSPLIT_NODE="));
     let node = node.map(|name| String::from_utf8_lossy(name).into_owned());
     let arguments = arguments_of(pid)?;
     Some(Process { pid, kind: Kind::of(&arguments)?, node, command: arguments.join(" ") })
+}
+
+/// Returns whether a process's working directory is in `TESTNET/nodes` below the state directory.
+fn works_in_a_node(pid: i32, dir: &Path) -> bool {
+    fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|folder| {
+        folder.strip_prefix(dir).is_ok_and(|rest| rest.iter().nth(1).is_some_and(|name| name == "nodes"))
+    })
 }
 
 fn arguments_of(pid: i32) -> Option<Vec<String>> {

@@ -31,7 +31,8 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 NETSPLIT_STATE_DIR=$work/state
 NETSPLIT_ABCI_CLI=$(dirname "$NETSPLIT_COMETBFT")/abci-cli
-export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR
+# The examples' image names are placeholders, so a missing program must not lead to a pull.
+export NETSPLIT_COMETBFT NETSPLIT_ABCI_CLI NETSPLIT_STATE_DIR NETSPLIT_IMAGES=never
 
 # release.yaml needs two different builds beside it. A byte at the end changes a program's digest, but not its behaviour.
 cp -r . "$work/examples"
