@@ -45,6 +45,9 @@ pub(crate) fn output_of(command: &mut Command) -> String {
 /// Returns the libraries that glibc's loader finds for a file. A static program, or one for musl, has none.
 fn libraries_of(file: &Path) -> Vec<String> {
     let ldd = Command::new("ldd").arg(file).output().expect("a machine that links programs has ldd");
+    if !ldd.status.success() {
+        return Vec::new();
+    }
     let listed = String::from_utf8_lossy(&ldd.stdout);
     listed.split_whitespace().filter_map(|word| word.strip_prefix('/')).map(str::to_owned).collect()
 }

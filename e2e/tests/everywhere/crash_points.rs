@@ -54,7 +54,7 @@ pub struct Crashing<'a> {
 
 impl Crashing<'_> {
     /// The `defect` may also be `sidecar`, which gives a sound node a sidecar that keeps writing.
-    fn testnet(&self, defect: &str) -> String {
+    pub fn testnet(&self, defect: &str) -> String {
         let writer = format!("{} -e '{WRITER}'", self.perl);
         let sidecars =
             (defect == "sidecar").then(|| json!({ "name": "app", "image": self.image, "command": writer }));

@@ -13,7 +13,7 @@ fn experiment(faults: &Value, expect: &Value) -> String {
 }
 
 /// Returns the expectations of a chain that loses nothing.
-fn survival() -> Value {
+pub fn survival() -> Value {
     json!([{ "recover": { "within": "1m" } }, { "durability": {} }])
 }
 
@@ -57,7 +57,7 @@ pub struct Storing<'a> {
 }
 
 impl Storing<'_> {
-    fn chain(&self, defect: &str) -> Value {
+    pub fn chain(&self, defect: &str) -> Value {
         json!({
             "image": self.image,
             "files": { "node.pl": { "text": include_str!("storing_node.pl") } },
@@ -69,7 +69,7 @@ impl Storing<'_> {
         })
     }
 
-    fn up(&self, chain: &Value, interpose: &Value) {
+    pub fn up(&self, chain: &Value, interpose: &Value) {
         self.up_with_load(chain, interpose, 10);
     }
 
@@ -87,12 +87,12 @@ impl Storing<'_> {
         lab.ok(&["up", "-f", &lab.write("testnet.yaml", &both), "--detach"]);
     }
 
-    fn down(&self) {
+    pub fn down(&self) {
         self.place.lab().ok(&["down", "power"]);
         self.place.nothing_left();
     }
 
-    fn write(&self, faults: &Value, expect: &Value) -> String {
+    pub fn write(&self, faults: &Value, expect: &Value) -> String {
         self.place.lab().write("experiment.yaml", &experiment(faults, expect))
     }
 

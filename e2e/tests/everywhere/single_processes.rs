@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::Place;
 
-/// Runs the scenario with this interpreter. On a cluster, `images` are the old and the new image that have it,
-/// and `testnet` has the fields for the node's volume.
+/// Runs the scenario with this interpreter. `images` are the old and the new image that have it, or the same
+/// name twice if no image is used. On a cluster, `testnet` has the fields for the node's volume.
 pub fn a_sidecar_is_upgraded_and_restarted_alone(
     place: &dyn Place,
     perl: &str,
@@ -45,11 +45,7 @@ pub fn a_sidecar_is_upgraded_and_restarted_alone(
     let upgrade = json!({ "name": "it", "at": "0s", "upgrade": ["v"], "process": "app", "to": to });
     let outcome = lab.json(&["run", &experiment(upgrade, "^7000 runs faulty$")]);
     let evidence = outcome["faults"][0]["evidence"].to_string();
-    assert_eq!(
-        evidence.contains(&format!("faulty in {}", images[1])),
-        lab.namespace().is_some(),
-        "{evidence}"
-    );
+    assert_eq!(evidence.contains(&format!("faulty in {}", images[1])), images[0] != images[1], "{evidence}");
     let app = &outcome["nodes"][0]["processes"][0];
     assert!(app["name"] == "app" && app["peakMemoryBytes"].as_u64() > Some(0), "{outcome:#}");
     assert_eq!(lab.ok(&["logs", "v-0", "--process", "node"]).matches("26601 runs old\n").count(), 1);

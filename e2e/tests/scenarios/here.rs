@@ -13,7 +13,11 @@ pub struct Here {
 
 impl Here {
     pub fn new() -> Self {
-        Self { lab: Lab::new() }
+        Self::of(Lab::new())
+    }
+
+    pub fn of(lab: Lab) -> Self {
+        Self { lab }
     }
 }
 

@@ -16,6 +16,7 @@ mod explore;
 mod extended;
 mod fork;
 mod here;
+mod images;
 mod inside_nodes;
 mod leases;
 mod lifecycle;

@@ -6,7 +6,10 @@ mod bitcoin;
 
 mod ethereum;
 
-use std::{env, fs, path::Path};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
 
 use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit, until, wasmd};
 use serde_json::Value;
@@ -63,6 +66,34 @@ fn the_commands_of_the_cosmos_guide_end_as_it_says() {
         }
     }
     lab.assert_nothing_left();
+}
+
+/// The image is made as for the cluster's scenario, and wasmd is not on the `PATH`, so the example uses the image.
+#[test]
+fn the_cosmos_example_runs_from_its_image_and_survives_a_power_loss() {
+    const IMAGE: &str = "registry.example/wasmd:v1";
+    const POWER: &str = "
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: power}
+spec:
+  testnet: ours
+  faults: [{at: 5s, for: 3s, powerOff: [v-0]}]
+  settle: 10s
+  expect: [{recover: {within: 1m}}, agreement, validity, durability]
+";
+    let lab = Lab::new().with_images();
+    let names = ["wasmd".to_owned(), format!("libwasmvm.{}.so", env::consts::ARCH)];
+    let paths = names.clone().map(|name| wasmd().with_file_name(name));
+    let files: Vec<_> = paths.iter().map(PathBuf::as_path).zip(names).collect();
+    lab.load_image(IMAGE, &files, "1025:1025");
+    let example = lab.write("cosmos.yaml", &read("examples/cosmos.yaml"));
+    for (file, losses) in [(example, 0), (lab.write("power.yaml", POWER), 1)] {
+        assert_eq!(lab.passes(&file).power_losses.len(), losses);
+        let report: Value = lab.report("report.json").parse().unwrap();
+        assert_eq!(report["software"][0]["image"], IMAGE, "{file}");
+        lab.assert_nothing_left();
+    }
 }
 
 #[test]
