@@ -117,8 +117,8 @@ fn takes(field: &str, validates: impl Fn(&str) -> bool) -> Takes {
         | (
             "nodes",
             _,
-            "regions" | "byzantine" | "identities" | "victim" | "program" | "image" | "args" | "env"
-            | "files" | "sidecars",
+            "regions" | "byzantine" | "identities" | "victim" | "program" | "image" | "overlay" | "args"
+            | "env" | "files" | "sidecars",
         ) => Takes::Restart,
         ("nodes", group, _) if !validates(group) => Takes::Restart,
         _ => Takes::Genesis,

@@ -155,8 +155,8 @@ impl TestnetPlan {
         Self { genesis: (time > 0).then(|| crate::Genesis::at(time)), ..self }
     }
 
-    /// Adapts the plan for pods. If a group has both an image and a program, it runs the chain's own program
-    /// from that image.
+    /// Adapts the plan for pods, or for images on one machine. If a group has both an image and a program, it
+    /// runs the chain's own program from that image.
     #[must_use]
     pub fn in_pods(mut self) -> Self {
         let has_both =
@@ -229,7 +229,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             peers,
         })
         .collect();
-    TestnetPlan {
+    let plan = TestnetPlan {
         name: testnet.name.clone(),
         chain: testnet.chain.clone(),
         declaration: testnet.declared().map(|chain| testnet.completed(&chain)),
@@ -251,5 +251,6 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
         files: testnet.files,
         dandelion: testnet.dandelion,
         nodes,
-    }
+    };
+    if testnet.in_images { plan.in_pods() } else { plan }
 }

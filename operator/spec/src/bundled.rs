@@ -95,7 +95,7 @@ impl Declaration {
 
 impl Testnet {
     /// Takes over from the existing testnet what a file leaves to the release: the rules of the built-in chain,
-    /// and the version of a bundled chain.
+    /// the version of a bundled chain, and whether the nodes run in their images.
     #[must_use]
     pub fn inheriting(mut self, existing: &Self) -> Self {
         let mut copies: Vec<_> = self.chain_copies().cloned().collect();
@@ -111,6 +111,7 @@ impl Testnet {
         for (own, copy) in self.declaration.iter_mut().chain(&mut self.group_declarations).zip(copies) {
             *own = copy;
         }
+        self.in_images = existing.in_images;
         self.or_rules(existing.rules)
     }
 

@@ -45,13 +45,13 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(Parameter::form), or = BTreeMap::new())]
     pub parameters: BTreeMap<String, Parameter>,
-    /// A template for the container image of the nodes' pods. On a single machine, the programs are taken
-    /// from the PATH instead.
+    /// A template for the container image of the nodes. On one machine, `--images` decides whether the nodes
+    /// run this image or the host's programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source().with("maxLength", 512))]
     pub image: Option<String>,
-    /// The user ID that the node runs as in its pod. The default is the image's user, or 65532 if a sidecar
-    /// has its own image.
+    /// The user ID that the node runs as in its image. The default is the image's user, or 65532 in a pod
+    /// in which a sidecar has its own image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(0, i32::MAX as u32))]
     pub user: Option<u32>,

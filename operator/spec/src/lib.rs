@@ -152,7 +152,7 @@ pub fn spec_of(document: &impl Serialize) -> serde_json::Result<serde_json::Valu
     let mut value = serde_json::to_value(document)?;
     if let Some(fields) = value.as_object_mut() {
         fields.retain(|field, _| {
-            !["name", "declaration", "groupDeclarations", "folder"].contains(&field.as_str())
+            !["name", "declaration", "groupDeclarations", "folder", "inImages"].contains(&field.as_str())
         });
     }
     Ok(value)

@@ -66,8 +66,8 @@ pub struct SetupStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub otherwise: Option<String>,
-    /// A template for the container image in which the command runs on Kubernetes. The default is the image
-    /// of the first validator.
+    /// A template for the container image in which the command runs. The default is the image of the first
+    /// validator.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub image: Option<String>,

@@ -17,8 +17,8 @@ pub(crate) const MAX_SIDECARS: usize = 8;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct Software {
-    /// The program to run instead of the chain's, as a name on the PATH or a path. Pods ignore it if `image`
-    /// is set.
+    /// The program to run instead of the chain's, as a name on the PATH or a path. If `image` is set too,
+    /// it only applies when the nodes run the host's programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = short())]
     pub program: Option<String>,
@@ -26,6 +26,11 @@ pub struct Software {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = short())]
     pub image: Option<String>,
+    /// Files of the host to put into the group's image, as `{PATH_IN_IMAGE: HOST_FILE}`. A relative path starts
+    /// at the folder of the Testnet's file. It works only on one machine.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(short), or = BTreeMap::new())]
+    pub overlay: BTreeMap<String, String>,
     /// Additional arguments for the node's command, one word each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[field(form = list("arguments", MAX_ITEMS, source), or = Vec::new())]
@@ -59,8 +64,8 @@ pub struct Sidecar {
     /// The sidecar's command. It is split into words and run without a shell.
     #[field(need = "command: my-app --port 26658", form = source(), or = String::new())]
     pub command: String,
-    /// The image of the sidecar's own container in the node's pod. If it is omitted or empty, the sidecar runs
-    /// in the node's container. On a single machine, the programs are taken from the PATH instead.
+    /// The image of the sidecar's own container. If it is omitted or empty, the sidecar runs in the node's
+    /// container. It is not used when the nodes run the host's programs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = short())]
     pub image: Option<String>,
@@ -81,11 +86,12 @@ pub struct Sidecar {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct Upgrade {
-    /// The program, as a name on the PATH or a path. Pods ignore it if `image` is set.
+    /// The program, as a name on the PATH or a path. If `image` is set too, it only applies when the nodes run
+    /// the host's programs.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = short())]
     pub program: Option<String>,
-    /// The container image of the nodes' pods.
+    /// The container image. It replaces the group's image together with its `overlay`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[field(form = short())]
     pub image: Option<String>,

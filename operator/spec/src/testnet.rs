@@ -124,6 +124,11 @@ pub struct Testnet {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(skip)]
     pub folder: Option<PathBuf>,
+    /// Whether the nodes run in their images on one machine, instead of running the host's programs. The command
+    /// line decides this when it creates the testnet. Users cannot set this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(skip)]
+    pub in_images: bool,
     /// The source of the document, which gives later problems their lines. It is ignored in comparisons.
     #[serde(skip)]
     #[field(skip)]
@@ -164,10 +169,12 @@ impl Testnet {
         self.declaration.clone().or_else(|| bundled().map(Bundled::declaration))
     }
 
-    /// Returns whether the testnet has a load script, or a group that names a program by a relative path.
-    /// Both need [`Self::folder`].
+    /// Returns whether the testnet has a load script, or a group that names a program or an overlay's file by a
+    /// relative path. These need [`Self::folder`].
     pub fn runs_a_path(&self) -> bool {
+        let mut overlay = self.nodes.iter().flat_map(|group| group.software.overlay.values());
         self.load_script.is_some()
+            || overlay.any(|file| !file.starts_with('/'))
             || self.nodes.iter().flat_map(|group| group.software.programs()).any(is_relative)
     }
 

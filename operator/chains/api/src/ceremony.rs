@@ -67,6 +67,10 @@ pub struct CeremonyCommand {
     pub template: String,
     /// The container image. Every command has one if the chain can run in pods.
     pub image: Option<String>,
+    /// The index of the node whose image this is, unless the step names its own. The command then sees that
+    /// node's `overlay`. Pods have no overlay, so their encoding leaves this out.
+    #[serde(skip)]
+    pub image_owner: Option<usize>,
     /// The advice to show if the command fails.
     pub hint: Option<String>,
 }
@@ -83,6 +87,14 @@ impl Ceremony {
             }
         }
         images
+    }
+
+    /// Returns the steps that run a command, including the fallbacks.
+    pub fn command_steps(&self) -> impl Iterator<Item = &CeremonyCommand> {
+        self.steps.iter().filter_map(|step| match step {
+            CeremonyStep::Run(command) | CeremonyStep::Fallback(command) => Some(command),
+            _ => None,
+        })
     }
 
     /// Returns the commands among the steps.

@@ -1,6 +1,7 @@
 //! Describes what a node needs before it starts. This module only computes values, and does not use the disk,
 //! the clock or the network.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -57,9 +58,17 @@ pub trait Launch: Send + Sync {
     /// Returns the programs that the chain's commands need when the testnet runs on one machine.
     fn programs(&self, plan: &TestnetPlan) -> Result<Vec<Program>, ArtifactsError>;
 
-    /// Returns the image that the nodes run as pods. The error explains to the user why they cannot run as
-    /// pods.
+    /// Returns the image that the nodes run as pods, or in images on one machine. The error explains to the user
+    /// why they cannot run as pods.
     fn pods(&self) -> Result<Pods, String>;
+
+    /// Returns every image that the nodes, their sidecars and the ceremony name, even if some nodes have none.
+    fn images(&self, plan: &TestnetPlan) -> Result<BTreeSet<String>, ArtifactsError> {
+        let groups = plan.nodes.iter().map(|node| &node.software);
+        let of_sidecars = groups.clone().flat_map(|own| &own.sidecars).map(|sidecar| &sidecar.image);
+        let all = groups.map(|own| &own.image).chain(of_sidecars).flatten();
+        Ok(all.filter(|image| !image.is_empty()).cloned().collect())
+    }
 
     /// Returns the ports on which the node with this index listens.
     fn ports(&self, node: usize) -> Ports;
@@ -119,7 +128,7 @@ pub struct Sidecar {
     pub command: Vec<String>,
     /// The TCP port on which the sidecar listens once it is ready.
     pub port: Option<u16>,
-    /// The image of the sidecar's own container, which only a pod has.
+    /// The image of the sidecar's own container. A node that runs the host's programs ignores it.
     pub image: Option<String>,
     /// The commands that initialize a new folder, after the patches.
     pub init: Vec<Vec<String>>,

@@ -189,28 +189,29 @@ impl Renderer<'_> {
         let optional = |key, template: Option<&str>| {
             optional_text(&format!("{field}.{key}"), template, templates, &scope)
         };
+        let (image, image_owner) = match optional("image", step.image.as_deref())? {
+            None => {
+                let owner = self.image_owner(node);
+                (owner.map(|owner| self.shared.image_of(templates, owner)).transpose()?.flatten(), owner)
+            }
+            own => (own, None),
+        };
         Ok(CeremonyCommand {
             folder: folder.to_owned(),
             words,
             environment: environment("env", variables, templates, &scope)?,
             template: template.trim().chars().take(QUOTED_CHARACTERS).collect(),
-            image: match optional("image", step.image.as_deref())? {
-                None => self.default_image(node)?,
-                own => own,
-            },
+            image,
+            image_owner: image_owner.map(|owner| owner.index),
             hint: optional("hint", step.hint.as_deref())?,
         })
     }
 
-    /// Returns the first validator's image, or that of the node if the Chain has opted in.
-    fn default_image(&self, node: Option<&PlannedNode>) -> Result<Option<String>, ArtifactsError> {
+    /// Returns the node whose image a step uses by default: the first validator, or the step's own node if the
+    /// Chain has opted in.
+    fn image_owner<'n>(&'n self, node: Option<&'n PlannedNode>) -> Option<&'n PlannedNode> {
         let first = self.plan.validators().chain(&self.plan.nodes).find(|node| node.chain.is_none());
-        match node.filter(|node| self.setup.use_group_program && node.chain.is_none()).or(first) {
-            Some(owner) if owner.software.image.is_none() => {
-                self.shared.image(self.templates, Some(owner.index))
-            }
-            owner => Ok(owner.and_then(|owner| owner.software.image.clone())),
-        }
+        node.filter(|node| self.setup.use_group_program && node.chain.is_none()).or(first)
     }
 
     /// Replaces the chain's program by that of the node's group, if the Chain has opted in.

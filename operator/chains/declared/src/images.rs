@@ -1,12 +1,14 @@
-//! Renders the images in which nodes run as pods.
+//! Renders the images in which nodes run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use netsplit_chain_api::{ArtifactsError, Pods, launch::PodImage};
+use netsplit_chain_api::{ArtifactsError, Launch as _, Pods, launch::PodImage};
+use netsplit_plan::{PlannedNode, TestnetPlan};
 
 use crate::{
     Declared, Shared,
     language::Templates,
+    launch::sample_hosts,
     variables::{PARAMETERS, Scope},
 };
 
@@ -37,6 +39,18 @@ impl Shared {
         )
     }
 
+    /// Returns the image that a node's group names, or else that of the Chain.
+    pub(crate) fn image_of(
+        &self,
+        templates: &Templates<'_>,
+        node: &PlannedNode,
+    ) -> Result<Option<String>, ArtifactsError> {
+        match &node.software.image {
+            None => self.image(templates, Some(node.index)),
+            own => Ok(own.clone()),
+        }
+    }
+
     /// Returns the image of a node's group, which may name its `own`.
     fn pod_image(&self, node: Option<usize>, own: Option<&String>) -> Result<PodImage, String> {
         let chain = &self.declaration;
@@ -55,6 +69,30 @@ impl Shared {
 }
 
 impl Declared {
+    pub(crate) fn named_images(&self, plan: &TestnetPlan) -> Result<BTreeSet<String>, ArtifactsError> {
+        let mut images = BTreeSet::new();
+        let mut has_sidecar_image = false;
+        for node in plan.nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
+            let shared = self.chain_of(node.index);
+            images.extend(shared.image_of(&Templates::new(&shared.declaration), node)?);
+            let mut sidecars = shared.declaration.sidecars.iter().chain(&node.software.sidecars);
+            has_sidecar_image |= sidecars.any(|sidecar| sidecar.image.is_some());
+        }
+        // Rendering all nodes or the ceremony takes long, so it is done only if they can add an image.
+        let hosts = sample_hosts(plan);
+        if has_sidecar_image {
+            let sidecars = self.build(plan, &hosts)?.into_iter().flat_map(|node| node.sidecars);
+            images.extend(sidecars.filter_map(|sidecar| sidecar.image));
+        }
+        let mut steps = self.0.declaration.setup.iter().flat_map(|setup| &setup.commands);
+        if steps.any(|step| step.to_step().image.is_some())
+            && let Some(ceremony) = self.ceremony(plan, &hosts)?
+        {
+            images.extend(ceremony.images().into_iter().map(str::to_owned));
+        }
+        Ok(images)
+    }
+
     pub(crate) fn pod_images(&self) -> Result<Pods, String> {
         let nodes = &self.0.plan.nodes;
         let mut groups = BTreeMap::new();

@@ -1,6 +1,10 @@
 //! Renders a node's files and commands from the Chain's templates.
 
-use std::{collections::BTreeMap, net::Ipv4Addr, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+    path::PathBuf,
+};
 
 use netsplit_chain_api::{
     Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyJob, Launch, NodeArtifacts, NodeHost, Pods,
@@ -51,6 +55,10 @@ impl Launch for Declared {
 
     fn pods(&self) -> Result<Pods, String> {
         self.pod_images()
+    }
+
+    fn images(&self, plan: &TestnetPlan) -> Result<BTreeSet<String>, ArtifactsError> {
+        self.named_images(plan)
     }
 
     fn ports(&self, node: usize) -> Ports {

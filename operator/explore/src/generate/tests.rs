@@ -208,6 +208,9 @@ fn only_the_upgrades_that_the_file_describes_are_drawn() {
     };
     assert_eq!(upgrades(TWO_VERSIONS, ""), ["old-0 to node", "old-0,old-1 to node", "old-1 to node"]);
     assert!(upgrades(&TWO_VERSIONS.replace("old", "other"), "").is_empty());
+    let images = "{name: old, image: a}, {name: new, image: b}";
+    assert_eq!(upgrades(images, ""), ["old-0 to b"]);
+    assert!(upgrades(&images.replace("image: b", "image: b, overlay: {/node: node}"), "").is_empty());
     let written = |start: &str| {
         upgrades("{name: n, count: 2}", &format!("{{{start}, upgrade: [n], to: {{program: b}}}}"))
     };

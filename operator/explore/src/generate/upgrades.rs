@@ -55,6 +55,10 @@ impl UpgradePath {
         let old = group("old")?;
         let new =
             group("new").filter(|new| testnet.chain_of(new).as_str() == testnet.chain_of(old).as_str())?;
+        // An upgrade cannot add an overlay, so the nodes would not run what the group `new` runs.
+        if !new.software.overlay.is_empty() {
+            return None;
+        }
         let before = software_of(old, testnet);
         let after = software_of(new, testnet);
         let to = Upgrade {
@@ -62,7 +66,9 @@ impl UpgradePath {
             image: after.image.filter(|image| Some(image) != before.image.as_ref()),
             ..Upgrade::default()
         };
-        (to != Upgrade::default()).then(|| Self {
+        // Only a new image drops the overlay of the group `old`.
+        let keeps_overlay = to.image.is_none() && !old.software.overlay.is_empty();
+        (to != Upgrade::default() && !keeps_overlay).then(|| Self {
             nodes: honest_nodes(old),
             is_rolling: true,
             process: None,
@@ -78,8 +84,10 @@ fn software_of(group: &NodeGroup, testnet: &Testnet) -> Upgrade {
         chain.as_ref().map_or(Some(BUILT_IN_PROGRAM), |chain| chain.command.split_whitespace().next());
     let image = chain.as_ref().and_then(|chain| chain.image.as_deref());
     let literal = |text: Option<&str>| text.filter(|text| !text.contains('{')).map(str::to_owned);
+    let own =
+        group.software.program.as_deref().filter(|_| !testnet.in_images || group.software.image.is_none());
     Upgrade {
-        program: literal(group.software.program.as_deref().or(program)),
+        program: literal(own.or(program)),
         image: literal(group.software.image.as_deref().or(image)),
         ..Upgrade::default()
     }

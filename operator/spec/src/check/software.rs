@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::{label, shell};
+use super::{label, overlay, shell};
 use crate::declaration::ChainFile;
-use crate::experiment::Experiment;
-use crate::problem::Problems;
 use crate::report::Report;
-use crate::software::{MAIN_PROCESS, Sidecar, Upgrade, is_relative};
+use crate::software::{MAIN_PROCESS, Sidecar, Upgrade};
 use crate::testnet::{NodeGroup, Testnet};
 use crate::units::clip;
 
@@ -21,6 +19,7 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
         let path = format!("spec.nodes[{n}]");
         let own = &group.software;
         program_and_image(report, &path, own.program.as_deref(), own.image.as_deref());
+        overlay::check(report, &format!("{path}.overlay"), &own.overlay, testnet.chain_of(group));
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
         sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
@@ -160,112 +159,4 @@ pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], e
             report.problem(&path, format!("the node has a process `{name}` already: choose another name"));
         }
     }
-}
-
-/// The environment in which a testnet runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    OneMachine,
-    Pods,
-}
-
-/// Refuses programs and images that cannot run in this environment, because the nodes would run something
-/// other than what the spec says.
-pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) -> Result<(), Problems> {
-    let mut report = Report::checking(&testnet.origin, "Testnet", &testnet.name);
-    let groups = || testnet.nodes.iter().enumerate().filter(|(_, group)| group.count > 0);
-    // Without `program`, the groups of one Chain run the same program on one machine.
-    let are_mixed = |group: &NodeGroup| {
-        groups().any(|(_, other)| {
-            testnet.chain_of(other).as_str() == testnet.chain_of(group).as_str()
-                && other.software.program.is_none()
-                && other.software.image != group.software.image
-        })
-    };
-    for (n, group) in groups() {
-        let own = &group.software;
-        let path = format!("spec.nodes[{n}]");
-        let differs_only_in_image = |sidecar: &Sidecar| {
-            let mut others = groups().flat_map(|(_, other)| &other.software.sidecars);
-            sidecar.image.is_some()
-                && others.any(|other| other.command == sidecar.command && other.image != sidecar.image)
-        };
-        if place == Place::OneMachine
-            && let Some(n) = own.sidecars.iter().position(differs_only_in_image)
-        {
-            report.problem(
-                &format!("{path}.sidecars[{n}].image"),
-                "images only run on Kubernetes: name a program with the same version in `command`",
-            );
-        }
-        match (place, &own.program, &own.image) {
-            (Place::OneMachine, None, Some(_)) if are_mixed(group) => {
-                report.problem(&format!("{path}.image"), NEEDS_PROGRAM);
-            }
-            (Place::Pods, Some(program), None) if is_local_file(program, testnet, [group]) => {
-                report.problem(&format!("{path}.program"), NEEDS_IMAGE);
-            }
-            _ => {}
-        }
-    }
-    let mut problems = report.take_problems();
-    if let Some(experiment) = experiment {
-        let mut report = Report::checking(&experiment.origin, "Experiment", &experiment.name);
-        for (n, to) in experiment.upgrades() {
-            let path = format!("spec.faults[{n}].to");
-            match (place, &to.program, &to.image) {
-                (Place::OneMachine, None, Some(_)) => report.problem(&format!("{path}.image"), NEEDS_PROGRAM),
-                (Place::Pods, Some(program), None) if is_local_file(program, testnet, &testnet.nodes) => {
-                    report.problem(&format!("{path}.program"), NEEDS_IMAGE);
-                }
-                (Place::Pods, _, Some(_)) if shares_container(&experiment.faults[n].kind, testnet) => report.problem(
-                    &format!("{path}.image"),
-                    "a new image would restart the node's other processes, too: remove `process`, or name a sidecar \
-                     that has its own `image`",
-                ),
-                (Place::Pods, _, Some(_)) if testnet.storage.is_none() => report.problem(
-                    &format!("{path}.image"),
-                    "an upgrade to another image needs volumes for the nodes' data: add `storage: 1Gi` to the testnet",
-                ),
-                _ => {}
-            }
-        }
-        for (n, expectation) in experiment.expect.iter().enumerate() {
-            let is_inside =
-                matches!(expectation, crate::Expectation::Script(check) if check.inside.is_some());
-            if is_inside && matches!(place, Place::Pods) && !testnet.faults {
-                report.problem(
-                    &format!("spec.expect[{n}].script.in"),
-                    "a script inside a node needs the pod's agent: remove `faults: off` from the testnet",
-                );
-            }
-        }
-        problems.append(&mut report.take_problems());
-    }
-    if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
-}
-
-/// Returns whether an upgrade names a process that has no container of its own on any node.
-fn shares_container(upgrade: &crate::FaultKind, testnet: &Testnet) -> bool {
-    let crate::FaultKind::Upgrade { process: Some(process), .. } = upgrade else { return false };
-    let chains = testnet.declarations();
-    let of_groups = testnet.nodes.iter().flat_map(|group| &group.software.sidecars);
-    let mut sidecars = chains.iter().flat_map(|chain| &chain.sidecars).chain(of_groups);
-    !sidecars.any(|sidecar| sidecar.name == *process && sidecar.image.is_some())
-}
-
-const NEEDS_PROGRAM: &str = "images only run on Kubernetes: add `program` with the same version";
-const NEEDS_IMAGE: &str = "is a local file, which pods cannot access: add `image` with the same version";
-
-fn is_local_file<'a>(
-    program: &str,
-    testnet: &Testnet,
-    groups: impl IntoIterator<Item = &'a NodeGroup>,
-) -> bool {
-    let path = program.trim_start_matches("./");
-    is_relative(program)
-        && !groups.into_iter().any(|group| {
-            group.software.files.contains_key(path)
-                || testnet.declaration_of(group).is_some_and(|chain| chain.files.contains_key(path))
-        })
 }

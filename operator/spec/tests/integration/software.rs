@@ -162,3 +162,49 @@ fn only_a_sidecar_with_its_own_container_can_get_a_new_image_alone() {
         );
     }
 }
+
+const DECLARED: &str = "chain: {name: cometbft}";
+
+#[test]
+fn an_overlay_maps_absolute_paths_to_files_of_a_declared_chain() {
+    for (overlay, more, words) in [
+        ("/bin/a: a", "", "nodes[0].overlay: only a declared chain"),
+        ("bin/a: a", DECLARED, "is not the absolute path"),
+        ("/bin/../a: a", DECLARED, "is not the absolute path"),
+        ("/bin/: a", DECLARED, "is not the absolute path"),
+        ("/proc/a: a", DECLARED, "would be hidden"),
+        ("/bin: a, /bin/a: a", DECLARED, "is a folder"),
+        ("/bin/a: ' '", DECLARED, "names no file"),
+    ] {
+        let problems =
+            read([&format!("overlay: {{{overlay}}}"), ""], more, "expect: [agreement]").unwrap_err();
+        assert!(problems.contains(words), "{words}: {problems}");
+    }
+    let needs_folder = |group| read([group, ""], DECLARED, "expect: [agreement]").unwrap().0.runs_a_path();
+    assert!(needs_folder("overlay: {/bin/a: a}") && !needs_folder("overlay: {/bin/a: /a}"));
+}
+
+#[test]
+fn images_on_one_machine_have_the_rules_of_pods_and_allow_an_overlay() {
+    let refusals = |group, upgrade: &str| {
+        let (testnet, experiment) =
+            read([group, ""], DECLARED, &format!("faults: [{{at: 1s, upgrade: [a], {upgrade}}}]")).unwrap();
+        [Place::OneMachine, Place::Images, Place::Pods]
+            .map(|place| fits(place, &testnet, Some(&experiment)).is_err())
+    };
+    assert_eq!(refusals("overlay: {/bin/a: a}", "to: {}"), [true, false, true]);
+    assert_eq!(refusals("image: old", "to: {}"), [true, false, false]);
+    assert_eq!(refusals("program: ./old", "to: {}"), [false, true, true]);
+    assert_eq!(refusals("", "to: {program: ./new}"), [false, true, true]);
+    assert_eq!(refusals("", "to: {image: new}"), [true, false, true], "only pods need `storage`");
+    assert_eq!(refusals(SIDECAR, "process: app, to: {image: new}"), [true; 3]);
+}
+
+#[test]
+fn the_decision_for_images_is_stored_and_inherited_but_never_written_as_yaml() {
+    let (testnet, _) = read(["", ""], DECLARED, "expect: [agreement]").unwrap();
+    let running = Testnet { in_images: true, ..testnet.clone() };
+    assert!(Testnet::from_stored(&serde_json::to_vec(&running).unwrap()).unwrap().in_images);
+    assert_eq!(netsplit_spec::spec_of(&running).unwrap(), netsplit_spec::spec_of(&testnet).unwrap());
+    assert!(testnet.inheriting(&running).in_images);
+}

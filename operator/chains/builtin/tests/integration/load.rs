@@ -40,6 +40,7 @@ fn plan(accounts: u32) -> TestnetPlan {
         load_script: None,
         background: Vec::new(),
         folder: None,
+        in_images: false,
         load: Some(Load { transfers_per_second: 100, accounts, mix: None, offers: None }),
         retention: None,
         faults: true,
