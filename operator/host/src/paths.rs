@@ -14,6 +14,7 @@ use crate::{Usage, shell::quoted};
 
 /// The maximum length of a Unix socket's path, including its terminating zero (see unix(7)).
 const SOCKET_PATH_MAX: usize = 108;
+const LAYERS: &str = "layers";
 
 /// The directory of one testnet.
 #[derive(Clone, Debug)]
@@ -62,6 +63,8 @@ impl TestnetDir {
             self.ephemeral_file(),
             self.addresses_file(),
             self.genesis_file(),
+            self.images_file(),
+            self.layers(),
             self.observe_file(),
             self.targets_file(),
             self.prometheus(),
@@ -107,6 +110,16 @@ impl TestnetDir {
     /// Returns the path of the file with the genesis time, for a Chain that has `start`.
     pub fn genesis_file(&self) -> PathBuf {
         self.root.join("genesis-time.json")
+    }
+
+    /// Returns the path of the file that pins each of the testnet's image names to one image.
+    pub fn images_file(&self) -> PathBuf {
+        self.root.join("images.json")
+    }
+
+    /// Returns the directory with the writable layers of the nodes that run in images.
+    pub fn layers(&self) -> PathBuf {
+        self.root.join(LAYERS)
     }
 
     /// Returns the path of the supervisor's log.
@@ -241,13 +254,14 @@ pub fn obstacle(directory: &Path) -> Result<Option<String>> {
     if geteuid().is_root() {
         return Ok(None);
     }
-    let found = first_other_owner(directory, geteuid().as_raw());
+    let found = first_other_owner(directory, geteuid().as_raw(), &directory.join(LAYERS));
     let found = found.with_context(|| format!("cannot inspect {}", directory.display()))?;
     Ok(found.map(|owner| belongs_to(directory, owner)))
 }
 
-/// Returns the owner of the first file at or below `path` that does not belong to `user`.
-fn first_other_owner(path: &Path, user: u32) -> io::Result<Option<u32>> {
+/// Returns the owner of the first file at or below `path` that does not belong to `user`. It does not look
+/// inside `layers`, where a container may have made folders that their owner cannot read.
+fn first_other_owner(path: &Path, user: u32, layers: &Path) -> io::Result<Option<u32>> {
     let found = match path.symlink_metadata() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         found => found?,
@@ -255,9 +269,9 @@ fn first_other_owner(path: &Path, user: u32) -> io::Result<Option<u32>> {
     if found.uid() != user {
         return Ok(Some(found.uid()));
     }
-    if found.is_dir() {
+    if found.is_dir() && path != layers {
         for entry in std::fs::read_dir(path)? {
-            if let Some(owner) = first_other_owner(&entry?.path(), user)? {
+            if let Some(owner) = first_other_owner(&entry?.path(), user, layers)? {
                 return Ok(Some(owner));
             }
         }
@@ -320,12 +334,13 @@ mod tests {
         let us = around.path().metadata().unwrap().uid();
         std::fs::create_dir_all(around.path().join("nodes/a")).unwrap();
         std::fs::write(around.path().join("nodes/a/log"), "").unwrap();
-        assert_eq!(first_other_owner(around.path(), us).unwrap(), None);
-        assert_eq!(first_other_owner(&around.path().join("nothing"), us).unwrap(), None);
-        assert_eq!(first_other_owner(around.path(), us + 1).unwrap(), Some(us));
+        let layers = around.path().join(LAYERS);
+        assert_eq!(first_other_owner(around.path(), us, &layers).unwrap(), None);
+        assert_eq!(first_other_owner(&around.path().join("nothing"), us, &layers).unwrap(), None);
+        assert_eq!(first_other_owner(around.path(), us + 1, &layers).unwrap(), Some(us));
         if geteuid().is_root() {
             chown(around.path().join("nodes/a/log"), Some(us + 1), None).unwrap();
-            assert_eq!(first_other_owner(around.path(), us).unwrap(), Some(us + 1));
+            assert_eq!(first_other_owner(around.path(), us, &layers).unwrap(), Some(us + 1));
         }
     }
 

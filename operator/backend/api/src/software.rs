@@ -49,10 +49,13 @@ pub struct Runs {
     pub image: String,
     /// The digest of the image, or of the program's file if there is no image, as `sha256:...`.
     pub digest: String,
-    /// The digests of the sidecars' programs and of the scripts that the node's commands name, by path. Only
-    /// the local backend sets them.
+    /// The digests of the sidecars' programs and of the scripts that the node's commands name, by their path
+    /// on the host. For a node in an image, these are the files of its overlay. Only the local backend sets them.
     #[serde(default)]
     pub files: BTreeMap<String, String>,
+    /// The digests of the files that were put into the image, by their path in it.
+    #[serde(default)]
+    pub overlay: BTreeMap<String, String>,
     /// The variables and arguments that an upgrade has added.
     pub options: String,
     /// The id of that upgrade, or 0 if there is none.
@@ -108,6 +111,7 @@ impl Runs {
     pub fn is_same(&self, other: &Self) -> bool {
         self.digest == other.digest
             && self.options == other.options
+            && self.overlay == other.overlay
             && (self.image.is_empty() || self.program == other.program)
             && other.changed_file(self).is_none()
     }
@@ -128,7 +132,10 @@ impl Runs {
             "" => Path::new(&self.program) != Path::new(&other.program),
             image => image != other.image && self.program == other.program,
         };
-        is_renamed && self.digest == other.digest && self.changed_file(other).is_none()
+        is_renamed
+            && self.digest == other.digest
+            && self.overlay == other.overlay
+            && self.changed_file(other).is_none()
     }
 }
 

@@ -28,7 +28,7 @@ use netsplit_links::{
     frame::{self, Assembly},
     shape::LinkEntry,
 };
-use netsplit_node_shim::{interposition::write_orders, launch::RECORDS};
+use netsplit_node_shim::{image_root::remove_layers, interposition::write_orders, launch::RECORDS};
 use parking_lot::Mutex;
 use tokio::{
     net::TcpStream,
@@ -41,6 +41,7 @@ use super::{
     LAUNCH_COMMAND, SANDBOX_COMMAND,
     client::{Client, io_error, unexpected},
     config::LocalConfig,
+    containers::{Assigned, Containers, LAYERS},
     cpu_waits::Meters,
     files::{is_file_name, write_files},
     network::{MAX_NODES, Network},
@@ -75,6 +76,8 @@ pub struct LocalBackend {
     pub(super) applied_base: tokio::sync::Mutex<Option<AppliedBase>>,
     pub(super) settings: AllSettings,
     software: Software,
+    /// The nodes' containers, or `None` if the nodes run the host's programs.
+    pub(super) containers: Option<Arc<Assigned>>,
     applier: Applier,
     is_hurried: AtomicBool,
     meters: Meters,
@@ -87,6 +90,7 @@ impl LocalBackend {
         for directory in [&config.state_dir, &logs, &config.state_dir.join("nodes")] {
             fs::create_dir_all(directory).map_err(io_error(format!("create {}", directory.display())))?;
         }
+        remove_layers(&config.state_dir.join(LAYERS)).map_err(io_error("clean up after an earlier start"))?;
         let log = logs.join("netsplit.log");
         let log = fs::File::options()
             .create(true)
@@ -122,6 +126,7 @@ impl LocalBackend {
         let client = Arc::new(Client::new(channel, gone));
         let reader = tokio::spawn(Arc::clone(&client).read(assembly)).abort_handle();
         Ok(Self {
+            containers: config.images.clone().map(|images| Arc::new(Assigned::new(images))),
             config,
             client,
             reader,
@@ -217,7 +222,19 @@ impl LocalBackend {
         let commands = [own].into_iter().chain(sidecars).cloned().collect();
         let names = launch.iter().flat_map(|launch| &launch.sidecars).map(|sidecar| sidecar.name.clone());
         let interposed = artifacts.interposition.map(Interposed);
-        let upgrade = self.software.place(artifacts, &directory, &program, commands, names.collect())?;
+        let images = match (&self.containers, &launch) {
+            (Some(containers), Some(launch)) => containers.place(name, launch)?,
+            (Some(_), None) => {
+                return Err(BackendError::Invalid(format!("{name} needs a launcher to run in an image")));
+            }
+            (None, _) => BTreeMap::new(),
+        };
+        let (upgrade, of_processes) =
+            self.software.place(artifacts, &directory, &program, commands, names.collect(), images)?;
+        let containers = match &self.containers {
+            Some(containers) => containers.restore(name, &upgrade, &of_processes)?,
+            None => Containers::new(),
+        };
         let has_launcher = launch.is_some();
         let shutdown_limit = launch.unwrap_or_default().shutdown_limit();
         Ok(NodeSpec {
@@ -227,6 +244,7 @@ impl LocalBackend {
             address,
             directory,
             log: self.log_path(name),
+            layers: self.absolute_state_dir()?.join(LAYERS).join(name),
             is_launched: artifacts.is_launched,
             startup: Startup {
                 command,
@@ -234,6 +252,7 @@ impl LocalBackend {
                 has_launcher,
                 program,
                 upgrade,
+                containers,
                 shutdown_limit,
                 interposed,
             },
@@ -241,9 +260,15 @@ impl LocalBackend {
     }
 
     fn directory(&self, node: &str) -> Result<PathBuf, BackendError> {
-        let absolute = std::path::absolute(&self.config.state_dir)
-            .map_err(io_error(format!("resolve {}", self.config.state_dir.display())))?;
-        Ok(absolute.join("nodes").join(node))
+        Ok(self.absolute_state_dir()?.join("nodes").join(node))
+    }
+
+    pub(super) fn absolute_state_dir(&self) -> Result<PathBuf, BackendError> {
+        let given = &self.config.state_dir;
+        // A container has a node's folder only at its canonical path, and commands may name that folder.
+        let resolved =
+            if self.containers.is_some() { given.canonicalize() } else { std::path::absolute(given) };
+        resolved.map_err(io_error(format!("resolve {}", given.display())))
     }
 
     fn find_program(&self, program: &str) -> Result<String, BackendError> {
@@ -377,6 +402,11 @@ impl Backend for LocalBackend {
         match self.call(Request::Nodes).await? {
             Response::Nodes(mut nodes) => {
                 self.software.describe(&mut nodes).await;
+                if let Some(containers) = &self.containers {
+                    for status in &mut nodes {
+                        containers.describe(status);
+                    }
+                }
                 Ok(nodes)
             }
             other => Err(unexpected(&other)),
@@ -475,12 +505,13 @@ impl Backend for LocalBackend {
     }
 
     async fn upgrade(&self, nodes: &[String], to: &Upgrade) -> Result<(), BackendError> {
+        let whole_nodes = self.upgrade_containers(nodes, to).await?;
         nodes.iter().try_for_each(|node| self.software.record(node, to))?;
         // The launcher reads the upgrade of a single process from that record.
         if to.process.is_some() {
             return Ok(());
         }
-        self.done(Request::Upgrade { nodes: nodes.to_vec(), to: to.clone() }).await
+        self.done(Request::Upgrade { nodes: whole_nodes, to: to.clone() }).await
     }
 
     async fn offer_join(&self, node: &str, additions: Vec<u8>) -> Result<(), BackendError> {
@@ -509,7 +540,7 @@ impl Backend for LocalBackend {
         self.done(Request::Stop { grace, limit }).await?;
         timeout(HELLO_TIMEOUT, self.gone())
             .await
-            .map(drop)
-            .map_err(|_| BackendError::Failed("the sandbox did not end".to_owned()))
+            .map_err(|_| BackendError::Failed("the sandbox did not end".to_owned()))?;
+        remove_layers(&self.config.state_dir.join(LAYERS)).map_err(io_error("clean up after the containers"))
     }
 }

@@ -3,18 +3,19 @@
 use std::{
     io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use netsplit_links::{Family, PeerPorts};
 
-use super::files::is_program;
+use super::{containers::Images, files::is_program};
 
 /// The configuration of a local testnet.
 #[derive(Debug, Clone)]
 pub struct LocalConfig {
-    /// The directory that contains the nodes' directories (`nodes/NAME`) and logs (`logs/NAME.log`). It is
-    /// created if it is missing.
+    /// The directory that contains the nodes' directories (`nodes/NAME`), logs (`logs/NAME.log`) and
+    /// writable layers (`layers/NAME`). It is created if it is missing.
     pub state_dir: PathBuf,
     /// This program, which is started again with [`SANDBOX_COMMAND`](super::SANDBOX_COMMAND).
     pub exe: PathBuf,
@@ -28,6 +29,8 @@ pub struct LocalConfig {
     /// The number of the preferred address block, which is used when the testnet runs as root.
     pub block: u8,
     pub ports: PeerPorts,
+    /// The nodes' images, or `None` if the nodes run the host's programs.
+    pub images: Option<Arc<dyn Images>>,
 }
 
 impl LocalConfig {
@@ -44,6 +47,7 @@ impl LocalConfig {
             family: Family::V4,
             block: 0,
             ports: PeerPorts::default(),
+            images: None,
         })
     }
 

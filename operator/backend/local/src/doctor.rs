@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     backend::LocalBackend,
     config::LocalConfig,
+    containers,
     limits::{self, Limits},
     listener,
     network::Network,
@@ -69,7 +70,7 @@ pub async fn doctor(config: LocalConfig) -> Vec<Check> {
             let how = if backend.is_rootless() { "in a user namespace (rootless)" } else { "as root" };
             checks.push(check("namespaces", CheckStatus::Ok, how, ""));
             checks.push(host_reach(&backend));
-            match backend.call(Request::Doctor).await {
+            match backend.call(Request::Doctor { scratch: backend.config.state_dir.clone() }).await {
                 Ok(Response::Checks(found)) => checks.extend(found),
                 Ok(other) => {
                     checks.push(check("network", CheckStatus::Fail, format!("{other:?}"), "report this"));
@@ -158,7 +159,7 @@ fn host_reach(backend: &LocalBackend) -> Check {
 }
 
 /// Runs the checks that need the hub's namespace. The sandbox calls this.
-pub(super) async fn checks_in_hub() -> Vec<Check> {
+pub(super) async fn checks_in_hub(scratch: &Path) -> Vec<Check> {
     use CheckStatus::{Fail, Warn};
     let cuts = trials::cuts(Family::V4).map(|renewal| match renewal {
         Renewal::InPlace => "cuts work, leases are renewed in place",
@@ -178,6 +179,8 @@ pub(super) async fn checks_in_hub() -> Vec<Check> {
     checks.push(shaping());
     let listens = listener::trial().map(|()| "any node can have power losses, disk faults and clock faults");
     checks.push(tried("seccomp listener", listens, Warn));
+    let mounts = containers::trial::of_machine(scratch).map(|()| "a declared chain can run in its images");
+    checks.push(tried("images", mounts, Warn));
     checks
 }
 

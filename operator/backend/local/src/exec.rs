@@ -23,20 +23,27 @@ use super::{
     wire::Failure,
 };
 
-/// Runs a command in the node's network with the given standard streams. Dropping the future kills it.
+/// Runs a command in the node's network and image, with the given standard streams. Dropping the future kills it.
 pub(super) async fn exec(
     node: &Node,
     argv: &[String],
     stdio: [OwnedFd; 3],
     tty: bool,
 ) -> Result<ExecExit, Failure> {
-    let mut command = node.command(argv).map_err(Failure::Invalid)?;
-    let [stdin, stdout, stderr] = stdio;
-    command.stdin(stdin).stdout(stdout).stderr(stderr);
     let namespace = node.namespace.as_fd().try_clone_to_owned();
     let namespace =
         namespace.map_err(|error| Failure::Failed(format!("cannot share the namespace: {error}")))?;
-    confine(&mut command, namespace, if tty { Group::Terminal } else { Group::Own });
+    let group = if tty { Group::Terminal } else { Group::Own };
+    let mut command = if node.is_in_image() {
+        let built = node.command_in_image(argv, tty, |command| confine(command, namespace, group)).await;
+        built.map_err(Failure::Failed)?
+    } else {
+        let mut command = node.command(argv).map_err(Failure::Invalid)?;
+        confine(&mut command, namespace, group);
+        command
+    };
+    let [stdin, stdout, stderr] = stdio;
+    command.stdin(stdin).stdout(stdout).stderr(stderr);
     let power = node.keep_power().await;
     let mut command = tokio::process::Command::from(node.attach(command).await.map_err(Failure::Failed)?);
     let mut child = command
@@ -74,7 +81,7 @@ pub(super) async fn subreaper(node: &Node, mut fds: Vec<OwnedFd>) -> Result<(), 
 }
 
 /// Kills what remains of a command's process group, also when the call is cancelled.
-struct ProcessGroupGuard(Option<u32>);
+pub(super) struct ProcessGroupGuard(pub(super) Option<u32>);
 
 impl Drop for ProcessGroupGuard {
     fn drop(&mut self) {

@@ -3,17 +3,40 @@
 use std::{
     fs,
     io::{self, Read as _},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Component, Path},
 };
 
 use netsplit_backend::{BackendError, NodeArtifacts};
 pub use netsplit_node_shim::launch::is_program;
+use serde::{Deserialize, Serialize};
 
 use super::client::io_error;
 
 /// The first bytes of a script that names its interpreter.
 pub(super) const SHEBANG: &[u8] = b"#!";
+/// The first bytes of a binary.
+pub(super) const ELF: &[u8] = b"\x7fELF";
+
+/// A file's identity, size and change time, which together change whenever its contents do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Stamp {
+    device: u64,
+    inode: u64,
+    bytes: u64,
+    changed: (i64, i64),
+}
+
+impl Stamp {
+    pub(super) fn of(about: &fs::Metadata) -> Self {
+        Self {
+            device: about.dev(),
+            inode: about.ino(),
+            bytes: about.len(),
+            changed: (about.ctime(), about.ctime_nsec()),
+        }
+    }
+}
 
 /// Checks whether a file begins with these bytes. Returns `false` if the file cannot be read.
 pub(super) fn begins_with(file: &Path, bytes: &[u8]) -> bool {

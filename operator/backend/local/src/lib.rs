@@ -25,6 +25,7 @@
 //! * `suspensions.rs` suspends nodes, which means that it kills or pauses them.
 //! * `listener.rs` runs a node's listener, and `process/interposed.rs` cuts the node's power.
 //! * `software.rs` and `named_files.rs` handle what a group runs, and its upgrades.
+//! * `containers.rs` runs nodes in their images.
 //! * `follow.rs` follows the nodes' logs.
 //! * `script.rs` runs a user's script.
 //! * `memory.rs` measures a node's memory.
@@ -33,6 +34,7 @@ mod agents;
 mod backend;
 mod client;
 mod config;
+mod containers;
 mod cpu_waits;
 mod doctor;
 mod exec;
@@ -71,10 +73,16 @@ use netsplit_node_shim::launch;
 
 pub use backend::LocalBackend;
 pub use config::LocalConfig;
+pub use containers::{
+    Container, Images, OverlayFile,
+    setup::SetupCommand,
+    trial::{TrialFailure, TriedProgram, try_container},
+};
 pub use doctor::{Check, CheckStatus, doctor};
 pub use files::is_program;
 pub use limits::raise_open_files;
 pub use listener::run_listener;
+pub use netsplit_node_shim::image_root::remove_layers;
 pub use network::MAX_NODES;
 pub use orphan_killer::run_orphan_killer;
 pub use preflight::{Demand, preflight};

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::files::{SHEBANG, begins_with, is_program};
+use super::files::{ELF, SHEBANG, begins_with, is_program};
 
 const SCRIPT_EXTENSIONS: [&str; 14] =
     ["bash", "cjs", "exs", "jar", "js", "lua", "mjs", "php", "pl", "py", "pyz", "rb", "sh", "ts"];
@@ -66,7 +66,7 @@ fn is_interpreter(word: &str) -> bool {
 fn is_code(file: &Path) -> bool {
     let extension = file.extension().and_then(|extension| extension.to_str());
     extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
-        || [SHEBANG, b"\x7fELF"].iter().any(|start| begins_with(file, start))
+        || [SHEBANG, ELF].iter().any(|start| begins_with(file, start))
 }
 
 #[cfg(test)]

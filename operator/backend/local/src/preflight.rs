@@ -16,7 +16,7 @@ use nix::sys::{
     socket::{setsockopt, sockopt},
     time::{TimeVal, TimeValLike as _},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     SANDBOX_COMMAND,
@@ -42,7 +42,15 @@ pub struct Demand {
 /// Tests the features that such a testnet needs, in namespaces that are removed before this returns.
 pub async fn preflight(demand: Demand) -> Result<(), Refusal> {
     Limits::read().allow(demand.nodes)?;
-    let tried = tokio::task::spawn_blocking(move || ask(demand)).await;
+    ask(Opening::Trial(demand), TRIAL_TIMEOUT).await?
+}
+
+/// Asks a new sandbox for a trial, and returns its answer.
+pub(super) async fn ask<T: DeserializeOwned + Send + 'static>(
+    trial: Opening,
+    timeout: Duration,
+) -> Result<T, Refusal> {
+    let tried = tokio::task::spawn_blocking(move || ask_sandbox(&trial, timeout)).await;
     tried.unwrap_or_else(|error| Err(io::Error::other(error))).unwrap_or_else(|error| {
         let missing = format!("netsplit cannot check what this machine allows ({error})");
         Err(Refusal::new(missing, "check that netsplit may run its own program and that /proc is mounted"))
@@ -50,27 +58,27 @@ pub async fn preflight(demand: Demand) -> Result<(), Refusal> {
 }
 
 /// Starts a sandbox for the trial, since only a process without threads can enter a user namespace.
-fn ask(demand: Demand) -> io::Result<Result<(), Refusal>> {
+fn ask_sandbox<T: DeserializeOwned>(trial: &Opening, timeout: Duration) -> io::Result<Result<T, Refusal>> {
     let (ours, theirs) = frame::pair()?;
-    setsockopt(&ours, sockopt::ReceiveTimeout, &TimeVal::seconds(TRIAL_TIMEOUT.as_secs() as i64))?;
+    setsockopt(&ours, sockopt::ReceiveTimeout, &TimeVal::seconds(timeout.as_secs() as i64))?;
     let mut sandbox = Command::new("/proc/self/exe")
         .arg0("netsplit")
         .arg(SANDBOX_COMMAND)
         .stdin(Stdio::from(theirs))
         .stdout(Stdio::null())
         .spawn()?;
-    let verdict = request_trial(&ours, demand);
+    let verdict = request_trial(&ours, trial);
     // The sandbox has either exited or hangs.
     sandbox.kill()?;
     sandbox.wait()?;
     verdict
 }
 
-fn request_trial(control: &OwnedFd, demand: Demand) -> io::Result<Result<(), Refusal>> {
+fn request_trial<T: DeserializeOwned>(control: &OwnedFd, trial: &Opening) -> io::Result<Result<T, Refusal>> {
     let next = || frame::receive(control)?.ok_or_else(|| io::Error::other("the sandbox ended at once"));
     if let Hello::Refused(refusal) = frame::decode(&next()?.bytes)? {
         return Ok(Err(refusal));
     }
-    frame::send(control.as_fd(), &frame::encode(&Opening::Trial(demand))?, &[])?;
-    frame::decode(&next()?.bytes)
+    frame::send(control.as_fd(), &frame::encode(trial)?, &[])?;
+    frame::decode(&next()?.bytes).map(Ok)
 }

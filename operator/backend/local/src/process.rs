@@ -1,5 +1,6 @@
 //! Starts, signals, shuts down and restarts the nodes' processes.
 
+mod contained;
 mod interposed;
 mod nodes;
 
@@ -31,6 +32,7 @@ use tokio::{sync::watch, time::timeout};
 pub(super) use self::nodes::Nodes;
 use super::{
     LAUNCH_COMMAND,
+    containers::{Container, Mounted},
     files::is_script,
     listener::NodeListener,
     spawn::{Group, confine},
@@ -47,6 +49,7 @@ pub(super) struct Node {
     spec: NodeSpec,
     pub(super) namespace: OwnedFd,
     current: Mutex<Current>,
+    mounted: tokio::sync::Mutex<Mounted>,
     /// The lock that serializes restarts and the changes that faults make.
     changing: tokio::sync::Mutex<()>,
     /// The lock that a power loss takes for writing, so that no process starts before its files are restored.
@@ -99,6 +102,7 @@ impl Node {
                 power_loss: None,
                 state: watch::Sender::new(NodeState::Starting),
             }),
+            mounted: tokio::sync::Mutex::default(),
             changing: tokio::sync::Mutex::default(),
             power: tokio::sync::RwLock::default(),
             spec,
@@ -129,10 +133,11 @@ impl Node {
 
     /// Sets the upgrade for the node's next start. A node that a fault keeps down starts after the heal, even
     /// if it has exited by itself.
-    pub(super) fn upgrade(&self, to: Upgrade) {
+    pub(super) fn upgrade(&self, to: Upgrade, container: Option<Container>) {
         let mut current = self.current.lock();
         current.needs_restart |= current.suspension.is_some_and(ProcessFault::is_down);
         current.startup.upgrade = to;
+        current.startup.containers.extend(container.map(|new| (launch::MAIN_PROCESS.to_owned(), new)));
     }
 
     pub(super) fn startup(&self) -> Startup {
@@ -168,14 +173,16 @@ impl Node {
     /// Starts the program. A failure is also stored as the node's state.
     async fn spawn(self: &Arc<Self>) -> Result<(), String> {
         let _power = self.keep_power().await;
-        let result = self.ensure_listener().and_then(|()| self.try_spawn());
+        let startup = self.mount_containers().await;
+        let result =
+            startup.and_then(|startup| self.ensure_listener().and_then(|()| self.try_spawn(startup)));
         if let Err(reason) = &result {
             self.current.lock().state.send_replace(NodeState::Failed { reason: reason.clone() });
         }
         result
     }
 
-    fn try_spawn(self: &Arc<Self>) -> Result<(), String> {
+    fn try_spawn(self: &Arc<Self>, startup: Startup) -> Result<(), String> {
         let spec = &self.spec;
         let cannot =
             |what: &str, error: &dyn std::fmt::Display| format!("cannot {what} for {}: {error}", spec.name);
@@ -185,7 +192,6 @@ impl Node {
             .open(&spec.log)
             .map_err(|error| cannot(&format!("open {}", spec.log.display()), &error))?;
         let errors = log.try_clone().map_err(|error| cannot("share the log", &error))?;
-        let startup = self.startup();
         let upgrade = startup.upgrade.of_command();
         let mut words =
             if startup.has_launcher { startup.command } else { upgrade.command(&startup.command) };
@@ -231,6 +237,9 @@ impl Node {
                 program: upgrade.program.unwrap_or(startup.program),
                 ..Runs::default()
             };
+            if let Some(container) = startup.containers.get(launch::MAIN_PROCESS) {
+                container.describe(&mut current.runs);
+            }
             current.is_launcher = is_launcher;
             current.output = output;
             current.ending = None;
@@ -277,12 +286,13 @@ impl Node {
         killpg(group, Signal::SIGKILL).ok();
     }
 
-    /// Builds a command with the node's directory and environment.
+    /// Builds a command that runs on the host, with the node's directory and environment.
     pub(super) fn command(&self, argv: &[String]) -> Result<Command, String> {
         let (program, arguments) = argv.split_first().ok_or("an empty command")?;
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.spec.directory).env("NETSPLIT_NODE", &self.spec.name);
         command.envs(self.current.lock().startup.environment.iter().map(|(name, value)| (name, value)));
+        self.pass_containers(&mut command);
         Ok(command)
     }
 

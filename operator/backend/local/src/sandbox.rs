@@ -30,6 +30,7 @@ use tracing::warn;
 use super::{
     LocalError,
     agents::Agents,
+    containers::setup::Ceremony,
     control_socket, doctor, logs, namespaces,
     network::Network,
     orphan_killer::OrphanKiller,
@@ -67,16 +68,19 @@ pub fn run_sandbox() -> Result<(), LocalError> {
         .map_err(LocalError::system("start the runtime"))?;
     match opening {
         Opening::Testnet { family, ports } => runtime.block_on(serve(control, family, ports)),
-        Opening::Trial(demand) => {
-            let verdict = runtime.block_on(trials::all(demand));
-            let answer = frame::encode(&verdict).map_err(LocalError::Message)?;
-            frame::send(control.as_fd(), &answer, &[]).map_err(LocalError::system("answer the supervisor"))
-        }
+        Opening::Trial(demand) => answer(&control, &runtime.block_on(trials::all(demand))),
+        Opening::ContainerTrial(trial) => answer(&control, &trial.run()),
     }
+}
+
+fn answer(control: &OwnedFd, verdict: &impl serde::Serialize) -> Result<(), LocalError> {
+    let bytes = frame::encode(verdict).map_err(LocalError::Message)?;
+    frame::send(control.as_fd(), &bytes, &[]).map_err(LocalError::system("answer the supervisor"))
 }
 
 struct Sandbox {
     nodes: Mutex<Nodes>,
+    ceremony: Mutex<Ceremony>,
     hub: OnceCell<topology::Hub>,
     suspensions: Suspensions,
     /// The orphan killer, which is started with the first node.
@@ -92,6 +96,7 @@ async fn serve(control: OwnedFd, family: Family, ports: PeerPorts) -> Result<(),
     let channel = Channel::new(control).map_err(LocalError::system("use the control socket"))?;
     let sandbox = Arc::new(Sandbox {
         nodes: Mutex::default(),
+        ceremony: Mutex::default(),
         hub: OnceCell::new(),
         suspensions: Suspensions::default(),
         orphan_killer: Mutex::default(),
@@ -210,8 +215,21 @@ impl Sandbox {
             }
             Request::Upgrade { nodes, to } => {
                 let known = self.nodes.lock().await;
-                nodes.iter().try_for_each(|node| known.get(node).map(|node| node.upgrade(to.clone())))?;
+                for (node, container) in nodes {
+                    known.get(&node)?.upgrade(to.clone(), container);
+                }
                 Response::Done
+            }
+            Request::ReplaceContainer { node, sidecar, container } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                node.replace_container(sidecar, *container)
+                    .await
+                    .map(|()| Response::Done)
+                    .map_err(Failure::Failed)?
+            }
+            Request::Setup { command, layers } => {
+                let ended = self.ceremony.lock().await.run(*command, layers).await;
+                ended.map(Response::SetupEnded).map_err(Failure::Failed)?
             }
             Request::Stop { grace, limit } => {
                 let ended = self.nodes.lock().await.end_all(grace, limit).await;
@@ -222,7 +240,7 @@ impl Sandbox {
                 }
                 ended.map(|()| Response::Done)?
             }
-            Request::Doctor => Response::Checks(doctor::checks_in_hub().await),
+            Request::Doctor { scratch } => Response::Checks(doctor::checks_in_hub(&scratch).await),
             Request::AgentPid => self.agents.pid().await.map(Response::Pid).map_err(Failure::Failed)?,
         };
         Ok((response, Vec::new()))
@@ -241,6 +259,7 @@ impl Sandbox {
         specs: Vec<NodeSpec>,
         grace: Duration,
     ) -> Result<(), Failure> {
+        self.ceremony.lock().await.end();
         let mut nodes = self.nodes.lock().await;
         let failed = |error: topology::TopologyError| Failure::Failed(error_chain(&error));
         let build_hub = async || {

@@ -9,7 +9,6 @@ use std::{
     fmt::Write as _,
     fs,
     io::{self, ErrorKind, Read as _},
-    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, SystemTime},
@@ -28,15 +27,15 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{client::io_error, named_files};
+use super::{client::io_error, files::Stamp, named_files};
 
 const UPGRADE_FILE: &str = "upgrade.json";
 
 /// The stored form of an upgrade. It is kept with the node's data, which the upgrade may have changed.
 #[derive(Serialize, Deserialize)]
 struct Record {
-    /// The program that the upgrade replaced. If the node is configured with another program, the upgrade is
-    /// dropped.
+    /// What the upgrade replaced, as [`Placed::configuration`] describes it. If the node is configured with
+    /// something else, the upgrade is dropped.
     over: String,
     to: Upgrade,
 }
@@ -57,10 +56,18 @@ struct Placed {
     commands: Arc<[Vec<String>]>,
     /// The names of the sidecars, in the same order.
     sidecars: Arc<[String]>,
+    /// The configuration of each container, by the name of its process. It is empty without images.
+    images: Arc<BTreeMap<String, String>>,
     is_interposed: bool,
 }
 
 impl Placed {
+    /// Describes what a process with this program is configured to run.
+    fn configuration(&self, process: &str, program: &str) -> String {
+        let image = self.images.get(process).or_else(|| self.images.get(MAIN_PROCESS));
+        image.map_or_else(|| program.to_owned(), |image| format!("{program} in {image}"))
+    }
+
     /// Describes one process as if it were a node without sidecars.
     fn only(&self, process: &str) -> Option<Self> {
         let names = [MAIN_PROCESS].into_iter().chain(self.sidecars.iter().map(String::as_str));
@@ -70,6 +77,7 @@ impl Placed {
             program: command.first()?.clone(),
             commands: [command.clone()].into(),
             sidecars: Arc::default(),
+            images: Arc::clone(&self.images),
             is_interposed: self.is_interposed,
         })
     }
@@ -113,16 +121,9 @@ struct Started {
     files: BTreeMap<String, String>,
 }
 
-/// A file's identity and change time, which change whenever its contents do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Stamp {
-    device: u64,
-    inode: u64,
-    changed: (i64, i64),
-}
-
 impl Software {
-    /// Registers a node, and returns its stored upgrade. This must be called before the node is started.
+    /// Registers a node, and returns its stored upgrade and those of its single processes. This must be called
+    /// before the node is started.
     pub(super) fn place(
         &self,
         artifacts: &NodeArtifacts,
@@ -130,16 +131,19 @@ impl Software {
         program: &str,
         commands: Arc<[Vec<String>]>,
         sidecars: Arc<[String]>,
-    ) -> Result<Upgrade, BackendError> {
+        images: BTreeMap<String, String>,
+    ) -> Result<(Upgrade, Vec<Upgrade>), BackendError> {
         let node = artifacts.node.as_str();
         let placed = Placed {
             directory: directory.to_owned(),
             program: program.to_owned(),
             commands,
             sidecars,
+            images: Arc::new(images),
             is_interposed: artifacts.interposition.is_some(),
         };
-        process_upgrades::update(&placed, None)
+        let configured = placed.configuration(MAIN_PROCESS, program);
+        let of_processes = process_upgrades::update(&placed, None)
             .map_err(io_error(format!("read the upgrades of the processes of {node}")))?;
         // An earlier supervisor may have left suspensions behind.
         write_suspensions(node, &placed, &self.suspensions.lock())?;
@@ -150,13 +154,13 @@ impl Software {
                 Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Upgrade::default()),
                 bytes => serde_json::from_slice(&bytes?)?,
             };
-            if record.over == program {
+            if record.over == configured {
                 Ok(record.to)
             } else {
                 fs::remove_file(&file).map(|()| Upgrade::default())
             }
         };
-        read().map_err(io_error(format!("read {}", file.display())))
+        Ok((read().map_err(io_error(format!("read {}", file.display())))?, of_processes))
     }
 
     pub(super) fn record(&self, node: &str, to: &Upgrade) -> Result<(), BackendError> {
@@ -168,7 +172,8 @@ impl Software {
             if to.process.is_some() {
                 return Ok(());
             }
-            let text = serde_json::to_string(&Record { over: placed.program, to: to.clone() })?;
+            let over = placed.configuration(MAIN_PROCESS, &placed.program);
+            let text = serde_json::to_string(&Record { over, to: to.clone() })?;
             fs::create_dir_all(&folder)?;
             processes::replace(&folder, UPGRADE_FILE, &text)
         };
@@ -215,19 +220,15 @@ impl Software {
     }
 
     /// Adds the digests of each node's programs and scripts, its processes, their exits, and its listener's
-    /// evidence.
+    /// evidence. The commands of a node in an image name no files of the host, so nothing is hashed for it.
     pub(super) async fn describe(&self, nodes: &mut [NodeStatus]) {
         let mut digests = self.digests.lock().await;
         for status in nodes {
             let placed = self.nodes.lock().get(&status.name).cloned();
             let Some((placed, pid)) = placed.zip(status.pid) else { continue };
-            match digests.of_node(&status.name, pid, &placed, &status.runs).await {
-                Ok(Started { program, files, .. }) => {
-                    status.runs.digest = program;
-                    status.runs.files = files;
-                }
-                // The launcher may not have written the program's file yet.
-                Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
+            let is_on_host = placed.images.is_empty();
+            if is_on_host {
+                digests.describe_node(status, pid, &placed).await;
             }
             match exits::read(&placed.directory.join(RECORDS)) {
                 Ok(text) => status.runs.exits = decode_exits(&text),
@@ -246,7 +247,9 @@ impl Software {
                         tracing::debug!(node = status.name, %error, "cannot read the node's processes");
                     }
                 }
-                digests.describe_processes(status, &placed).await;
+                if is_on_host {
+                    digests.describe_processes(status, &placed).await;
+                }
             }
         }
     }
@@ -264,6 +267,17 @@ fn write_suspensions(node: &str, placed: &Placed, suspensions: &Suspensions) -> 
 }
 
 impl Digests {
+    async fn describe_node(&mut self, status: &mut NodeStatus, pid: u32, placed: &Placed) {
+        match self.of_node(&status.name, pid, placed, &status.runs).await {
+            Ok(Started { program, files, .. }) => {
+                status.runs.digest = program;
+                status.runs.files = files;
+            }
+            // The launcher may not have written the program's file yet.
+            Err(error) => tracing::debug!(node = status.name, %error, "cannot read the node's program"),
+        }
+    }
+
     /// Adds the digests of each process. They also update those of the node, since a process that was restarted
     /// alone may run newer files than the node started with.
     async fn describe_processes(&mut self, status: &mut NodeStatus, placed: &Placed) {
@@ -319,9 +333,7 @@ impl Digests {
 
     async fn of_file(&mut self, path: &Path) -> io::Result<String> {
         let file = fs::File::open(path)?;
-        let about = file.metadata()?;
-        let stamp =
-            Stamp { device: about.dev(), inode: about.ino(), changed: (about.ctime(), about.ctime_nsec()) };
+        let stamp = Stamp::of(&file.metadata()?);
         let digest = match self.of_files.get(&stamp) {
             Some(known) => known.clone(),
             None => tokio::task::spawn_blocking(move || digest(file)).await??,
@@ -366,6 +378,7 @@ mod tests {
             program,
             commands,
             sidecars: ["app".to_owned()].into(),
+            images: Arc::default(),
             is_interposed: false,
         };
         let mut digests = Digests::default();

@@ -9,7 +9,16 @@ use netsplit_backend::{
 use netsplit_links::{Cut, CutEvidence, Family, PeerPorts, emulator::LinksEvidence, shape::LinkUpdate};
 use serde::{Deserialize, Serialize};
 
-use super::{doctor::Check, network::Network, preflight::Demand};
+use super::{
+    containers::{
+        Container, Containers,
+        setup::{Ended, SetupCommand},
+        trial::Trial,
+    },
+    doctor::Check,
+    network::Network,
+    preflight::Demand,
+};
 
 /// The sandbox's first message.
 #[derive(Debug, Serialize, Deserialize)]
@@ -31,6 +40,8 @@ pub(super) enum Opening {
     /// A request only to check whether such a testnet can run. The sandbox answers with a
     /// `Result<(), Refusal>` and exits.
     Trial(Demand),
+    /// A request only to check a container. The sandbox answers with the result of [`Trial::run`] and exits.
+    ContainerTrial(Box<Trial>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -43,6 +54,8 @@ pub(super) struct NodeSpec {
     pub(super) is_changed: bool,
     pub(super) directory: PathBuf,
     pub(super) log: PathBuf,
+    /// The folder for the writable layers of the node's containers.
+    pub(super) layers: PathBuf,
     pub(super) is_launched: bool,
     pub(super) startup: Startup,
 }
@@ -57,6 +70,8 @@ pub(super) struct Startup {
     /// The node's own program, without the upgrade.
     pub(super) program: String,
     pub(super) upgrade: Upgrade,
+    /// The containers of the node's processes, after all upgrades.
+    pub(super) containers: Containers,
     /// How long a launcher may take to shut the node down.
     pub(super) shutdown_limit: Duration,
     pub(super) interposed: Option<Interposed>,
@@ -152,16 +167,31 @@ pub(super) enum Request {
         node: String,
         grace: Duration,
     },
+    /// Sets what whole nodes run from their next start on. A node in an image has its container with it.
     Upgrade {
-        nodes: Vec<String>,
+        nodes: Vec<(String, Option<Container>)>,
         to: Upgrade,
+    },
+    /// Replaces the container of a sidecar at once, because the launcher restarts that process by itself.
+    ReplaceContainer {
+        node: String,
+        sidecar: String,
+        container: Box<Container>,
+    },
+    /// Runs a command of the ceremony. Its container gets a layer below `layers`, and lasts until the nodes start.
+    Setup {
+        command: Box<SetupCommand>,
+        layers: PathBuf,
     },
     Stop {
         grace: Duration,
         /// The time limit for the whole shutdown, even if the grace periods of the processes add up to more.
         limit: Option<Duration>,
     },
-    Doctor,
+    Doctor {
+        /// A folder for the files of trials.
+        scratch: PathBuf,
+    },
     /// Asks for the link agent's process id, for tests and benchmarks.
     AgentPid,
 }
@@ -180,6 +210,7 @@ pub(super) enum Response {
     Evidence(Vec<CutEvidence>),
     Links(LinksEvidence),
     Exited(ExecExit),
+    SetupEnded(Ended),
     Checks(Vec<Check>),
     Pid(Option<u32>),
 }

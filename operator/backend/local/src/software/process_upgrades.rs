@@ -17,27 +17,30 @@ use super::{Placed, Record};
 const FILE: &str = "process-upgrades.json";
 
 /// Applies a new upgrade of the node or of one of its processes. Also drops the upgrade of each process that is
-/// now configured with another program.
-pub(super) fn update(placed: &Placed, new: Option<&Upgrade>) -> io::Result<()> {
+/// now configured with another program or image. Returns the upgrades of single processes that remain.
+pub(super) fn update(placed: &Placed, new: Option<&Upgrade>) -> io::Result<Vec<Upgrade>> {
     let folder = placed.directory.join(RECORDS);
     let process = new.and_then(|to| to.process.as_deref());
     let mut records: BTreeMap<String, Record> = match fs::read(folder.join(FILE)) {
-        Err(error) if error.kind() == ErrorKind::NotFound && process.is_none() => return Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound && process.is_none() => return Ok(Vec::new()),
         Err(error) if error.kind() == ErrorKind::NotFound => BTreeMap::new(),
         bytes => serde_json::from_slice(&bytes?)?,
     };
-    let program_of = |name: &str| Some(placed.only(name).filter(|_| placed.has_sidecars())?.program);
-    records.retain(|name, record| program_of(name).as_ref() == Some(&record.over));
+    let configured = |name: &str| {
+        Some(placed.configuration(name, &placed.only(name).filter(|_| placed.has_sidecars())?.program))
+    };
+    records.retain(|name, record| configured(name).as_ref() == Some(&record.over));
     if let Some((to, name)) = new.zip(process) {
-        let over = program_of(name).ok_or_else(|| io::Error::other(format!("it has no process `{name}`")))?;
+        let over = configured(name).ok_or_else(|| io::Error::other(format!("it has no process `{name}`")))?;
         records.insert(name.to_owned(), Record { over, to: to.clone() });
     } else if new.is_some() {
         records.remove(MAIN_PROCESS);
     }
     processes::replace(&folder, FILE, &serde_json::to_string(&records)?)?;
-    let processes = records.into_iter().map(|(name, record)| (name, record.to.of_command())).collect();
+    let processes = records.iter().map(|(name, record)| (name.clone(), record.to.of_command())).collect();
     let for_launcher = upgrade::Upgrade { processes, ..upgrade::Upgrade::default() };
-    processes::replace(&folder, upgrade::FILE, &for_launcher.encode())
+    processes::replace(&folder, upgrade::FILE, &for_launcher.encode())?;
+    Ok(records.into_values().map(|record| record.to).collect())
 }
 
 #[cfg(test)]
@@ -52,6 +55,7 @@ mod tests {
         let upgraded = |app: &str, new: Option<Upgrade>| -> Vec<String> {
             let placed = Placed {
                 is_interposed: false,
+                images: std::sync::Arc::default(),
                 directory: folder.path().to_owned(),
                 program: "/node".to_owned(),
                 commands: [vec!["/node".to_owned()], vec![app.to_owned()]].into(),
