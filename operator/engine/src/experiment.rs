@@ -381,6 +381,7 @@ fn outcome(
         testnet: session.plan.name.clone(),
         started_ms,
         verdict,
+        warnings: Vec::new(),
         faults,
         nodes: session.views().into_iter().map(node).collect(),
         software: session.software(started_ms),

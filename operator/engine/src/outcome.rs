@@ -31,6 +31,9 @@ pub struct RunOutcome {
     /// The start of the run in Unix milliseconds. The timeline's `atMs` counts from here.
     pub started_ms: u64,
     pub verdict: Verdict,
+    /// What the reader must know in order not to misread the verdict; `netsplit run` adds them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     pub faults: Vec<FaultOutcome>,
     pub nodes: Vec<NodeOutcome>,
     /// The software that the nodes ran, in chronological order.
@@ -264,6 +267,7 @@ impl RunOutcome {
             testnet,
             started_ms,
             verdict,
+            warnings: Vec::new(),
             faults: Vec::new(),
             nodes: Vec::new(),
             software: Vec::new(),
@@ -413,6 +417,7 @@ impl RunOutcome {
             let text = format!("{} ({}) logged:\n  {lines}\n\n", log.node, log.state);
             out.push_str(&text);
         }
+        out.extend(self.warnings.iter().map(|warning| format!("warning: {warning}\n\n")));
         for reason in self.verdict.reasons() {
             out.push_str(reason);
             out.push('\n');

@@ -32,6 +32,9 @@ pub struct Ran {
     pub options: String,
     /// The digest of the image, or else of the program.
     pub digest: String,
+    /// The digests of the files that `overlay` has put into the image, by their path in it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub overlay: BTreeMap<String, String>,
 }
 
 impl Ran {
@@ -46,15 +49,18 @@ impl Ran {
         self.sidecar.as_deref().unwrap_or(MAIN_PROCESS)
     }
 
-    fn texts(&self) -> [&str; 6] {
-        [self.process(), &self.version, &self.program, &self.image, &self.options, &self.digest]
+    fn identity(&self) -> ([&str; 6], &BTreeMap<String, String>) {
+        (
+            [self.process(), &self.version, &self.program, &self.image, &self.options, &self.digest],
+            &self.overlay,
+        )
     }
 
     pub fn row(&self) -> Vec<String> {
         let what = if self.image.is_empty() {
             self.program.clone()
         } else {
-            format!("{} in {}", self.program, self.image)
+            format!("{} in {}", self.program, with_overlay(&self.image, &self.overlay))
         };
         let sidecar = self.sidecar.as_ref().map(|name| format!("{name} of ")).unwrap_or_default();
         vec![
@@ -72,13 +78,21 @@ pub fn short_digest(digest: &str) -> &str {
     digest.get(..SHOWN).unwrap_or(digest)
 }
 
+/// Describes an image as `my-image:1`, or as `my-image:1 with overlay /bin/node (sha256:0123456789ab)`.
+pub fn with_overlay<'a>(image: &str, overlay: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
+    let mut files: Vec<String> =
+        overlay.into_iter().map(|(path, digest)| format!("{path} ({})", short_digest(digest))).collect();
+    files.sort_unstable();
+    if files.is_empty() { image.to_owned() } else { format!("{image} with overlay {}", files.join(", ")) }
+}
+
 /// Describes a node's software as `my-node --fast (sha256:0123456789ab)`, and includes its image if it has
 /// one.
 pub(crate) fn describe(runs: &Runs) -> String {
     let name = runs.program.rsplit('/').next().unwrap_or_default();
     let command = format!("{name} {}", runs.options);
     let image = if runs.image.is_empty() { String::new() } else { format!(" in {}", runs.image) };
-    format!("{}{image} ({})", command.trim_end(), short_digest(&runs.digest))
+    with_overlay(&format!("{}{image} ({})", command.trim_end(), short_digest(&runs.digest)), &runs.overlay)
 }
 
 /// Returns the version that a process has reported in answer to a request sent after `since_ms`.
@@ -163,10 +177,11 @@ impl History {
                     image: runs.image.clone(),
                     options: runs.options.clone(),
                     digest: runs.digest.clone(),
+                    overlay: runs.overlay.clone(),
                 };
                 match all
                     .iter_mut()
-                    .find(|(other_turn, other)| *other_turn == turn && other.texts() == ran.texts())
+                    .find(|(other_turn, other)| *other_turn == turn && other.identity() == ran.identity())
                 {
                     Some((_, other)) => {
                         other.nodes.push(node.to_owned());

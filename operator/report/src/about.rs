@@ -56,6 +56,10 @@ impl About {
         let mut testnet = testnet.cloned();
         let table = testnet.as_mut().and_then(take_long_matrix);
         let mut spec = String::new();
+        // Otherwise the repeated run would use the host's programs wherever they are installed.
+        let images =
+            if testnet.as_ref().is_some_and(|it| it.in_images) { "NETSPLIT_IMAGES=always " } else { "" };
+        let program = format!("{images}{program}");
         let mut repeat = format!("{program} run {FOLDER}/{SPEC}");
         // Relative paths in a spec that is read from standard input start at the working directory.
         if let Some(folder) = programs_folder(experiment, testnet.as_ref()) {

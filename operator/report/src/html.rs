@@ -37,6 +37,7 @@ pub fn render(outcome: &RunOutcome, about: &About) -> String {
             @if let Some(seed) = &about.seed { ", seed " (seed) }
         }
         @for reason in outcome.verdict.reasons() { p.reason { (reason) } }
+        @for warning in &outcome.warnings { p.reason { "warning: " (warning) } }
     };
     let sections = html! {
         (expectations(outcome))

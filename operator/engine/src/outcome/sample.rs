@@ -48,6 +48,7 @@ pub fn passed() -> RunOutcome {
         experiment: "split-brain".to_owned(),
         testnet: "quickstart".to_owned(),
         started_ms: 1_800_000_000_000,
+        warnings: Vec::new(),
         verdict: Verdict {
             phase: Phase::Passed,
             expectations: vec![

@@ -5,7 +5,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
-use std::{fs, path::Path, time::Duration};
+use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result};
 use netsplit_engine::{outcome::RunOutcome, software::Ran};
@@ -89,7 +89,11 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
             if shows_ids { IDS } else { "" }
         ),
         "## Versions and setup".to_owned(),
-        table(&Ran::COLUMNS, &versions).trim_end().to_owned(),
+        [table(&Ran::COLUMNS, &versions).trim_end().to_owned()]
+            .into_iter()
+            .chain(remarks(&outcome))
+            .collect::<Vec<_>>()
+            .join("\n\n"),
         escaped(&setup.summary),
         fenced("sh", &setup.commands),
         format!(
@@ -113,6 +117,25 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
         fenced("sh", &repeat(&about.repeat, setup)),
     ];
     Ok(blocks.join("\n\n") + "\n")
+}
+
+/// Returns the paragraphs below the table of versions: the run's warnings, and the full digest of each image and
+/// of each file that was put into one. A tag may have moved by the time the report is read.
+fn remarks(outcome: &RunOutcome) -> Vec<String> {
+    let mut digests = BTreeSet::new();
+    for ran in outcome.software.iter().filter(|ran| !ran.image.is_empty() && !ran.digest.is_empty()) {
+        let image = escaped(&ran.image);
+        digests.insert(format!("- The image {image} was {}.", escaped(&ran.digest)));
+        digests.extend(ran.overlay.iter().map(|(path, digest)| {
+            format!(
+                "- The overlay put a local file with {} at {} in {image}.",
+                escaped(digest),
+                escaped(path)
+            )
+        }));
+    }
+    let digests = (!digests.is_empty()).then(|| Vec::from_iter(digests).join("\n"));
+    outcome.warnings.iter().map(|text| format!("**Warning:** {}.", escaped(text))).chain(digests).collect()
 }
 
 fn title_and_expectation(failure: &Failure) -> (&'static str, String) {

@@ -15,6 +15,7 @@ pub(super) fn render(suite: &Suite) -> String {
     let figures = suite.figure_rows();
     let note = html! {
         p.note { (version()) ", started " time { (about::instant(suite.started_ms)) } }
+        @for warning in suite.warnings() { p.reason { "warning: " (warning) } }
     };
     let sections = html! {
         section {

@@ -67,6 +67,7 @@ struct Run {
     measured: Measured,
     /// The reason why the run did not pass.
     reason: Option<String>,
+    warnings: Vec<String>,
     lasted_ms: Option<u64>,
     /// The folder of the run's report, relative to the suite's folder.
     report: Option<String>,
@@ -80,6 +81,7 @@ impl Run {
         Self {
             measured: Measured::of(Ending::NotRun, &Value::Null),
             reason: Some(why.to_owned()),
+            warnings: Vec::new(),
             lasted_ms: None,
             report: None,
             outcome: Value::Null,
@@ -164,6 +166,7 @@ impl Suite {
                 .first()
                 .filter(|_| ending != Ending::Passed)
                 .map(|problem| problem.text.clone()),
+            warnings: outcome.warnings.clone(),
             lasted_ms: Some(outcome.verdict.lasted_ms),
             junit: junit::run_suite(outcome, about, &names),
             report,

@@ -1,5 +1,7 @@
 //! Summarizes a suite for the terminal, and as Markdown for a pull request.
 
+use std::collections::BTreeSet;
+
 use netsplit_engine::table;
 
 use super::{Entry, Suite, seconds, version};
@@ -29,6 +31,9 @@ impl Suite {
             format!("### {}: {tally}\n", tally.phase.as_str().to_uppercase()),
             markdown::table(&COLUMNS, &self.rows()),
         ];
+        parts.extend(
+            self.warnings().into_iter().map(|text| format!("**Warning:** {}\n", markdown::escaped(text))),
+        );
         let figures = self.figure_rows();
         if !figures.is_empty() {
             let table = markdown::table(&FIGURE_COLUMNS, &figures);
@@ -36,6 +41,11 @@ impl Suite {
         }
         parts.push(format!("{}, started {}\n", version(), about::instant(self.started_ms)));
         parts.join("\n")
+    }
+
+    /// Returns the distinct warnings of all runs.
+    pub(super) fn warnings(&self) -> BTreeSet<&String> {
+        self.entries.iter().flat_map(|entry| &entry.runs).flat_map(|run| &run.warnings).collect()
     }
 
     fn rows(&self) -> Vec<Vec<String>> {
