@@ -149,6 +149,7 @@ pub async fn look(cluster: &Cluster, object: &crd::Testnet) -> Result<State> {
                 .map(|port| (port.name, format!("{host}:{}", port.number)))
                 .collect(),
             https_ports: ports.https,
+            overlay: HashMap::new(),
             is_unknown,
             version: runs.version.clone(),
             program: runs.program.clone(),

@@ -2,25 +2,23 @@
 
 mod cache;
 mod key;
+mod runners;
 #[cfg(test)]
 mod tests;
 
 use std::{
-    fs, io,
+    fs,
     path::{Path, PathBuf},
-    process::Stdio,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use async_trait::async_trait;
 use blake3::Hash;
-use netsplit_backend_local::{ISOLATED_COMMAND, LocalConfig};
-use netsplit_chain_api::{
-    ArtifactFile, Ceremony, CeremonyCommand, CeremonyJob, CommandRunner, NodeArtifacts,
-};
+use netsplit_backend_local::{Container, LocalConfig};
+use netsplit_chain_api::{ArtifactFile, Ceremony, CeremonyJob, CommandRunner, NodeArtifacts};
 use netsplit_host::paths::TestnetDir;
 
-pub use self::cache::CeremonyCache;
+use self::runners::{InImages, Isolated};
+pub use self::{cache::CeremonyCache, runners::SetupImages};
 
 /// The name of the ceremony's output directory inside the testnet's directory. The output gets this name only
 /// after the ceremony has succeeded. It is kept for later starts, because its keys may be random.
@@ -28,18 +26,26 @@ pub const RESULT: &str = "setup";
 const UNFINISHED: &str = "setup.new";
 
 /// Replaces the files of each node by the patched result of the ceremony, which runs unless it already has.
+/// Without `images`, it runs the host's programs.
 pub async fn complete(
     ceremony: &Ceremony,
     nodes: &mut [NodeArtifacts],
     config: &LocalConfig,
     cache: Option<&CeremonyCache>,
+    images: Option<&SetupImages<'_>>,
 ) -> Result<()> {
     let setup = Setup {
         job: CeremonyJob::new(ceremony.clone(), nodes),
         dir: TestnetDir::at(&std::path::absolute(&config.state_dir)?)?,
         search: std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect(),
+        containers: images.iter().flat_map(|images| &images.containers).map(|(_, one)| one.clone()).collect(),
     };
-    let result = setup.result(cache, &mut Isolated { netsplit: &config.exe }).await?;
+    let result = match images {
+        Some(images) => {
+            setup.result(cache, &mut InImages { images, root: setup.dir.root.join(UNFINISHED) }).await?
+        }
+        None => setup.result(cache, &mut Isolated { netsplit: &config.exe }).await?,
+    };
     for (node, files) in nodes.iter_mut().zip(result) {
         node.files = files;
     }
@@ -52,6 +58,8 @@ struct Setup {
     dir: TestnetDir,
     /// The folders of the `PATH`.
     search: Vec<PathBuf>,
+    /// The container of each command. It is empty if the commands run on the host.
+    containers: Vec<Container>,
 }
 
 impl Setup {
@@ -86,7 +94,11 @@ impl Setup {
 
     fn key(&self) -> Result<Hash> {
         ensure!(!self.dir.genesis_file().exists(), "the chain has a genesis time");
-        key::of(&self.job, &self.dir.root, &self.search)
+        if self.containers.is_empty() {
+            key::of(&self.job, &self.dir.root, &self.search)
+        } else {
+            key::in_images(&self.job, &self.dir.root, &self.containers)
+        }
     }
 
     /// Caches the output, unless the steps had an effect outside it, which a later run would lack.
@@ -99,37 +111,4 @@ impl Setup {
 
 fn log_no_reuse(why: &anyhow::Error) {
     tracing::info!("later runs will repeat `setup`: {why:#}");
-}
-
-/// Runs each command in its own network namespace, which has no route to the outside.
-struct Isolated<'a> {
-    netsplit: &'a Path,
-}
-
-#[async_trait]
-impl CommandRunner for Isolated<'_> {
-    fn describe(&self, command: &CeremonyCommand) -> String {
-        format!("`{}`", command.words.join(" "))
-    }
-
-    async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
-        let ended = tokio::process::Command::new(self.netsplit)
-            .args([ISOLATED_COMMAND, "--"])
-            .args(&command.words)
-            .current_dir(folder)
-            .env("HOME", folder)
-            .envs(command.environment.iter().cloned())
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .output()
-            .await?;
-        if ended.status.success() {
-            return Ok(());
-        }
-        let said =
-            String::from_utf8_lossy(if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr });
-        let lines: Vec<&str> = said.lines().collect();
-        let last_lines = lines[lines.len().saturating_sub(10)..].join("\n");
-        Err(io::Error::other(format!("{}: {last_lines}", ended.status)))
-    }
 }

@@ -16,7 +16,11 @@ use netsplit_live_view::Monitor;
 use netsplit_plan::{Genesis, TestnetPlan, plan_testnet};
 use netsplit_spec::{Testnet as Spec, node_names};
 
-use crate::{CeremonyCache, launch, lease};
+use crate::{
+    CeremonyCache,
+    launch::{self, Programs},
+    lease,
+};
 
 /// How many blocks below the newest one the observer starts when the nodes already have data. A node that is
 /// further behind is observed once it has caught up to that height.
@@ -59,11 +63,17 @@ impl Members {
         }))
     }
 
-    pub async fn start_nodes(&self, dir: &TestnetDir, cache: Option<&CeremonyCache>) -> Result<()> {
+    pub async fn start_nodes(
+        &self,
+        dir: &TestnetDir,
+        cache: Option<&CeremonyCache>,
+        programs: Programs<'_>,
+    ) -> Result<()> {
         let Session { spec, plan, chain, backend, .. } = &*self.session;
         let config = LocalConfig::new(dir.root.clone())?;
         self.is_in_setup.store(true, Ordering::Relaxed);
-        let artifacts = launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config, cache).await;
+        let artifacts =
+            launch::artifacts(&**chain, plan, spec.interpose, &self.places, &config, cache, programs).await;
         self.is_in_setup.store(false, Ordering::Relaxed);
         let artifacts = artifacts?;
         // Set up the links before the nodes send their first packet.

@@ -23,6 +23,7 @@ pub(crate) fn of(node: &NodeStatus, software: &[Ran]) -> Vec<control::Process> {
             program: process.software.program.clone(),
             image: process.software.image.clone(),
             digest: process.software.digest.clone(),
+            overlay: process.software.overlay.clone().into_iter().collect(),
         }
     };
     node.runs.processes.iter().map(describe).collect()

@@ -35,6 +35,8 @@ use tokio::{
 use super::{
     addresses::Addresses,
     forward::forward,
+    images::PinnedImages,
+    launch::Programs,
     members::{Forwards, Members},
     metrics_stack::targets,
 };
@@ -52,6 +54,8 @@ const HEIGHTS_POLL: Duration = Duration::from_millis(50);
 pub struct Testnet {
     pub dir: TestnetDir,
     backend: Arc<LocalBackend>,
+    /// The nodes' images, or `None` if the nodes run the host's programs.
+    images: Option<Arc<PinnedImages>>,
     members: watch::Sender<Arc<Members>>,
     pub observe: Observe,
     /// The live page's ports and token, which are set once the page is being served.
@@ -82,7 +86,9 @@ impl Testnet {
             .into_iter()
             .chain((0..plan.nodes.len()).filter_map(|node| observe.node_port(node)))
             .collect();
+        let images = spec.in_images.then(|| Arc::new(PinnedImages::new(dir.clone())));
         let config = LocalConfig {
+            images: images.clone().map(|images| images as _),
             family: spec.ip_family.map(family).unwrap_or_default(),
             block: addresses.block_of(&dir.name),
             ports: PeerPorts { spares_api: chain.ports(0).are_known, ..PeerPorts::default() },
@@ -102,6 +108,7 @@ impl Testnet {
             page: OnceLock::new(),
             dir,
             backend,
+            images,
             members,
             spec: Mutex::new(spec),
             catalog,
@@ -116,10 +123,14 @@ impl Testnet {
     /// Starts the nodes, and everything that observes them.
     pub async fn start(&self, cache: Option<CeremonyCache>) -> Result<()> {
         let members = self.members();
-        members.start_nodes(&self.dir, cache.as_ref()).await?;
+        members.start_nodes(&self.dir, cache.as_ref(), self.programs()).await?;
         let newest = if self.has_data { self.newest_height().await } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
         members.follow(&self.dir, newest).await
+    }
+
+    fn programs(&self) -> Programs<'_> {
+        self.images.as_deref().map_or(Programs::Host, |images| Programs::Images(images, &self.backend))
     }
 
     /// Stops the load and the nodes. The nodes get their full grace periods only if their data will be kept,
@@ -169,7 +180,7 @@ impl Testnet {
         let replace = async {
             self.store(&wanted)?;
             self.listen_for_nodes(&members).await?;
-            members.start_nodes(&self.dir, None).await?;
+            members.start_nodes(&self.dir, None, self.programs()).await?;
             members.follow(&self.dir, newest).await
         };
         if let Err(error) = replace.await {
@@ -344,6 +355,7 @@ impl Testnet {
                 program: ran.program.clone(),
                 image: ran.image.clone(),
                 digest: ran.digest.clone(),
+                overlay: ran.overlay.clone().into_iter().collect(),
                 processes: status.map(|status| crate::processes::of(status, &software)).unwrap_or_default(),
                 exit: status.and_then(cause_of_exit).unwrap_or_default(),
                 files: status.into_iter().flat_map(|status| status.runs.files.clone()).collect(),

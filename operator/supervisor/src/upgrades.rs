@@ -9,10 +9,10 @@ use netsplit_spec::{Experiment, FaultKind, Place, Testnet, ValidExperiment};
 use crate::programs;
 
 /// Checks an experiment against its testnet and this machine. In the result, the program of each upgrade is
-/// resolved to its path.
+/// resolved to its path. In images, the program is looked up when it starts, and an `image` overrides it.
 pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExperiment> {
     let mut valid = netsplit_spec::validate(experiment, testnet)?;
-    netsplit_spec::fits(Place::OneMachine, testnet, Some(experiment))?;
+    netsplit_spec::fits(Place::local(testnet), testnet, Some(experiment))?;
     if experiment.upgrades().next().is_none() {
         return Ok(valid);
     }
@@ -20,10 +20,14 @@ pub fn validate(experiment: &Experiment, testnet: &Testnet) -> Result<ValidExper
     let config = LocalConfig::new(".".into()).context("cannot find netsplit's own executable")?;
     for fault in &mut valid.faults {
         let FaultKind::Upgrade { upgrade, to, .. } = &mut fault.kind else { continue };
-        to.image = None;
+        if !testnet.in_images {
+            to.image = None;
+        } else if to.image.is_some() {
+            to.program = None;
+        }
         let is_given =
             |name: &String| upgrade.iter().all(|node| is_own_file(&plan, &plan.nodes[*node], name));
-        if let Some(name) = to.program.as_mut().filter(|name| !is_given(name)) {
+        if let Some(name) = to.program.as_mut().filter(|name| !testnet.in_images && !is_given(name)) {
             let program = Program::named(name, experiment.folder.as_deref(), "Experiment");
             let found = programs::find(&program, &config)
                 .and_then(|file| programs::check_interpreter(&file).map(|()| file));

@@ -11,6 +11,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use blake3::{Hash, Hasher};
+use netsplit_backend_local::Container;
 use netsplit_chain_api::CeremonyJob;
 
 /// The number of files that the paths in a ceremony may lead to.
@@ -23,16 +24,7 @@ const SEPARATORS: &str = ";&|()<>\"'`=:,";
 /// Returns a hash of the steps, their folder, the files that they name by absolute paths, and the programs in
 /// the folders of `search`. The error says why the ceremony cannot be reused.
 pub(super) fn of(job: &CeremonyJob, folder: &Path, search: &[PathBuf]) -> Result<Hash> {
-    let mut steps = job.clone();
-    // These are applied to each run's own copy of the output.
-    steps.ceremony.patches.clear();
-    let mut hasher = Hasher::new();
-    hasher.update(&steps.encode()?);
-    hasher.update(folder.as_os_str().as_encoded_bytes());
-    let mut named = BTreeSet::new();
-    for input in job.inputs() {
-        add_paths(&String::from_utf8_lossy(input), &mut named)?;
-    }
+    let (mut hasher, mut named) = hash_steps(job, folder)?;
     let scripts: Vec<String> = named.iter().filter_map(|path| read_script(path)).collect();
     for script in scripts {
         add_paths(&script, &mut named)?;
@@ -58,6 +50,37 @@ pub(super) fn of(job: &CeremonyJob, folder: &Path, search: &[PathBuf]) -> Result
         }
     }
     Ok(hasher.finalize())
+}
+
+/// Works like [`of`] for commands that run in these containers, where no other file of the host can affect them.
+pub(super) fn in_images(job: &CeremonyJob, folder: &Path, containers: &[Container]) -> Result<Hash> {
+    let (mut hasher, mut named) = hash_steps(job, folder)?;
+    for Container { digest, user, overlay, .. } in containers {
+        let files: Vec<_> = overlay.iter().map(|file| (&file.path, &file.digest)).collect();
+        hasher.update(&serde_json::to_vec(&(digest, user, files))?);
+    }
+    // A script of an overlay may read the clock, too.
+    let sources: BTreeSet<&PathBuf> =
+        containers.iter().flat_map(|one| &one.overlay).map(|file| &file.source).collect();
+    for script in sources.into_iter().filter_map(|source| read_script(source)) {
+        add_paths(&script, &mut named)?;
+    }
+    Ok(hasher.finalize())
+}
+
+/// Hashes the steps and their folder. Also returns the absolute paths that the steps name.
+fn hash_steps(job: &CeremonyJob, folder: &Path) -> Result<(Hasher, BTreeSet<PathBuf>)> {
+    let mut steps = job.clone();
+    // These are applied to each run's own copy of the output.
+    steps.ceremony.patches.clear();
+    let mut hasher = Hasher::new();
+    hasher.update(&steps.encode()?);
+    hasher.update(folder.as_os_str().as_encoded_bytes());
+    let mut named = BTreeSet::new();
+    for input in job.inputs() {
+        add_paths(&String::from_utf8_lossy(input), &mut named)?;
+    }
+    Ok((hasher, named))
 }
 
 /// Collects the absolute paths in a text. Fails if the text shows that the ceremony reads the clock.

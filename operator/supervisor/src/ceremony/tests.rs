@@ -1,6 +1,7 @@
-use std::os::unix::fs::PermissionsExt as _;
+use std::{io, os::unix::fs::PermissionsExt as _};
 
-use netsplit_chain_api::CeremonyStep;
+use async_trait::async_trait;
+use netsplit_chain_api::{CeremonyCommand, CeremonyStep};
 use tempfile::TempDir;
 
 use super::*;
@@ -54,7 +55,12 @@ impl Search {
             CeremonyStep::Run(CeremonyCommand { words, ..Default::default() }),
         ];
         let ceremony = Ceremony { folders: Vec::new(), steps, patches: Vec::new() };
-        Setup { job: CeremonyJob::new(ceremony, &[]), dir, search: vec![around.join("bin")] }
+        Setup {
+            job: CeremonyJob::new(ceremony, &[]),
+            dir,
+            search: vec![around.join("bin")],
+            containers: Vec::new(),
+        }
     }
 
     async fn reuses(&self, setup: Setup) -> bool {
@@ -86,6 +92,20 @@ async fn a_ceremony_runs_again_when_a_program_or_a_named_file_changes() {
             assert!(!search.reuses(search.setup(script)).await, "{path} is {text}");
             assert!(search.reuses(search.setup(script)).await, "{path} is still {text}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_ceremony_in_images_runs_again_when_a_digest_changes() {
+    let search = Search::new();
+    let source = search.folder.path().join("build");
+    for (digest, build) in [("old", "old"), ("new", "old"), ("new", "newer")] {
+        search.write("build", build);
+        let overlay = vec![netsplit_backend_local::OverlayFile::read("/bin/node", &source).unwrap()];
+        let container = Container { digest: digest.to_owned(), overlay, ..Container::default() };
+        let setup = || Setup { containers: vec![container.clone()], ..search.setup("true") };
+        assert!(!search.reuses(setup()).await, "{digest} with {build}");
+        assert!(search.reuses(setup()).await, "still {digest} with {build}");
     }
 }
 

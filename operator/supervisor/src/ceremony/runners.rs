@@ -1,0 +1,88 @@
+//! Runs the commands of a ceremony, on the host or in their images. Each command has its own network namespace,
+//! which has no route to the outside.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    process::{Output, Stdio},
+};
+
+use async_trait::async_trait;
+use netsplit_backend_local::{Container, ISOLATED_COMMAND, LocalBackend, SetupCommand};
+use netsplit_chain_api::{CeremonyCommand, CommandRunner};
+use netsplit_host::error_chain;
+
+/// Runs the host's programs.
+pub(super) struct Isolated<'a> {
+    pub netsplit: &'a Path,
+}
+
+#[async_trait]
+impl CommandRunner for Isolated<'_> {
+    fn describe(&self, command: &CeremonyCommand) -> String {
+        quote(command)
+    }
+
+    async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
+        let ended = tokio::process::Command::new(self.netsplit)
+            .args([ISOLATED_COMMAND, "--"])
+            .args(&command.words)
+            .current_dir(folder)
+            .env("HOME", folder)
+            .envs(command.environment.iter().cloned())
+            .stdin(Stdio::null())
+            .kill_on_drop(true)
+            .output()
+            .await?;
+        ensure_success(&ended)
+    }
+}
+
+/// The containers of a ceremony's commands, and the backend that can mount them.
+pub struct SetupImages<'a> {
+    pub backend: &'a LocalBackend,
+    /// Each command of the ceremony with its container.
+    pub containers: Vec<(&'a CeremonyCommand, Container)>,
+}
+
+/// Runs each command in its image.
+pub(super) struct InImages<'a> {
+    pub images: &'a SetupImages<'a>,
+    /// The folder in which the ceremony runs.
+    pub root: PathBuf,
+}
+
+#[async_trait]
+impl CommandRunner for InImages<'_> {
+    fn describe(&self, command: &CeremonyCommand) -> String {
+        quote(command)
+    }
+
+    async fn run(&mut self, command: &CeremonyCommand, folder: &Path) -> io::Result<()> {
+        let known = self.images.containers.iter().find(|(other, _)| *other == command);
+        let (_, container) = known.ok_or_else(|| io::Error::other("it has no container"))?;
+        let command = SetupCommand {
+            container: container.clone(),
+            root: self.root.clone(),
+            folder: folder.to_owned(),
+            words: command.words.clone(),
+            environment: command.environment.clone(),
+        };
+        let ended = self.images.backend.run_setup(command).await;
+        ensure_success(&ended.map_err(|error| io::Error::other(error_chain(&error)))?)
+    }
+}
+
+fn quote(command: &CeremonyCommand) -> String {
+    format!("`{}`", command.words.join(" "))
+}
+
+fn ensure_success(ended: &Output) -> io::Result<()> {
+    if ended.status.success() {
+        return Ok(());
+    }
+    let said = String::from_utf8_lossy(if ended.stderr.is_empty() { &ended.stdout } else { &ended.stderr });
+    let lines: Vec<&str> = said.lines().collect();
+    let last_lines = lines[lines.len().saturating_sub(10)..].join("\n");
+    Err(io::Error::other(format!("{}: {last_lines}", ended.status)))
+}
