@@ -65,14 +65,18 @@ pub fn problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec
         ))
     };
     let mut problems: Vec<Problem> = experiment.expect.iter().enumerate().filter_map(mistake).collect();
-    let runs_in = match place {
-        Place::Machine => netsplit_spec::Place::OneMachine,
-        Place::Kubernetes => netsplit_spec::Place::Pods,
-    };
-    if let Err(unfit) = netsplit_spec::fits(runs_in, testnet, Some(experiment)) {
+    if let Err(unfit) = netsplit_spec::fits(runs_in(testnet, place), testnet, Some(experiment)) {
         problems.extend(unfit.iter().cloned());
     }
     problems
+}
+
+/// Returns the environment whose rules apply to a testnet's programs and images.
+pub fn runs_in(testnet: &Testnet, place: Place) -> netsplit_spec::Place {
+    match place {
+        Place::Machine => netsplit_spec::Place::local(testnet),
+        Place::Kubernetes => netsplit_spec::Place::Pods,
+    }
 }
 
 /// Returns the problem with a testnet's `loadScript`, if it has one.

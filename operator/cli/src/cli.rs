@@ -7,6 +7,7 @@ mod after_help;
 mod documents;
 mod faults;
 mod groups;
+mod images;
 mod lifecycle;
 mod looking;
 mod nodes;
@@ -20,7 +21,7 @@ use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use netsplit_builtin_cli::{files::FilesArgs, stake::StakeArgs, wallet::WalletArgs};
 use netsplit_controller::OperatorArgs;
 
-pub use self::{documents::*, faults::*, lifecycle::*, looking::*, nodes::*, searches::*};
+pub use self::{documents::*, faults::*, images::*, lifecycle::*, looking::*, nodes::*, searches::*};
 pub use crate::targets::Place;
 
 #[derive(Debug, Parser)]
@@ -55,6 +56,10 @@ pub struct PlaceArgs {
     /// The namespace to use with `--on kubernetes` [default: the one in the kubeconfig]
     #[arg(long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
+    /// Whether a declared chain on this machine runs in its images. `auto` uses them only if this machine's
+    /// programs cannot run the testnet [default: NETSPLIT_IMAGES, or else auto]
+    #[arg(long, global = true, value_name = "WHEN")]
+    pub images: Option<ImageMode>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -86,6 +91,12 @@ pub enum Command {
     Schema,
     /// Check that testnets can run here, and explain how to fix any problem
     Doctor(JsonArgs),
+    /// List, pull, load or remove the container images that this machine has cached
+    ///
+    /// A testnet that runs in images pulls them by itself. The cache is in `~/.cache/netsplit/images`, unless
+    /// `NETSPLIT_IMAGE_CACHE` names another folder.
+    #[command(after_help = after_help::IMAGES)]
+    Images(ImagesArgs),
     /// Start a testnet, or apply changes to a running one
     ///
     /// The testnet runs in the foreground until you press Ctrl-C, unless you pass `--detach`. If the testnet

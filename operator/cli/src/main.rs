@@ -8,6 +8,7 @@
 //! * `folders.rs` and `commands/request.rs` find the files, experiments and testnets that a command line
 //!   refers to.
 //! * `preflight.rs` checks this machine before a testnet starts.
+//! * `images.rs` decides whether a testnet runs in its images, and looks them up.
 //! * `commands/run.rs` has `Run::on_new`, which makes one run on a new testnet for a command that makes many.
 //! * `commands/suite/` decides what a suite checks first, and how it continues.
 //! * `commands/search/` runs and saves a search.
@@ -31,6 +32,7 @@ mod commands;
 mod documents;
 mod examples;
 mod folders;
+mod images;
 mod local;
 mod overrides;
 mod preflight;
@@ -137,6 +139,7 @@ fn dispatch(cli: Cli) -> Result<ExitCode> {
 fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
     report_folder::withdraw(&command)?;
     shutdown::listen_as_first_process()?;
+    images::choice::configure(place)?;
     if place.on == Place::Kubernetes {
         let is_dry_run = match &command {
             Command::Run(args) => args.dry_run,
@@ -152,6 +155,7 @@ fn dispatch_for_user(place: &PlaceArgs, command: Command) -> Result<ExitCode> {
         Command::Examples(args) => commands::examples::run(&args)?,
         Command::Chain(ChainCommand::List(args)) => commands::chain::list(args.json),
         Command::Chain(ChainCommand::Show { name }) => commands::chain::show(&name)?,
+        Command::Images(args) => commands::images::run(&args)?,
         Command::Validate(args) => commands::validate::run(&args, place.on)?,
         Command::Compare(args) => {
             return commands::compare::run(&args).map(of_verdict);
@@ -224,6 +228,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::Operator(_)
         | Command::Init(_)
         | Command::Examples(_)
+        | Command::Images(_)
         | Command::Validate(_)
         | Command::Compare(_)
         | Command::Schema

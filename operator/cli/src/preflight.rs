@@ -29,7 +29,7 @@ pub fn check(testnet: &Testnet) -> Result<(), Usage> {
     let state_is_ours = paths::make_root().and_then(|root| disk::writable(&root));
     let script = crate::checks::load_script_problem(testnet, crate::cli::Place::Machine)
         .map_or(Ok(()), |problem| Err(anyhow::anyhow!("{problem}")));
-    let checks = [program(testnet, state), script, state_is_ours, room(state, nodes)];
+    let checks = [programs(testnet), script, state_is_ours, room(state, nodes)];
     let problems: Vec<String> =
         checks.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
     if problems.is_empty() { Ok(()) } else { Err(refused(testnet, &problems)) }
@@ -39,8 +39,20 @@ fn refused(testnet: &Testnet, problems: &[String]) -> Usage {
     Usage(format!("testnet `{}` cannot start: {}", testnet.name, problems.join("\n  and ")))
 }
 
-fn program(testnet: &Testnet, state: &Path) -> Result<()> {
-    let config = LocalConfig::new(state.to_owned()).context("cannot find netsplit's own executable")?;
+fn programs(testnet: &Testnet) -> Result<()> {
+    // The programs of images are checked once those have been looked up.
+    if testnet.in_images {
+        return Ok(());
+    }
+    host_programs(testnet).map_err(|error| match crate::images::choice::hint_for_host(testnet) {
+        Some(hint) => anyhow::anyhow!("{error:#}\nhint: {hint}"),
+        None => error,
+    })
+}
+
+/// Checks that the testnet can run with the programs of this machine.
+pub fn host_programs(testnet: &Testnet) -> Result<()> {
+    let config = LocalConfig::new(".".into()).context("cannot find netsplit's own executable")?;
     netsplit_spec::fits(Place::OneMachine, testnet, None)?;
     let wanted = crate::chains::programs(testnet)?;
     wanted.iter().try_for_each(|program| {

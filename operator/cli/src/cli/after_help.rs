@@ -103,9 +103,16 @@ Examples:
   netsplit compare old new
   netsplit compare old new --gate 10% --gate recovery=50% --markdown";
 
+pub const IMAGES: &str = "\
+Examples:
+  netsplit images
+  netsplit images pull ghcr.io/our/chain:v1.4.0
+  netsplit images load chain.tar --name chain:dev
+  netsplit images remove chain:dev";
+
 pub const EXEC: &str = "\
-On Kubernetes, the command must be a program in the node's image. The image of the built-in chain \
-contains `/netsplit-node`, but no shell.
+If the node runs in an image, as on Kubernetes, the command must be a program in that image. \
+The image of the built-in chain contains `/netsplit-node`, but no shell.
 
 Example:
   netsplit exec full-0 -- ip address";

@@ -25,7 +25,10 @@ pub const GENERAL: [Group; 6] = [
         heading: "Inject faults manually",
         commands: &["split", "cut", "link", "pause", "kill", "power-off", "heal"],
     },
-    Group { heading: "Set up netsplit", commands: &["doctor", "completions", "schema", "operator"] },
+    Group {
+        heading: "Set up netsplit",
+        commands: &["doctor", "images", "completions", "schema", "operator"],
+    },
 ];
 
 pub const BUILT_IN: Group =

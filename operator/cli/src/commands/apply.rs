@@ -6,7 +6,9 @@ use netsplit_spec::Testnet;
 
 use super::request::{Described, Request};
 use crate::{
+    cli::Place,
     documents,
+    images::choice,
     shutdown::Interrupt,
     targets::{Found, Target},
 };
@@ -29,6 +31,7 @@ pub async fn with_file(found: &Found, file: &str, wanted: &Testnet) -> Result<bo
 pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interrupt) -> Result<Option<Found>> {
     let found = interrupt.unless_signalled(started_by_user(target, request.testnet())).await??;
     let Some(found) = found else { return Ok(None) };
+    ensure_same_images(target, &found).await?;
     let given = given_for(request, &found).await?;
     request.ensure_overrides_used(given.as_ref().map(|given| &given.testnet))?;
     if !request.overrides.is_empty() {
@@ -40,11 +43,21 @@ pub async fn for_run(target: &dyn Target, request: &Request, interrupt: &Interru
     with_given_file(target, found, request, given.as_ref()).await
 }
 
+/// Fails if `--images` contradicts the way in which a testnet on this machine is running.
+pub async fn ensure_same_images(target: &dyn Target, found: &Found) -> Result<()> {
+    if target.kind() == Place::Machine && choice::is_explicit() {
+        choice::ensure_same(&found.handle.current_spec().await?)?;
+    }
+    Ok(())
+}
+
 /// Returns the definition that a run applies to a running testnet, if it has one. It never switches `interpose`
 /// off, because `run --keep` may have switched it on for the same file.
 pub async fn given_for(request: &Request, found: &Found) -> Result<Option<Described>> {
     let Some(mut given) = request.given()? else { return Ok(None) };
-    given.testnet.interpose = given.testnet.interpose.with(found.handle.current_spec().await?.interpose);
+    let current = found.handle.current_spec().await?;
+    given.testnet.interpose = given.testnet.interpose.with(current.interpose);
+    given.testnet.in_images = current.in_images;
     Ok(Some(given))
 }
 

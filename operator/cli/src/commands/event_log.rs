@@ -107,16 +107,18 @@ pub fn add_hangs(outcome: &mut RunOutcome, testnet: &State) {
 fn software(testnet: &State) -> Vec<Ran> {
     let mut all: Vec<Ran> = Vec::new();
     for node in testnet.nodes.iter().filter(|node| !node.program.is_empty()) {
-        let Node { name, version, program, image, digest, processes, .. } = node.clone();
-        let own = Ran { version, program, image, digest, ..Ran::default() };
+        let Node { name, version, program, image, digest, overlay, processes, .. } = node.clone();
+        let own =
+            Ran { version, program, image, digest, overlay: overlay.into_iter().collect(), ..Ran::default() };
         let sidecars = processes.into_iter().filter(|it| it.name != MAIN_PROCESS && !it.program.is_empty());
         let of_sidecars =
-            sidecars.map(|control::Process { name, version, program, image, digest, .. }| Ran {
+            sidecars.map(|control::Process { name, version, program, image, digest, overlay, .. }| Ran {
                 sidecar: Some(name),
                 version,
                 program,
                 image,
                 digest,
+                overlay: overlay.into_iter().collect(),
                 ..Ran::default()
             });
         for new in [own].into_iter().chain(of_sidecars) {
@@ -124,6 +126,7 @@ fn software(testnet: &State) -> Vec<Ran> {
                 ran.sidecar == new.sidecar
                     && ran.program == new.program
                     && ran.digest == new.digest
+                    && ran.overlay == new.overlay
                     && ran.version == new.version
             };
             match all.iter_mut().find(is_same) {

@@ -13,6 +13,7 @@ pub mod examples;
 pub mod exec;
 pub mod faults;
 mod first_start;
+pub mod images;
 pub mod init;
 pub mod links;
 pub mod list;

@@ -41,8 +41,8 @@ pub async fn ensure_programs_unchanged(experiment: &Experiment, found: &Found) -
     Ok(())
 }
 
-/// Returns the paths of a node's local programs and scripts, with the digests that they had when the node
-/// started.
+/// Returns the paths of a node's local programs, scripts and overlay files, with the digests that they had when
+/// the node started.
 fn files_of(node: &Node) -> impl Iterator<Item = (&String, &String)> {
     let is_local = node.image.is_empty() && node.program.starts_with('/') && !node.digest.is_empty();
     is_local.then_some((&node.program, &node.digest)).into_iter().chain(&node.files)
@@ -78,6 +78,13 @@ impl Upgraded {
         for fault in upgrades::validate(experiment, testnet)?.faults {
             let FaultKind::Upgrade { upgrade, process, to, .. } = fault.kind else { continue };
             let nodes = upgrade.iter().map(|index| &plan.nodes[*index]);
+            if testnet.in_images {
+                // Only this kind of upgrade copies the files of an overlay anew.
+                if process.is_none() && to.image.is_none() {
+                    upgraded.nodes.extend(nodes.map(|node| node.name.clone()));
+                }
+                continue;
+            }
             // If one process gets another program, the rest of the node keeps running its files.
             if process.is_none() || to.program.is_none() {
                 upgraded.nodes.extend(nodes.clone().map(|node| node.name.clone()));

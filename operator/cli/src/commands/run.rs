@@ -29,7 +29,8 @@ use super::{
 };
 use crate::{
     checks,
-    cli::RunArgs,
+    cli::{Place, RunArgs},
+    images::{self, Need, choice},
     output,
     problem::{self, Usage},
     shutdown::{Interrupt, Interrupted, Signal},
@@ -63,7 +64,11 @@ async fn run_single(target: &dyn Target, args: &RunArgs, request: &Request) -> R
     let run = Run::new(target, &request.asked, options, &interrupt);
     match apply::for_run(target, request, &interrupt).await {
         Ok(Some(found)) => run.on_running(&found).await,
-        Ok(None) => run.on_new(&request.find_testnet()?).await,
+        Ok(None) => {
+            let testnet =
+                choice::for_new(request.find_testnet()?, &[&request.asked.experiment], target.kind())?;
+            run.on_new(&testnet).await
+        }
         Err(error) if error.is::<Interrupted>() => {
             run.prepare(&[])?;
             run.conclude(Ended::before_launch(error), &[]).await
@@ -125,8 +130,9 @@ pub(super) struct Run<'a> {
     /// `TestnetNotStarted`.
     is_up: bool,
     first_start: FirstStart,
-    /// The testnet's spec for the report, once it is known.
+    /// The testnet's spec, once it is known.
     testnet: Option<Testnet>,
+    warnings: Vec<String>,
 }
 
 /// How a run ended without an error.
@@ -166,6 +172,7 @@ impl<'a> Run<'a> {
             is_up: false,
             first_start: FirstStart::default(),
             testnet: None,
+            warnings: Vec::new(),
         }
     }
 
@@ -177,9 +184,9 @@ impl<'a> Run<'a> {
         checks::ensure(&self.asked.experiment, testnet, self.target.kind())?;
         let nodes = netsplit_spec::node_names(testnet);
         self.prepare(&nodes)?;
-        self.testnet = Some(testnet.clone());
+        self.use_testnet(testnet.clone());
         self.print_progress(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
-        let mut launched = match self.target.launch(testnet, !self.options.keep, self.interrupt).await {
+        let mut launched = match self.launch(testnet).await {
             Ok(launched) => launched,
             // Do not read any logs, because a testnet with that name may belong to another user.
             Err(error) => return self.conclude(Ended::before_launch(error), &[]).await,
@@ -211,9 +218,9 @@ impl<'a> Run<'a> {
         say(&format!("running {} on {}, which is already up", self.asked.experiment.name, found.name()));
         // Show which software the nodes run, because after an upgrade it differs from the testnet's file.
         eprint!("{}", super::status::software(&found.state.nodes).trim_start());
-        if self.options.report.is_some() {
+        if self.options.report.is_some() || self.target.kind() == Place::Machine {
             match found.handle.current_spec().await {
-                Ok(testnet) => self.testnet = Some(testnet),
+                Ok(testnet) => self.use_testnet(testnet),
                 Err(error) => {
                     say(&format!("error: the report will not include the testnet's spec: {error:#}"));
                 }
@@ -221,6 +228,18 @@ impl<'a> Run<'a> {
         }
         let ended = self.follow(&*found.handle, false).await;
         self.conclude(ended, &nodes).await
+    }
+
+    fn use_testnet(&mut self, testnet: Testnet) {
+        self.warnings.extend(choice::warn(&testnet, self.target.kind()));
+        self.testnet = Some(testnet);
+    }
+
+    /// Starts the testnet, unless an image of the experiment's upgrades cannot be used.
+    async fn launch(&self, testnet: &Testnet) -> Result<Launched> {
+        let upgrades = images::prepare(testnet, Need::Upgrades(&self.asked.experiment), None);
+        self.interrupt.unless_signalled(upgrades).await??;
+        self.target.launch(testnet, !self.options.keep, self.interrupt).await
     }
 
     fn print_progress(&self, line: &str) {
@@ -254,8 +273,14 @@ impl<'a> Run<'a> {
     /// Runs the experiment and prints its timeline as it happens.
     async fn follow(&mut self, handle: &dyn Handle, begins_with_testnet: bool) -> Result<Ended> {
         self.is_up = true;
-        match self.interrupt.unless_signalled(page::for_run(handle)).await {
-            Ok(address) => self.print_progress(&address),
+        let ready = async {
+            if let Some(testnet) = &self.testnet {
+                images::pin(&self.name, testnet, Need::Upgrades(&self.asked.experiment)).await?;
+            }
+            anyhow::Ok(page::for_run(handle).await)
+        };
+        match self.interrupt.unless_signalled(ready).await {
+            Ok(address) => self.print_progress(&address?),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }
         // A signal does not interrupt this call, because an experiment that was created without our knowledge
@@ -333,6 +358,7 @@ impl<'a> Run<'a> {
         if let Some(state) = &state {
             event_log::add_hangs(&mut outcome, state);
         }
+        outcome.warnings.clone_from(&self.warnings);
         // Some events were observed late.
         outcome.timeline.sort_by_key(|event| event.at_ms);
         let has_passed = outcome.verdict.phase == Phase::Passed;

@@ -3,7 +3,10 @@
 mod processes;
 
 use anyhow::Result;
-use netsplit_engine::{software::short_digest, table, unix_ms};
+use netsplit_engine::{
+    software::{short_digest, with_overlay},
+    table, unix_ms,
+};
 use netsplit_proto::control::{Fault, LinkCounts, Node, Testnet};
 use netsplit_spec::{Feature, ports::API_PORT};
 use serde_json::{Value, json};
@@ -127,28 +130,28 @@ pub fn text(testnet: &Testnet, reports_peers: bool) -> String {
 /// Returns a table with one row for each set of nodes that run the same software. Returns an empty string if
 /// no node's software is known yet.
 pub(super) fn software(nodes: &[Node]) -> String {
-    let mut groups: Vec<([&str; 4], Vec<String>)> = Vec::new();
+    let mut groups: Vec<([String; 4], Vec<String>)> = Vec::new();
     for node in nodes.iter().filter(|node| !node.digest.is_empty()) {
-        let own = ("", [&node.version, &node.program, &node.image, &node.digest]);
+        let own = ("", [&node.version, &node.program, &node.image, &node.digest], &node.overlay);
         let sidecars = node
             .processes
             .iter()
             .filter(|it| it.name != netsplit_spec::MAIN_PROCESS && !it.digest.is_empty());
-        let sidecars =
-            sidecars.map(|it| (it.name.as_str(), [&it.version, &it.program, &it.image, &it.digest]));
-        for (sidecar, [version, program, image, digest]) in [own].into_iter().chain(sidecars) {
-            let what = if image.is_empty() { program } else { image };
-            let runs = [sidecar, version, what, short_digest(digest)];
+        let sidecars = sidecars
+            .map(|it| (it.name.as_str(), [&it.version, &it.program, &it.image, &it.digest], &it.overlay));
+        for (sidecar, [version, program, image, digest], overlay) in [own].into_iter().chain(sidecars) {
+            let what = if image.is_empty() { program.clone() } else { with_overlay(image, overlay) };
+            let runs = [sidecar.to_owned(), version.clone(), what, short_digest(digest).to_owned()];
             match groups.iter_mut().find(|(other, _)| *other == runs) {
                 Some((_, names)) => names.push(node.name.clone()),
                 None => groups.push((runs, vec![node.name.clone()])),
             }
         }
     }
-    let row = |([sidecar, runs @ ..], names): &([&str; 4], Vec<String>)| {
+    let row = |([sidecar, runs @ ..], names): &([String; 4], Vec<String>)| {
         let names = if names.len() == nodes.len() { "all".to_owned() } else { names.join(", ") };
         let names = if sidecar.is_empty() { names } else { format!("{sidecar} of {names}") };
-        runs.map(str::to_owned).into_iter().chain([names]).collect()
+        runs.iter().cloned().chain([names]).collect()
     };
     let rows: Vec<Vec<String>> = groups.iter().map(row).collect();
     if rows.is_empty() {
@@ -212,6 +215,7 @@ pub fn json(testnet: &Testnet, reports_peers: bool) -> Value {
             "restarts": node.restarts, "api": node.api, "http": node.http,
             "ports": node.ports, "httpsPorts": node.https_ports,
             "version": node.version, "program": node.program, "image": node.image, "digest": node.digest,
+            "overlay": node.overlay,
             "processes": node.processes.iter().map(processes::json).collect::<Vec<_>>(),
         })
     };

@@ -13,6 +13,7 @@ use super::{
 use crate::{
     checks,
     cli::SweepArgs,
+    images::{self, Need, choice},
     output,
     problem::Usage,
     shutdown::{Interrupt, Signal},
@@ -20,10 +21,14 @@ use crate::{
 };
 
 pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
-    let lowest = Variant::at(args, args.vary.low)?;
-    for variant in [&lowest, &Variant::at(args, args.vary.high)?] {
-        checks::ensure(&variant.request.asked.experiment, &variant.testnet, target.kind())?;
-        target.check(&variant.testnet).await?;
+    let Variant { request, testnet } = Variant::at(args, args.vary.low, false)?;
+    let lowest =
+        Variant { testnet: choice::for_new(testnet, &[&request.asked.experiment], target.kind())?, request };
+    let in_images = lowest.testnet.in_images;
+    for Variant { request, testnet } in [&lowest, &Variant::at(args, args.vary.high, in_images)?] {
+        checks::ensure(&request.asked.experiment, testnet, target.kind())?;
+        target.check(testnet).await?;
+        images::prepare(testnet, Need::Upgrades(&request.asked.experiment), None).await?;
     }
     args.report.as_deref().map_or(Ok(()), report::prepare)?;
     if !args.common.fresh_setup {
@@ -37,6 +42,7 @@ pub async fn run(target: &dyn Target, args: &SweepArgs) -> Result<ExitCode> {
         experiment: lowest.request.asked.experiment.name,
         sweep: Sweep::new(args.vary.clone(), args.repeat),
         runs: Vec::new(),
+        in_images,
     };
     let ended = runner.run_all(&interrupt).await;
     interrupt.mark_shutting_down();
@@ -64,12 +70,12 @@ struct Variant {
 }
 
 impl Variant {
-    fn at(args: &SweepArgs, value: u64) -> Result<Self> {
+    fn at(args: &SweepArgs, value: u64, in_images: bool) -> Result<Self> {
         let assignment = format!("{}={}", args.vary.path, args.vary.text(value));
         let read = || {
             let varied = assignment.parse::<Override>().map_err(|error| Usage(error.to_string()))?;
             let request = request::one(&args.experiment, &args.common.set.and(varied.varied()))?;
-            let testnet = request.locate(&[])?.testnet;
+            let testnet = Testnet { in_images, ..request.locate(&[])?.testnet };
             request.ensure_overrides_used(Some(&testnet))?;
             request.validate(&testnet)?;
             anyhow::Ok(Self { request, testnet })
@@ -84,6 +90,8 @@ struct SweepRunner<'a> {
     experiment: String,
     sweep: Sweep,
     runs: Vec<report::Run>,
+    /// Whether the testnets run in their images, which is decided once for all values.
+    in_images: bool,
 }
 
 impl SweepRunner<'_> {
@@ -92,7 +100,7 @@ impl SweepRunner<'_> {
         while let Some(value) = self.sweep.next() {
             // Write the report before every run, because a CI system may kill the command at any time.
             args.report.as_deref().map(|dir| self.view().write(dir)).transpose()?;
-            let Variant { request, testnet } = Variant::at(args, value)?;
+            let Variant { request, testnet } = Variant::at(args, value, self.in_images)?;
             let folder = args.report.as_deref().map(|dir| report::folder_of(dir, self.runs.len() + 1));
             let options = Options {
                 report: folder.as_deref(),

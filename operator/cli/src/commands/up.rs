@@ -42,6 +42,7 @@ pub async fn run(target: &dyn Target, args: &UpArgs) -> Result<()> {
                 );
                 return Err(Usage(why).into());
             }
+            apply::ensure_same_images(target, &found).await?;
             return change(target, &found, &file, &testnet).await;
         }
         target.take_down(name, false).await?;

@@ -1,6 +1,9 @@
 //! `netsplit validate`: reports all errors in files, without using or starting a testnet.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 use anyhow::Result;
 use netsplit_cli_kubernetes::kubernetes_error;
@@ -11,7 +14,9 @@ use serde_json::json;
 use crate::{
     cli::{Place, ValidateArgs},
     documents::{self, of_file},
-    folders, overrides,
+    folders,
+    images::choice,
+    overrides,
     problem::Usage,
 };
 
@@ -106,6 +111,7 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                     .problems
                     .extend(refusal.map(|why| Problem { document: name.clone(), ..of_file(path, why) }));
                 checked.problems.extend(crate::checks::load_script_problem(testnet, place));
+                checked.problems.extend(placement_problems(path, testnet, place));
                 checked.documents.push(name);
             }
             Document::Chain(chain) => {
@@ -130,13 +136,40 @@ fn check(path: &Path, read: &Read, given: &[&Document], place: Place, set: &Over
                     _ => None,
                 });
                 checked.problems.extend(match own_testnet {
-                    Some(testnet) => crate::checks::problems(experiment, testnet, place),
+                    Some(testnet) => experiment_problems(experiment, testnet, place),
                     None => against_its_testnet(path, experiment, given.iter().copied(), place, set),
                 });
             }
         }
     }
+    // A testnet's problem is found again with each of its experiments.
+    let mut seen = BTreeSet::new();
+    checked.problems.retain(|problem| seen.insert(problem.to_string()));
     checked
+}
+
+/// Returns why `--images` or an `overlay` rules a testnet out. Its other programs and images are checked with its
+/// experiments.
+fn placement_problems(path: &Path, testnet: &Testnet, place: Place) -> Vec<Problem> {
+    let decided = match place {
+        Place::Machine => choice::for_validation(testnet, None),
+        Place::Kubernetes => Ok(testnet.clone()),
+    };
+    match decided {
+        Err(Usage(why)) => vec![of_file(path, why)],
+        Ok(testnet) if testnet.nodes.iter().all(|group| group.software.overlay.is_empty()) => Vec::new(),
+        Ok(testnet) => {
+            let unfit = netsplit_spec::fits(crate::checks::runs_in(&testnet, place), &testnet, None).err();
+            unfit.iter().flat_map(netsplit_spec::Problems::iter).cloned().collect()
+        }
+    }
+}
+
+/// On this machine, an experiment is valid if it fits either the host's programs or the images.
+fn experiment_problems(experiment: &Experiment, testnet: &Testnet, place: Place) -> Vec<Problem> {
+    // A refusal is reported with the testnet.
+    let decided = (place == Place::Machine).then(|| choice::for_validation(testnet, Some(experiment)).ok());
+    crate::checks::problems(experiment, decided.flatten().as_ref().unwrap_or(testnet), place)
 }
 
 /// Returns the first error in a template or an expression of the testnet's chain.
@@ -157,7 +190,7 @@ fn against_its_testnet<'a>(
     let name = &experiment.testnet;
     let problems =
         |testnet: &Testnet| match netsplit_spec::validate(experiment, &testnet.started_for(experiment)) {
-            Ok(_) => crate::checks::problems(experiment, testnet, place),
+            Ok(_) => experiment_problems(experiment, testnet, place),
             Err(problems) => problems.iter().cloned().collect(),
         };
     let is_it =

@@ -36,8 +36,13 @@ pub fn contents(dir: &TestnetDir) -> Result<Contents> {
     if !lock::is_free(&dir.lock_file())? || !lock::is_free(&dir.ephemeral_file())? {
         return Ok(Contents::Taken);
     }
-    let is_kept = dir.has_nodes() && dir.spec_file().exists() && !dir.ephemeral_file().exists();
-    Ok(if is_kept { Contents::Kept } else { Contents::Free })
+    Ok(if has_kept_data(dir) { Contents::Kept } else { Contents::Free })
+}
+
+/// Returns whether the directory has data from which its testnet would resume. Without the lock, this is only a
+/// forecast of [`contents`].
+pub fn has_kept_data(dir: &TestnetDir) -> bool {
+    dir.has_nodes() && dir.spec_file().exists() && !dir.ephemeral_file().exists()
 }
 
 /// Returns the directory for a testnet that a run starts. If the testnet's own name is not free, uses

@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
+use netsplit_backend_local::remove_layers;
 use netsplit_host::{
     lock,
     paths::{self, TestnetDir},
@@ -90,7 +91,9 @@ pub async fn end(dir: &TestnetDir) -> Result<()> {
 pub fn remove(dir: &TestnetDir) -> Result<()> {
     let deadline = Instant::now() + LAST_WRITES;
     loop {
-        match std::fs::remove_dir_all(&dir.root) {
+        // A container may have made folders that their owner has to unlock first.
+        let layers = if dir.layers().exists() { remove_layers(&dir.layers()) } else { Ok(()) };
+        match layers.and_then(|()| std::fs::remove_dir_all(&dir.root)) {
             Ok(()) => return Ok(()),
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty && Instant::now() < deadline => {

@@ -20,7 +20,7 @@ use netsplit_host::{
 };
 use netsplit_proto::control::WatchTestnetRequest;
 use netsplit_spec::{Testnet, node_names};
-use netsplit_supervisor::{CeremonyCache, options::Observe};
+use netsplit_supervisor::{CeremonyCache, images::Pins, options::Observe};
 use tokio::process::{Child, Command};
 
 use super::{
@@ -29,6 +29,8 @@ use super::{
     down, updates,
 };
 use crate::{
+    cli::Place,
+    images::{self, Need, choice},
     preflight,
     problem::Usage,
     targets::{Launched, runs_already},
@@ -50,6 +52,7 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
     let since = Instant::now();
     check(testnet).await?;
     check_new(testnet)?;
+    let pins = images::prepare(testnet, Need::Testnet, None).await?;
     let lock = lock::lock_directory(&paths::make_root()?).await?;
     let (dir, why) = directory::for_run(&testnet.name)?;
     if let Some(why) = why {
@@ -64,46 +67,81 @@ pub async fn for_run(testnet: &Testnet, own: bool) -> Result<Start> {
         resumes: false,
         owner: own.then_some(RUN),
         observe: Observe::default(),
+        pins,
     })
 }
 
 /// Prepares a testnet for `netsplit up`. A stopped testnet resumes with its data, unless `fresh` is set.
-pub async fn up(testnet: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Start> {
+pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> Result<Start> {
     let since = Instant::now();
-    check(testnet).await?;
-    let dir = TestnetDir::of(&testnet.name)?;
-    let (lock, contents) = unused_directory(&dir).await?;
-    observe.check_ports(node_names(testnet).len())?;
-    let resumes = contents == Contents::Kept && !fresh;
-    let mut testnet = testnet.clone();
-    if resumes {
-        let kept = kept_spec(&dir)?;
-        ensure_same_chain(&dir, &kept, &testnet)?;
-        check_edit(&kept, &testnet)?;
-        testnet = testnet.inheriting(&kept);
-    } else {
-        check_new(&testnet)?;
-        down::remove(&dir)?;
+    loop {
+        let expected = stopped_spec(&wanted.name).filter(|_| !fresh);
+        let testnet = match &expected {
+            Some(kept) => {
+                Testnet { in_images: choice::for_stopped(wanted, kept)?, ..wanted.clone().inheriting(kept) }
+            }
+            None => choice::for_new(wanted.clone(), &[], Place::Machine)?,
+        };
+        check(&testnet).await?;
+        let dir = TestnetDir::of(&testnet.name)?;
+        let pins = match expected {
+            Some(_) => images::prepare_resume(&dir, &testnet).await?,
+            None => images::prepare(&testnet, Need::Testnet, None).await?,
+        };
+        let (lock, contents) = unused_directory(&dir).await?;
+        observe.check_ports(node_names(&testnet).len())?;
+        let kept = (contents == Contents::Kept && !fresh).then(|| kept_spec(&dir)).transpose()?;
+        if kept != expected {
+            // Another command has changed the directory before this one got the lock.
+            continue;
+        }
+        if let Some(kept) = &kept {
+            ensure_same_chain(&dir, kept, wanted)?;
+            check_edit(kept, wanted)?;
+        } else {
+            check_new(&testnet)?;
+            down::remove(&dir)?;
+        }
+        let owner = own.then_some(UP);
+        return Ok(Start { dir, testnet, since, lock, resumes: kept.is_some(), owner, observe, pins });
     }
-    Ok(Start { dir, testnet, since, lock, resumes, owner: own.then_some(UP), observe })
+}
+
+/// Returns the spec from which a testnet would resume. It takes no lock, because that would block the commands of
+/// all testnets while an image is pulled. Errors are reported later, under the lock.
+fn stopped_spec(name: &str) -> Option<Testnet> {
+    kept_spec(&TestnetDir::of(name).ok().filter(directory::has_kept_data)?).ok()
 }
 
 /// Prepares a stopped testnet to resume as it was.
 pub async fn resume(name: &str) -> Result<Start> {
     let since = Instant::now();
     let dir = TestnetDir::of(name)?;
-    let (lock, contents) = unused_directory(&dir).await?;
-    if contents != Contents::Kept {
-        return Err(
-            Usage(format!("there is no stopped testnet `{name}`: `netsplit up` creates a testnet")).into()
-        );
+    loop {
+        let (lock, kept) = lock_stopped(&dir).await?;
+        // Other commands must not wait while an image is pulled.
+        drop(lock);
+        let testnet = Testnet { in_images: choice::for_stopped(&kept, &kept)?, ..kept.clone() };
+        check(&testnet).await?;
+        let pins = images::prepare_resume(&dir, &testnet).await?;
+        let (lock, latest) = lock_stopped(&dir).await?;
+        if latest == kept {
+            let observe = Observe::read(&dir)?;
+            observe.check_program()?;
+            observe.check_ports(node_names(&testnet).len())?;
+            return Ok(Start { dir, testnet, since, lock, resumes: true, owner: None, observe, pins });
+        }
     }
-    let testnet = kept_spec(&dir)?;
-    check(&testnet).await?;
-    let observe = Observe::read(&dir)?;
-    observe.check_program()?;
-    observe.check_ports(node_names(&testnet).len())?;
-    Ok(Start { dir, testnet, since, lock, resumes: true, owner: None, observe })
+}
+
+/// Locks the directory of a stopped testnet, and reads its spec.
+async fn lock_stopped(dir: &TestnetDir) -> Result<(DirectoryLock, Testnet)> {
+    let (lock, contents) = unused_directory(dir).await?;
+    if contents != Contents::Kept {
+        let why = format!("there is no stopped testnet `{}`: `netsplit up` creates a testnet", dir.name);
+        return Err(Usage(why).into());
+    }
+    Ok((lock, kept_spec(dir)?))
 }
 
 /// Waits until nothing runs in a directory; returns its lock and its contents.
@@ -178,9 +216,18 @@ pub struct Start {
     /// The command that owns the testnet, or `None` if the testnet outlives the command.
     owner: Option<&'static str>,
     observe: Observe,
+    /// The testnet's images, if it runs in them.
+    pins: Option<Pins>,
 }
 
 impl Start {
+    /// Prints a warning if the testnet names images that it will not use.
+    #[must_use]
+    pub fn with_warning(self) -> Self {
+        choice::warn(&self.testnet, Place::Machine);
+        self
+    }
+
     /// Starts the supervisor. Do not cancel this future, because that could leave a supervisor without an
     /// owner.
     pub async fn begin(self, cache: Option<&CeremonyCache>) -> Result<Launched> {
@@ -199,6 +246,7 @@ impl Start {
         std::fs::write(dir.spec_file(), spec)
             .with_context(|| format!("cannot write {}", dir.spec_file().display()))?;
         self.observe.write(&dir)?;
+        self.pins.iter().try_for_each(|pins| pins.store(&dir))?;
         for socket in [dir.control_socket(), dir.exec_socket()] {
             match std::fs::remove_file(&socket) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {

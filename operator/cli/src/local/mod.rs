@@ -39,6 +39,7 @@ use crate::targets::{
     DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
 };
 use crate::{
+    images::{self, Need},
     problem::{self, Usage},
     shutdown::Interrupt,
     tail,
@@ -108,7 +109,8 @@ impl Target for Local {
 
     async fn check(&self, testnet: &Testnet) -> Result<()> {
         launch::check(testnet).await?;
-        Ok(launch::check_new(testnet)?)
+        launch::check_new(testnet)?;
+        images::prepare(testnet, Need::Testnet, None).await.map(drop)
     }
 
     fn reuse_ceremonies(&self) -> Result<()> {
@@ -129,7 +131,12 @@ impl Target for Local {
         observe: Observe,
         interrupt: &Interrupt,
     ) -> Result<Launched> {
-        interrupt.unless_signalled(launch::up(testnet, own, fresh, observe)).await??.begin(None).await
+        interrupt
+            .unless_signalled(launch::up(testnet, own, fresh, observe))
+            .await??
+            .with_warning()
+            .begin(None)
+            .await
     }
 
     fn check_observe(&self, observe: Observe) -> Result<()> {
@@ -137,7 +144,7 @@ impl Target for Local {
     }
 
     async fn resume(&self, name: &str, interrupt: &Interrupt) -> Result<Launched> {
-        interrupt.unless_signalled(launch::resume(name)).await??.begin(None).await
+        interrupt.unless_signalled(launch::resume(name)).await??.with_warning().begin(None).await
     }
 
     async fn give_up(&self, launched: &Launched, _is_interrupted: bool) -> Result<Option<String>> {
@@ -225,9 +232,14 @@ impl Supervised {
             "experiment `{}` runs on testnet `{name}`: change it afterwards",
             state.experiment
         );
+        // An image that cannot be used must not cost the user a running testnet.
+        let resumed = wanted.clone().inheriting(&self.current_spec().await?);
+        netsplit_spec::fits(netsplit_spec::Place::local(&resumed), &resumed, None)
+            .map_err(|problems| Usage(problems.to_string()))?;
+        images::prepare_resume(&self.dir, &resumed).await?;
         eprintln!("restarting testnet `{name}` with its data");
         down::take_down(&self.dir, true).await?;
-        launch::up(wanted, false, false, self.observed()?).await?.begin(None).await?;
+        launch::up(wanted, false, false, self.observed()?).await?.with_warning().begin(None).await?;
         let (client, _) = client::running(&self.dir).await.with_context(|| launch::log_tail(&self.dir))?;
         let mut restarted = Self { dir: self.dir.clone(), client, started: None };
         restarted.wait_for_start(true).await?;

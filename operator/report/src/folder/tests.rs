@@ -79,7 +79,13 @@ fn write_sweep(dir: &Path) {
 fn open_search(dir: &Path) -> search::Folder {
     let folder = search::Folder::open(dir, Value::Null).unwrap();
     folder
-        .write(&search::View { title: "explore", search: &Search::default(), seed: None, kinds: &[] })
+        .write(&search::View {
+            title: "explore",
+            search: &Search::default(),
+            seed: None,
+            kinds: &[],
+            warnings: &[],
+        })
         .unwrap();
     folder
 }

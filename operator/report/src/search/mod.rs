@@ -29,6 +29,8 @@ pub struct View<'a> {
     pub seed: Option<u64>,
     /// The kinds of faults that the generator could choose from.
     pub kinds: &'a [Kind],
+    /// The warnings that apply to every run, as in [`RunOutcome::warnings`].
+    pub warnings: &'a [String],
 }
 
 impl View<'_> {
@@ -55,6 +57,7 @@ impl View<'_> {
             "pace": learned::pace_json(&search.history.pace),
             "storms": search.history.storms,
             "unproven": search.history.unproven,
+            "warnings": self.warnings,
         })
     }
 
@@ -71,6 +74,7 @@ impl View<'_> {
             lines.push(String::new());
         }
         lines.extend(learned::lines(self));
+        lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.push(format!("{}: {}", self.phase().as_str().to_uppercase(), self.result()));
         lines.join("\n")
     }
@@ -154,7 +158,7 @@ impl View<'_> {
     }
 }
 
-/// Returns the digests of the programs and images that a run has used.
+/// Returns the digests of the programs, images and overlays that a run has used.
 pub fn programs(outcome: &RunOutcome) -> Programs {
     let own_folder = format!("/{}/", outcome.testnet);
     let mut programs = Programs::new();
@@ -165,11 +169,13 @@ pub fn programs(outcome: &RunOutcome) -> Programs {
             continue;
         }
         let process = ran.sidecar.as_deref().unwrap_or(MAIN_PROCESS);
+        let digests = ran.overlay.values().fold(ran.digest.clone(), |all, digest| format!("{all}+{digest}"));
         if ran.from_ms == 0 {
-            programs.extend(ran.nodes.iter().map(|node| (format!("{node}/{process}"), ran.digest.clone())));
+            programs.extend(ran.nodes.iter().map(|node| (format!("{node}/{process}"), digests.clone())));
         } else {
             // The upgraded nodes differ from run to run.
-            programs.insert(format!("{}:{}", ran.image, ran.program), ran.digest.clone());
+            let image = ran.overlay.keys().fold(ran.image.clone(), |all, path| format!("{all}+{path}"));
+            programs.insert(format!("{image}:{}", ran.program), digests);
         }
     }
     programs
@@ -210,7 +216,9 @@ mod tests {
     #[test]
     fn an_untested_kind_is_a_skipped_case() {
         let search = Search::default();
-        let xml = View { title: "t", search: &search, seed: None, kinds: &[Kind::PowerOff] }.junit().unwrap();
+        let xml = View { title: "t", search: &search, seed: None, kinds: &[Kind::PowerOff], warnings: &[] }
+            .junit()
+            .unwrap();
         assert!(xml.contains("fault kind power-off") && xml.contains("<skipped"), "{xml}");
     }
 }

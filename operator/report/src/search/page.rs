@@ -10,6 +10,7 @@ pub(super) fn render(view: &View<'_>) -> String {
     let search = view.search;
     let note = html! {
         p.reason { (view.result()) }
+        @for warning in view.warnings { p.reason { "warning: " (warning) } }
         p.note {
             "netsplit " (netsplit_version::TEXT)
             @if let Some(seed) = view.seed { ", seed " (seed) }

@@ -29,6 +29,7 @@ use crate::{
     cli::ChainCheckArgs,
     commands::{start, start_timeout::StartTimeout},
     documents,
+    images::choice,
     problem::{ChainFailed, Usage},
     shutdown::{Interrupt, Signal},
     targets::{Launched, Target},
@@ -85,6 +86,8 @@ pub async fn run(target: &dyn Target, args: &ChainCheckArgs) -> Result<()> {
     testnet.load = None;
     // These calls may need the load, or remove the blocks that the check reads.
     testnet.background.clear();
+    let testnet = choice::for_new(testnet, &[], target.kind())?;
+    choice::warn(&testnet, target.kind());
     let plan = plan_testnet(&testnet);
     let steps: Arc<Mutex<Vec<Step>>> = Arc::default();
     let noted = Arc::clone(&steps);

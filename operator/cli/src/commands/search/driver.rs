@@ -36,6 +36,8 @@ pub struct Driver<'a> {
     /// The name of the experiments' source in messages.
     pub file: String,
     pub testnet: Testnet,
+    /// The warning about the testnet's unused images, if there is one.
+    pub warning: Option<String>,
     /// The generator of random experiments, or `None` when a user's experiment is being shrunk.
     pub generator: Option<&'a Generator>,
     pub seed: Option<u64>,
@@ -240,7 +242,7 @@ impl Driver<'_> {
 
     fn view<'a>(&'a self, search: &'a Search) -> View<'a> {
         let kinds = self.generator.map(Generator::kinds).unwrap_or_default();
-        View { title: &self.title, search, seed: self.seed, kinds }
+        View { title: &self.title, search, seed: self.seed, kinds, warnings: self.warning.as_slice() }
     }
 }
 

@@ -15,8 +15,10 @@ use self::driver::Driver;
 use super::request;
 use crate::{
     checks,
-    cli::{ExploreArgs, ShrinkArgs},
-    documents, overrides,
+    cli::{ExploreArgs, Place, ShrinkArgs},
+    documents,
+    images::{self, Need, choice},
+    overrides,
     problem::Usage,
     targets::Target,
 };
@@ -26,7 +28,8 @@ const MOST_LOAD: u64 = 1_000_000;
 
 pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
     anyhow::ensure!(!args.lasts.0.is_zero(), Usage("--for is 0: write a time such as 10m".to_owned()));
-    let Subject { testnet, settings, generator, experiments } = Subject::read(args)?;
+    let Subject { testnet, settings, generator, experiments } =
+        Subject::read(args)?.with_choice(args, target.kind())?;
     // Check the user's experiments here, because their errors can name a line of the file. Errors in a
     // generated experiment cannot.
     for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
@@ -63,6 +66,7 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         args: &args.common,
         title: format!("explore {}", testnet.name),
         file: documents::name(&args.path),
+        warning: choice::warn(&testnet, target.kind()),
         testnet,
         generator: Some(&generator),
         seed: Some(settings.seed),
@@ -88,8 +92,15 @@ async fn unavailable_kinds(
         }
         checked => checked?,
     }
-    match generator.upgrade_examples().try_for_each(|one| checks::ensure(&one, testnet, target.kind())) {
-        Err(Usage(why)) if is_optional => unavailable.push((Kind::Upgrade, why)),
+    let upgrades = async {
+        for example in generator.upgrade_examples() {
+            checks::ensure(&example, testnet, target.kind())?;
+            images::prepare(testnet, Need::Upgrades(&example), None).await?;
+        }
+        anyhow::Ok(())
+    };
+    match upgrades.await {
+        Err(error) if is_optional => unavailable.push((Kind::Upgrade, format!("{error:#}"))),
         checked => checked?,
     }
     Ok(unavailable)
@@ -100,8 +111,10 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     let testnet = request.find_testnet()?;
     request.validate(&testnet)?;
     let experiment = request.asked.experiment;
+    let testnet = choice::for_new(testnet, &[&experiment], target.kind())?;
     checks::ensure(&experiment, &testnet, target.kind())?;
     target.check(&testnet).await?;
+    images::prepare(&testnet, Need::Upgrades(&experiment), None).await?;
     let folder = Folder::open(&args.report, json!({ "testnet": testnet, "experiment": experiment }))?;
     let title = format!("shrink {}", experiment.name);
     let search = match resumed(&folder)? {
@@ -122,6 +135,7 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
         args: &args.common,
         title,
         file: request.asked.file,
+        warning: choice::warn(&testnet, target.kind()),
         testnet,
         generator: None,
         seed: None,
@@ -168,6 +182,17 @@ struct Subject {
 }
 
 impl Subject {
+    /// Decides for the whole search whether it runs in images. Upgrades that the search can do without have no say.
+    fn with_choice(self, args: &ExploreArgs, place: Place) -> Result<Self> {
+        let is_optional = self.generator.can_do_without_unprovable_kinds();
+        let upgrades: Vec<Experiment> = self.generator.upgrade_examples().filter(|_| !is_optional).collect();
+        let checked = self.experiments.iter().filter(|one| Generator::checks_in(one).next().is_some());
+        let experiments: Vec<&Experiment> = checked.chain(&upgrades).collect();
+        let testnet = choice::for_new(self.testnet, &experiments, place)?;
+        // The generator has a copy of the testnet, and the upgrade between two groups depends on the decision.
+        Self::new(args, testnet, self.experiments)
+    }
+
     fn read(args: &ExploreArgs) -> Result<Self> {
         let set = args.common.set.overrides();
         let all = documents::read(&args.path, &set)?;
@@ -178,6 +203,10 @@ impl Subject {
         };
         let experiments: Vec<Experiment> = all.into_iter().filter_map(own).collect();
         overrides::ensure_used(&set, &overrides::origins(&testnet))?;
+        Self::new(args, testnet, experiments)
+    }
+
+    fn new(args: &ExploreArgs, testnet: Testnet, experiments: Vec<Experiment>) -> Result<Self> {
         let mut checks = Vec::new();
         for check in experiments.iter().flat_map(Generator::checks_in) {
             if !checks.contains(check) {

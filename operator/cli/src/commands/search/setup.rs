@@ -48,7 +48,9 @@ pub fn describe(case: &Case, own: &Testnet, timeout: Option<Duration>) -> Result
         _ => None,
     });
     let mut variables = BTreeMap::new();
-    for name in chain.programs(&plan)?.into_iter().chain(upgrades).filter_map(|program| program.variable) {
+    // These variables select only the host's programs.
+    let programs = chain.programs(&plan)?.into_iter().chain(upgrades).filter(|_| !testnet.in_images);
+    for name in programs.filter_map(|program| program.variable) {
         if let Some(file) = std::env::var_os(&name).filter(|file| !file.is_empty()) {
             variables.insert(name, std::path::absolute(file)?.display().to_string());
         }

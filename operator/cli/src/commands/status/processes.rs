@@ -34,5 +34,6 @@ pub(super) fn json(process: &Process) -> Value {
         "memoryBytes": (process.memory_bytes > 0).then_some(process.memory_bytes),
         "lastExit": (!process.last_exit.is_empty()).then_some(&process.last_exit),
         "version": process.version, "program": process.program, "image": process.image, "digest": process.digest,
+        "overlay": process.overlay,
     })
 }

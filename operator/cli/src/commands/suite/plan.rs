@@ -1,5 +1,7 @@
 //! Finds the testnet of each experiment in a suite, and collects all problems before the first run starts.
 
+use std::collections::BTreeMap;
+
 use anyhow::Result;
 use netsplit_engine::changes::{self, Takes};
 use netsplit_spec::{Origin, Testnet};
@@ -11,6 +13,7 @@ use crate::{
         apply,
         request::{Described, Files, Located, Named, Request},
     },
+    images::{self, Need, choice},
     overrides,
     problem::Usage,
     targets::{Found, Target},
@@ -91,6 +94,9 @@ impl Plan {
                 }
                 None => None,
             };
+            if let Some((target, found)) = target.zip(running.as_ref()) {
+                problems.note(apply::ensure_same_images(target, found).await);
+            }
             let job = match running {
                 Some(found) => Job::on_running(request, &found, args).await,
                 None => Job::on_new(request, &files.testnets),
@@ -112,9 +118,16 @@ impl Plan {
 
     /// Adds the problems for which the target would reject a launch, such as a missing program.
     pub async fn check(&mut self, target: &dyn Target, args: &RunArgs) {
+        self.choose_images(target);
         // Skip the experiments that are invalid for their testnet, which have already been reported.
         for job in self.jobs.iter().filter(|job| job.request.validate(&job.testnet).is_ok()) {
-            self.problems.note(checks::ensure(&job.request.asked.experiment, &job.testnet, target.kind()));
+            let experiment = &job.request.asked.experiment;
+            let is_sound =
+                self.problems.note(checks::ensure(experiment, &job.testnet, target.kind())).is_some();
+            // A running testnet has its own pins, which are used when its turn comes.
+            if is_sound && matches!(job.source, TestnetSource::New) {
+                self.problems.note(images::prepare(&job.testnet, Need::Upgrades(experiment), None).await);
+            }
         }
         let mut seen: Vec<&Testnet> = Vec::new();
         for job in self.jobs.iter().filter(|job| matches!(job.source, TestnetSource::New)) {
@@ -128,6 +141,23 @@ impl Plan {
             if !seen.contains(&&job.testnet) {
                 self.problems.note(target.check(&job.testnet).await);
                 seen.push(&job.testnet);
+            }
+        }
+    }
+
+    /// Decides whether each new testnet runs in its images. The decision is the same for all of its experiments.
+    fn choose_images(&mut self, target: &dyn Target) {
+        let mut by_definition: BTreeMap<(String, String), Vec<&mut Job>> = BTreeMap::new();
+        for job in self.jobs.iter_mut().filter(|job| matches!(job.source, TestnetSource::New)) {
+            let definition = (job.testnet.origin.file().to_owned(), job.testnet.name.clone());
+            by_definition.entry(definition).or_default().push(job);
+        }
+        for jobs in by_definition.into_values() {
+            let experiments: Vec<_> = jobs.iter().map(|job| &job.request.asked.experiment).collect();
+            let chosen =
+                self.problems.note(choice::for_new(jobs[0].testnet.clone(), &experiments, target.kind()));
+            for job in jobs {
+                job.testnet.in_images = chosen.as_ref().is_some_and(|chosen| chosen.in_images);
             }
         }
     }
