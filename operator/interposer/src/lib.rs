@@ -25,6 +25,7 @@ mod fd_path;
 #[cfg_attr(not(target_arch = "x86_64"), path = "unsupported.rs")]
 mod listener;
 pub mod model;
+pub mod outside_paths;
 mod owner;
 pub mod points;
 mod power_off;

@@ -38,7 +38,7 @@ use super::{
     now,
 };
 use crate::{
-    Cause, CauseKind, Config, failed_to,
+    Cause, CauseKind, Config, failed_to, outside_paths,
     protocol::{DiskFault, Loss, Role, Status},
 };
 
@@ -155,7 +155,8 @@ impl Disk {
         if fault != DiskFault::default()
             && let Some(path) = self.tracker.outside.changed_since(self.faulty_since)
         {
-            Cause::new(CauseKind::DiskBypassed, outside::describe(path)).add_to(&mut self.tracker.causes);
+            Cause::new(CauseKind::DiskBypassed, outside_paths::describe(path))
+                .add_to(&mut self.tracker.causes);
         }
         if fault.full
             && let Some(path) = self.tracker.grown_mapping()

@@ -20,17 +20,9 @@ use super::{
 use crate::{
     fd_path::{link_to, open_path},
     model::{FileId, MAX_FILES},
+    outside_paths::{SHARED_MEMORY, has_harmless_name, is_in_cache, is_place_for_data},
 };
 
-/// The files in these folders are interfaces of the kernel, except for those in [`SHARED_MEMORY`].
-const INTERFACES: [&str; 3] = ["/proc", "/sys", "/dev"];
-const SHARED_MEMORY: &str = "/dev/shm";
-/// Java's performance counters, POSIX semaphores, and the shared memory of PostgreSQL.
-const HARMLESS_PREFIXES: [&str; 3] = ["/tmp/hsperfdata_", "/dev/shm/sem.", "/dev/shm/PostgreSQL."];
-/// The caches of compiled code of Python and Node.js.
-const HARMLESS_FOLDERS: [&str; 2] = ["__pycache__", "node-compile-cache"];
-/// Process ids, locks, and native libraries that a program has unpacked.
-const HARMLESS_EXTENSIONS: [&str; 3] = ["pid", "lock", "so"];
 /// The time that it may take to write a file once.
 const WRITING_TIME: Duration = Duration::from_secs(1);
 
@@ -159,27 +151,4 @@ impl OutsideFiles {
             self.last_write.iter().chain(&self.unlisted).find(|(at, _)| *at >= time).map(|(_, path)| path);
         kept.map(|file| &file.first_path).or(last)
     }
-}
-
-/// Describes a file outside of the folder, with the remedy.
-pub fn describe(path: &Path) -> String {
-    format!(
-        "{}: it is outside of the node's folder; move it there, or set TMPDIR to `.` if it is a temporary file",
-        path.display()
-    )
-}
-
-fn is_in_cache(path: &Path) -> bool {
-    HARMLESS_FOLDERS.iter().any(|folder| path.iter().any(|part| part == *folder))
-}
-
-fn has_harmless_name(path: &Path) -> bool {
-    is_in_cache(path)
-        || path.extension().is_some_and(|own| HARMLESS_EXTENSIONS.iter().any(|harmless| own == *harmless))
-}
-
-fn is_place_for_data(path: &Path) -> bool {
-    let text = path.to_string_lossy();
-    (path.starts_with(SHARED_MEMORY) || !INTERFACES.iter().any(|folder| path.starts_with(folder)))
-        && !HARMLESS_PREFIXES.iter().any(|prefix| text.starts_with(prefix))
 }

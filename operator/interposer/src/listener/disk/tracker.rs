@@ -25,7 +25,7 @@ use super::{
     abandoned::Abandoned,
     decode::{Change, Operation, reads_names},
     files::{Folder, Name, Target, id_of, is_deleted, open_by_name},
-    outside::{self, OutsideFiles},
+    outside::OutsideFiles,
     peers::{Peers, Scope},
     unattached::{Snapshot, Visitors},
     undo::{self, Kept, Stash},
@@ -36,6 +36,7 @@ use crate::{
     invalid,
     listener::{call::Call, now},
     model::{FileId, Gap, MAX_FILES, Model, NameChange, WRITE_BACK_AGE},
+    outside_paths,
     protocol::{Loss, Role},
 };
 
@@ -239,7 +240,7 @@ impl Tracker {
         self.sweep();
         causes.extend(self.gaps.drain(..).map(|(_, cause)| cause).chain(self.abandoned.take()));
         if let Some(path) = self.outside.at_risk(&self.folder) {
-            Cause::new(CauseKind::UntrackedFile, outside::describe(&path)).add_to(causes);
+            Cause::new(CauseKind::UntrackedFile, outside_paths::describe(&path)).add_to(causes);
         }
         if let Err(error) = self.adopt_syncs_of_peers() {
             Cause::new(CauseKind::UnseenSyncs, format!("another container: {error}"))
