@@ -10,6 +10,7 @@ pub mod progress;
 mod trial;
 
 use anyhow::Result;
+use netsplit_engine::software::short_digest;
 use netsplit_host::{
     lock,
     paths::{self, TestnetDir},
@@ -89,6 +90,26 @@ pub async fn pin(name: &str, testnet: &Testnet, need: Need<'_>) -> Result<()> {
     let Some(pins) = prepare(testnet, need, Pins::read(&dir)?).await? else { return Ok(()) };
     let _lock = lock::lock_directory(&paths::make_root()?).await?;
     pins.store(&dir)
+}
+
+/// Returns a warning for each pinned name of a running testnet that stands for another image by now. The user would
+/// otherwise mistake a verdict about the running nodes for one about the new image.
+pub async fn moved_tags(name: &str) -> Result<Vec<String>> {
+    let Some(pins) = Pins::read(&TestnetDir::of(name)?)? else { return Ok(Vec::new()) };
+    let mut warnings = Vec::new();
+    for pinned in pins.all() {
+        let image = &pinned.name;
+        match lookup::pin(&pins.cache(), image).await {
+            Ok(latest) if latest.id == pinned.id => {}
+            Ok(_) => warnings.push(format!(
+                "the image {image} has changed, but the testnet keeps the old one ({}): to use the new one, run \
+                 `netsplit up --fresh`, or upgrade to it under another tag",
+                short_digest(&pinned.digest)
+            )),
+            Err(why) => warnings.push(format!("cannot tell whether the image {image} has changed: {why}")),
+        }
+    }
+    Ok(warnings)
 }
 
 fn list_demands(testnet: &Testnet, need: Need<'_>) -> Result<Vec<demands::Demand>> {

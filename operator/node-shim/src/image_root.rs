@@ -9,6 +9,7 @@
 //! * `entry.rs` starts a process in a container.
 //! * `program.rs`, `elf.rs` and `libraries.rs` find a program, and explain why it cannot start.
 //! * `view.rs` lets the launcher find the files that a process in a container names.
+//! * `written.rs` finds the data that a container has in its layer.
 
 mod elf;
 mod entry;
@@ -18,6 +19,7 @@ mod libraries;
 mod mounts;
 mod program;
 mod view;
+mod written;
 
 use std::{
     fmt::Display,
@@ -38,6 +40,7 @@ use nix::{
 };
 
 pub(crate) use self::view::View;
+use self::written::Written;
 pub use self::{entry::Entry, layer::remove_layers};
 pub use crate::home::wants_own_home;
 
@@ -74,6 +77,7 @@ pub struct Layout {
 pub struct Root {
     _namespace: File,
     entry: Entry,
+    written: Written,
 }
 
 impl Root {
@@ -84,7 +88,7 @@ impl Root {
         let layer = layer::create(&layout.layer)?;
         let layout = Layout { image, layer, folder, ..layout.clone() };
         let sources = files::open_sources(&layout.files)?;
-        let namespace = on_thread(|| {
+        let (namespace, written) = on_thread(|| {
             unshare(CloneFlags::CLONE_NEWNS).map_err(cannot("create a mount namespace"))?;
             // Without this, the next mounts could propagate to the whole machine.
             mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)
@@ -93,16 +97,22 @@ impl Root {
             let namespace = File::open("/proc/thread-self/ns/mnt")?;
             let root = layer::mount_over_image(&layout)?;
             files::add(&root, &layout, &sources)?;
+            let written = Written::begin(File::open(layout.layer.join(layer::UPPER))?)?;
             mounts::attach(&root, &layout.folder)?;
             mounts::switch_to(&root)?;
             check_entrance(&namespace)?;
-            Ok(namespace)
+            Ok((namespace, written))
         })?;
-        Ok(Self { entry: Entry::new(&namespace, layout)?, _namespace: namespace })
+        Ok(Self { entry: Entry::new(&namespace, layout)?, _namespace: namespace, written })
     }
 
     pub fn entry(&self) -> &Entry {
         &self.entry
+    }
+
+    /// Returns a file that a process has written into the layer, and that may hold its data.
+    pub fn data_in_layer(&self) -> io::Result<Option<PathBuf>> {
+        self.written.data()
     }
 }
 

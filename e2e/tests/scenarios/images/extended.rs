@@ -8,7 +8,7 @@ use std::{
     process::Command,
 };
 
-use netsplit_e2e::{Ended, Lab, PATIENCE, Pushed, Registry, exit, until};
+use netsplit_e2e::{Ended, Lab, PATIENCE, Pushed, Registry, document, exit, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
@@ -69,6 +69,33 @@ fn an_upgrade_to_another_image_is_proven_and_one_to_another_tag_is_not() {
     let (code, outcome) = lab.experiment(&upgrade(&registry.push_as("v2", "latest")));
     assert_eq!(code, exit::INVALID, "{}", outcome.words());
     assert!(lab.report("report.json").contains("FaultViolated"), "{}", outcome.words());
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn data_in_the_layer_makes_an_upgrade_invalid_and_does_not_survive_a_join() {
+    let (lab, registry) = (Lab::new().with_images(), Registry::open());
+    let [old, new] = ["v1", "v2"].map(|tag| push_release(&lab, &registry, tag, tag));
+    let nodes = json!([{ "name": "v" }, { "name": "f", "role": "full" }]);
+    let testnet = json!({ "chain": { "name": "boxed" }, "blockTime": "1s", "nodes": nodes });
+    let both =
+        document("Chain", "boxed", &chain("node-perl", &old.name)) + &document("Testnet", "boxed", &testnet);
+    lab.ok(&["up", "-f", &lab.write("boxed.yaml", &both), "--detach"]);
+    let exec = |script: &str| lab.ok(&["exec", "f-0", "--", "sh", "-c", script]);
+    let file = |fault: Value| lab.write("fault.yaml", &experiment(&fault, None));
+    let upgrade = json!({ "at": "0s", "upgrade": ["f"], "to": { "image": new.name } });
+
+    exec("echo block >/tmp/blocks");
+    let (code, outcome) = lab.experiment(&file(upgrade.clone()));
+    assert_eq!(code, exit::INVALID, "{}", outcome.words());
+    assert!(lab.report("report.json").contains("f-0 would lose /tmp/blocks"), "{}", outcome.words());
+
+    lab.passes(&file(json!({ "at": "0s", "for": "1s", "join": ["f"] })));
+    assert_eq!(exec("busybox test -e /tmp/blocks || busybox cat /release"), "v1\n");
+
+    exec("echo 7 >/tmp/node.pid");
+    lab.passes(&file(upgrade));
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
@@ -152,11 +179,14 @@ fn a_testnet_keeps_its_image_and_a_node_keeps_its_layer_until_the_testnet_stops(
     assert_refused(&lab.run(&["images", "remove", &first.name]), &["in use"]);
 
     lab.ok(&["stop", "boxed"]);
+    assert_eq!(checksum_of_cache(&lab), cached);
     let second = push_release(&lab, &registry, "latest", "second");
     lab.ok(&["start", "boxed"]);
     assert_runs(&first, "first");
+    lab.passes(&lab.write("kill.yaml", &experiment(&kill(), None)));
+    let warnings = report(&lab)["warnings"].to_string();
+    assert!(warnings.contains("the testnet keeps the old one"), "{warnings}");
     lab.ok(&["down"]);
-    assert_eq!(checksum_of_cache(&lab), cached);
 
     lab.ok(&["up", "-f", &file, "--detach"]);
     assert_runs(&second, "second");

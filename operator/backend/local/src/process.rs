@@ -479,6 +479,7 @@ pub(super) async fn settle(node: &Arc<Node>, grace: Duration) -> Result<(), Fail
             let cannot =
                 |error| Failure::Failed(format!("cannot delete the data of {}: {error}", node.spec.name));
             launch::forget(&node.spec.directory).map_err(cannot)?;
+            node.mounted.lock().await.discard_layers();
         }
         if suspension.is_none() {
             node.await_working_disk().await;

@@ -220,6 +220,11 @@ impl Sandbox {
                 }
                 Response::Done
             }
+            Request::CheckReplacement { node, process, container } => {
+                let node = self.nodes.lock().await.get(&node)?;
+                node.check_replacement(&process, &container).await.map_err(Failure::Invalid)?;
+                Response::Done
+            }
             Request::ReplaceContainer { node, sidecar, container } => {
                 let node = self.nodes.lock().await.get(&node)?;
                 node.replace_container(sidecar, *container)

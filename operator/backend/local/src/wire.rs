@@ -172,6 +172,12 @@ pub(super) enum Request {
         nodes: Vec<(String, Option<Container>)>,
         to: Upgrade,
     },
+    /// Fails if a process would lose data by moving to this container.
+    CheckReplacement {
+        node: String,
+        process: String,
+        container: Box<Container>,
+    },
     /// Replaces the container of a sidecar at once, because the launcher restarts that process by itself.
     ReplaceContainer {
         node: String,

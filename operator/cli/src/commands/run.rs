@@ -274,12 +274,19 @@ impl<'a> Run<'a> {
     async fn follow(&mut self, handle: &dyn Handle, begins_with_testnet: bool) -> Result<Ended> {
         self.is_up = true;
         let ready = async {
-            if let Some(testnet) = &self.testnet {
+            if let Some(testnet) = self.testnet.as_ref().filter(|testnet| testnet.in_images) {
                 images::pin(&self.name, testnet, Need::Upgrades(&self.asked.experiment)).await?;
+                if !begins_with_testnet {
+                    for warning in images::moved_tags(&self.name).await? {
+                        say(&format!("warning: {warning}"));
+                        self.warnings.push(warning);
+                    }
+                }
             }
             anyhow::Ok(page::for_run(handle).await)
         };
-        match self.interrupt.unless_signalled(ready).await {
+        let ready = self.interrupt.unless_signalled(ready).await;
+        match ready {
             Ok(address) => self.print_progress(&address?),
             Err(Interrupted(signal)) => return Ok(Ended::Early(format!("ended by {}", signal.name()))),
         }

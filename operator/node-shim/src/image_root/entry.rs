@@ -129,6 +129,16 @@ impl Entry {
         libraries::check(loader, &linked.file).map_err(|why| format!("cannot start `{program}`: {why}"))
     }
 
+    /// Fails if one of the [added files](Layout::files) has the name of a program, but another file would run.
+    pub fn check_not_shadowed(
+        &self,
+        program: &str,
+        environment: &[(String, String)],
+        added: &[&Path],
+    ) -> Result<(), String> {
+        self.inside(&self.folder, || self.search_path(environment).check_not_shadowed(program, added))?
+    }
+
     /// Returns the path of a program in the container, or its name if it is not found.
     pub(crate) fn find(&self, program: &str, environment: &[(String, String)]) -> Result<PathBuf, String> {
         let found = self.inside(&self.folder, || self.search_path(environment).find(program))?;

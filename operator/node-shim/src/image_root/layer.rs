@@ -18,6 +18,7 @@ use nix::{
 use super::{Layout, below, cannot, mounts};
 use crate::launch::remove;
 
+pub(super) const UPPER: &str = "upper";
 /// The marker of a `volatile` mount, which the kernel creates without any permission.
 const DIRTY_MARKER: &str = "work/work/incompat/volatile/dirty";
 
@@ -37,7 +38,7 @@ pub(super) fn mount_over_image(layout: &Layout) -> io::Result<PathBuf> {
     let image = File::open(&layout.image).map_err(cannot(format!("open {}", layout.image.display())))?;
     // Without `volatile`, the end of the container would sync the host's whole file system.
     let options = format!(
-        "lowerdir=/proc/thread-self/fd/{},upperdir=upper,workdir=work,volatile,index=off,metacopy=off{}",
+        "lowerdir=/proc/thread-self/fd/{},upperdir={UPPER},workdir=work,volatile,index=off,metacopy=off{}",
         image.as_raw_fd(),
         if is_in_user_namespace()? { ",userxattr" } else { "" }
     );
@@ -81,8 +82,8 @@ fn explain(errno: Errno) -> io::Error {
 /// its place, which the host would follow out of the image.
 fn lay_out(layout: &Layout) -> io::Result<()> {
     env::set_current_dir(&layout.layer)?;
-    ["upper", "work", "root"].into_iter().try_for_each(fs::create_dir)?;
-    let upper = Path::new("upper");
+    [UPPER, "work", "root"].into_iter().try_for_each(fs::create_dir)?;
+    let upper = Path::new(UPPER);
     for folder in mounts::points(&layout.folder).into_iter().chain(["/etc", "/tmp"].map(Path::new)) {
         fs::create_dir_all(below(upper, folder))?;
     }

@@ -28,6 +28,30 @@ impl SearchPath {
         self.candidates(name).into_iter().find(|file| is_program(file))
     }
 
+    /// See [`Entry::check_not_shadowed`](super::Entry::check_not_shadowed).
+    pub fn check_not_shadowed(&self, name: &str, added: &[&Path]) -> Result<(), String> {
+        let namesake = added.iter().find(|file| file.file_name() == Path::new(name).file_name());
+        let Some((namesake, found)) = namesake.zip(self.find(name)) else { return Ok(()) };
+        let unreadable = |error: io::Error| format!("cannot read {} in the image: {error}", found.display());
+        let real = found.canonicalize().map_err(unreadable)?;
+        if added.iter().any(|file| file.canonicalize().is_ok_and(|file| file == real)) {
+            return Ok(());
+        }
+        let mut head = [0; 2];
+        File::open(&real).and_then(|mut file| file.read(&mut head)).map_err(unreadable)?;
+        let remedy = match (is_program(namesake), &head) {
+            // A start script may well run the added file.
+            (true, b"#!") => return Ok(()),
+            (true, _) => "put the file at that path, or give it another name if only an upgrade runs it",
+            (false, _) => "make the host's file executable with `chmod +x`",
+        };
+        Err(format!(
+            "the overlay's {} would not run, because `{name}` is {} in the image: {remedy}",
+            namesake.display(),
+            found.display()
+        ))
+    }
+
     /// A name with a slash is a path.
     fn candidates(&self, name: &str) -> Vec<PathBuf> {
         // An empty entry of `PATH` means the current folder.

@@ -122,19 +122,19 @@ fn an_overlay_replaces_the_program_unless_it_cannot_start_or_the_nodes_are_pods(
     let place = Here::of(lab);
     let lab = place.lab();
     let chain = Storing { place: &place, perl: "storing", image: &image.name }.chain("none");
-    let with_build = |compiler: &str, build: &str| {
+    let with_build = |compiler: &str, build: &str, path: &str| {
         compile(lab, compiler, build);
         let testnet = json!({
             "chain": { "name": "storing" },
             "blockTime": "200ms",
-            "nodes": [{ "name": "v", "overlay": { PROGRAM: format!("./{build}") } }],
+            "nodes": [{ "name": "v", "overlay": { path: format!("./{build}") } }],
             "load": { "transfersPerSecond": 10 },
         });
         let both = document("Chain", "storing", &chain) + &document("Testnet", "boxed", &testnet);
         lab.write("boxed.yaml", &(both + &experiment(&kill(), None)))
     };
 
-    let file = with_build("musl-gcc", "unreleased");
+    let file = with_build("musl-gcc", "unreleased", PROGRAM);
     lab.ok(&["up", "-f", &file, "--detach"]);
     lab.passes(&file);
     let log = lab.ok(&["logs", "v-0"]);
@@ -146,7 +146,9 @@ fn an_overlay_replaces_the_program_unless_it_cannot_start_or_the_nodes_are_pods(
     lab.ok(&["down"]);
 
     assert_refused(&lab.run(&["--on", "kubernetes", "validate", &file]), &["spec.nodes[0].overlay"]);
-    let file = with_build("cc", "for-glibc");
+    let file = with_build("musl-gcc", "misplaced", "/opt/storing");
+    assert_refused(&lab.run(&["run", &file]), &["/opt/storing would not run", PROGRAM]);
+    let file = with_build("cc", "for-glibc", PROGRAM);
     assert_refused(&lab.run(&["run", &file]), &["built for glibc, but the image has musl"]);
     lab.assert_nothing_left();
 }

@@ -32,9 +32,19 @@ impl LocalBackend {
         nodes: &[String],
         to: &Upgrade,
     ) -> Result<Vec<(String, Option<Container>)>, BackendError> {
-        let mut whole_nodes = Vec::new();
+        // All nodes are checked first, so that a refusal changes none.
+        let mut checked = Vec::new();
         for node in nodes {
-            match self.container_after(node, to).await? {
+            let after = self.container_after(node, to).await?;
+            if let Some((process, container)) = after.clone() {
+                let container = Box::new(container);
+                self.done(Request::CheckReplacement { node: node.clone(), process, container }).await?;
+            }
+            checked.push((node, after));
+        }
+        let mut whole_nodes = Vec::new();
+        for (node, after) in checked {
+            match after {
                 new if to.process.is_none() => {
                     whole_nodes.push((node.clone(), new.map(|(_, container)| container)));
                 }

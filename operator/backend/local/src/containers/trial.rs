@@ -62,8 +62,12 @@ impl Trial {
         let mount = || self.container.mount(&self.scratch.join("layer"), &folder, None);
         let root = fs::create_dir(&folder).and_then(|()| mount());
         let root = root.map_err(|error| self.unless_machine(TrialFailure::Container(error.to_string())))?;
+        let added: Vec<&Path> = self.container.overlay.iter().map(|file| Path::new(&file.path)).collect();
         self.programs.iter().enumerate().try_for_each(|(index, TriedProgram { name, environment })| {
-            let checked = root.entry().check_program_with(name, environment);
+            let entry = root.entry();
+            let checked = entry
+                .check_not_shadowed(name, environment, &added)
+                .and_then(|()| entry.check_program_with(name, environment));
             checked.map_err(|why| self.unless_machine(TrialFailure::Program { index, why }))
         })
     }

@@ -25,6 +25,11 @@ impl Node {
         Ok(startup)
     }
 
+    /// See [`Mounted::check_replacement`].
+    pub(crate) async fn check_replacement(&self, process: &str, new: &Container) -> Result<(), String> {
+        self.mounted.lock().await.check_replacement(self.name(), process, new)
+    }
+
     /// Makes a sidecar start in this container from now on.
     pub(crate) async fn replace_container(
         &self,
