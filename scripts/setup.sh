@@ -2,7 +2,7 @@
 # Installs the Debian packages that the build needs; with `cluster` those of the Kubernetes test cluster, with
 # `observe` Prometheus, a browser and Node.js.
 # `chains` is for other chains' nodes, `images` for the tests and the benchmark of container images,
-# `dist` for the .deb, `check` for the gates.
+# `kernels` for the soak on Debian's kernels, `dist` for the .deb, `check` for the gates.
 # Without root it prints the command to run.
 set -euo pipefail
 
@@ -71,6 +71,14 @@ for_images() {
     need musl-gcc musl-tools
 }
 
+for_kernels() {
+    need qemu-system-x86_64 qemu-system-x86
+    need cpio cpio
+    need mkfs.ext4 e2fsprogs
+    need depmod kmod
+    need musl-gcc musl-tools
+}
+
 for_dist() {
     need dpkg-shlibdeps dpkg-dev
     need strip binutils
@@ -82,9 +90,10 @@ cluster) for_cluster ;;
 observe) for_observe ;;
 chains) for_chains ;;
 images) for_images ;;
+kernels) for_kernels ;;
 dist) for_dist ;;
 check) need shellcheck shellcheck ;;
-*) echo "usage: setup.sh [build|cluster|observe|chains|images|dist|check]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [build|cluster|observe|chains|images|kernels|dist|check]" >&2; exit 2 ;;
 esac
 [ ${#missing[@]} -eq 0 ] && exit 0
 

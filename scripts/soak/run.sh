@@ -9,7 +9,7 @@ bin=$(realpath -m "$1")
 shift
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 cargo=${CARGO:-cargo}
-all=(sim judge examples statistics power upgrades explore dist install machines kubernetes hour busy clean leases)
+all=(sim judge examples statistics power upgrades explore kernels dist install machines kubernetes hour busy clean leases)
 
 # Runs parts of the program netsplit-soak. It is built together with the programs, so that it shares their dependencies.
 on_real_testnets() { # PART[,PART...]
@@ -39,6 +39,10 @@ run() { # PART
         scripts/soak/power.sh "$bin"
         ;;
     examples | upgrades | explore) "scripts/soak/$1.sh" "$bin" ;;
+    kernels)
+        scripts/setup.sh kernels
+        scripts/soak/kernels.sh "$bin"
+        ;;
     dist)
         make --no-print-directory dist
         make --no-print-directory dist-try
