@@ -55,7 +55,7 @@ setup-observe: ## install what the tests of metrics, dashboards and the live pag
 	@e2e/tools/python.sh -c ''
 	@e2e/tools/node.sh --eval ''
 
-setup-bench: setup-chains ## install what the benchmarks need, except Go (for CometBFT, wasmd and geth) and Node.js 20 (for Lodestar)
+setup-bench: setup-chains setup-images ## install what the benchmarks need, except Go (for CometBFT, wasmd and geth) and Node.js 20 (for Lodestar)
 
 setup-dist: ## install the Debian packages that `make dist` needs
 	@scripts/setup.sh dist

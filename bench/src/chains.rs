@@ -30,7 +30,8 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
     progress("declared chains");
     let mut rows = Vec::new();
     let up = Row::new("`up` of four declared nodes that start at once", "s", Goal::AtMost, 0.5);
-    let ups: Result<Vec<f64>> = (0..5).map(|_| Ok(start_clock_nodes(harness, 4)?.up.as_secs_f64())).collect();
+    let ups: Result<Vec<f64>> =
+        (0..5).map(|_| Ok(start_clock_nodes(harness, 4, "")?.up.as_secs_f64())).collect();
     rows.push(ups.map_or_else(|error| up.clone().failed(&error), |ups| up.clone().median_of(ups)));
 
     let seen =
@@ -40,7 +41,7 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
             .map_or_else(|error| seen.clone().failed(&error), |lags| seen.clone().quantile_of(lags, 1.0)),
     );
 
-    let many = start_clock_nodes(harness, 50).and_then(|testnet| {
+    let many = start_clock_nodes(harness, 50, "").and_then(|testnet| {
         cost(&testnet, || {
             sleep(MEASURING_TIME);
             Ok(())
@@ -68,7 +69,7 @@ pub fn rows(harness: &Harness) -> Vec<Row> {
 /// shows that no line was lost.
 pub fn log_rows(harness: &Harness) -> Vec<Row> {
     progress("logs");
-    let followed = start_clock_nodes_with(harness, 50, &format!("{{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}"))
+    let followed = start_clock_nodes(harness, 50, &format!("env: {{{LINES_VARIABLE}: '{LINES_A_SECOND}'}}"))
         .and_then(|testnet| {
             let before = cost(&testnet, || {
                 sleep(MEASURING_TIME);
@@ -97,20 +98,17 @@ fn group(nodes: usize) -> String {
     format!("{{name: n, role: validator, count: {nodes}}}")
 }
 
-fn start_clock_nodes(harness: &Harness, nodes: usize) -> Result<Testnet<'_>> {
-    start_clock_nodes_with(harness, nodes, "{}")
-}
-
-fn start_clock_nodes_with<'a>(harness: &'a Harness, nodes: usize, environment: &str) -> Result<Testnet<'a>> {
-    harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &clock_chain(1, environment)?)
+/// Starts nodes whose Chain has `field` as a further line of its spec.
+pub fn start_clock_nodes<'a>(harness: &'a Harness, nodes: usize, field: &str) -> Result<Testnet<'a>> {
+    harness.launch(&format!("bft: {{blockTime: {BLOCK_MS}ms}}"), &group(nodes), &clock_chain(1, field)?)
 }
 
 /// Returns the last line of a Testnet's spec, followed by the Chain of nodes that are now at this height.
-pub fn clock_chain(height: u64, environment: &str) -> Result<String> {
+pub fn clock_chain(height: u64, field: &str) -> Result<String> {
     let program = std::env::current_exe()?;
     Ok(format!(
         "chain: {{name: clock}}\n---\napiVersion: netsplit.dev/v1alpha1\nkind: Chain\nmetadata: {{name: clock}}\nspec:\n  \
-         command: \"'{}' {NODE_COMMAND} {}\"\n  env: {environment}\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
+         command: \"'{}' {NODE_COMMAND} {}\"\n  {field}\n  height: get('/height')\n  block: {{id: \"get('/block/' ~ height)\"}}",
         program.display(),
         unix_ms() - height * BLOCK_MS
     ))
@@ -118,7 +116,7 @@ pub fn clock_chain(height: u64, environment: &str) -> Result<String> {
 
 /// Returns, for each block, the milliseconds from its creation until the observer first requested it.
 fn lags(harness: &Harness) -> Result<Vec<f64>> {
-    let testnet = start_clock_nodes(harness, 4)?;
+    let testnet = start_clock_nodes(harness, 4, "")?;
     let first = *testnet.metrics_addresses()?.first().context("the testnet has no nodes")?;
     let read = || -> Result<Vec<f64>> {
         Ok(serde_json::from_str(&netsplit_e2e::http_get(first, "/lags").context("a node does not answer")?)?)

@@ -4,6 +4,7 @@
 //! fail only one row, and it polls for the end of a command, which would distort the measured times.
 
 use std::fs;
+use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -350,4 +351,27 @@ pub fn wait_until(what: &str, mut is_so: impl FnMut() -> Result<bool>) -> Result
         std::thread::sleep(Duration::from_millis(20));
     }
     Ok(())
+}
+
+/// Runs a command that must succeed, and returns its output.
+pub fn checked_output(mut command: Command, input: Option<&str>) -> Result<String> {
+    let what = format!("{:?}", command.get_args().collect::<Vec<_>>());
+    let stdin = if input.is_some() { Stdio::piped() } else { Stdio::null() };
+    let mut child = command
+        .stdin(stdin)
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .with_context(|| format!("cannot run {what}"))?;
+    if let (Some(text), Some(mut stdin)) = (input, child.stdin.take()) {
+        stdin.write_all(text.as_bytes()).with_context(|| format!("{what} does not read its input"))?;
+    }
+    let ended = child.wait_with_output().with_context(|| format!("cannot wait for {what}"))?;
+    ensure!(
+        ended.status.success(),
+        "{what} ended with {}: {}",
+        ended.status,
+        String::from_utf8_lossy(&ended.stderr).trim()
+    );
+    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
 }

@@ -17,6 +17,7 @@ mod explore;
 mod files;
 mod harness;
 mod idle_nodes;
+mod images;
 mod interposer;
 mod kubernetes;
 mod ledger;
@@ -63,7 +64,7 @@ struct Cli {
     /// Leave the baseline out
     #[arg(long)]
     no_baseline: bool,
-    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, etcd, cosmos, ethereum, interposer, logs, explore, overhead, links, kubernetes
+    /// Only these rows: up, throughput, earlier, comparison, latency, cut, heal, peers, scale, news, consensus, ledger, files, chains, etcd, cosmos, ethereum, interposer, images, logs, explore, overhead, links, kubernetes
     #[arg(long, value_delimiter = ',', value_name = "ROWS")]
     only: Vec<measures::Part>,
 }

@@ -41,6 +41,7 @@ pub enum Part {
     Cosmos,
     Ethereum,
     Interposer,
+    Images,
     Logs,
     Explore,
     Overhead,
@@ -159,6 +160,9 @@ pub async fn all(
     }
     if wanted(Part::Interposer) {
         rows.extend(crate::interposer::rows(harness, plan.loads, plan.load_seconds));
+    }
+    if wanted(Part::Images) {
+        rows.extend(crate::images::rows(harness, plan.ups));
     }
     if wanted(Part::Explore) {
         rows.push(crate::explore::row(harness, plan.search_minutes));

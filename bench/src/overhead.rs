@@ -35,7 +35,7 @@ pub fn rows(harness: &Harness, runs: usize) -> [Row; 2] {
         own_seconds(harness, 20, "load: {transfersPerSecond: 20}", expect)
     };
     // These nodes make blocks slowly, so they start with all of them. Reading those counts as netsplit's time.
-    let declared = || own_seconds(harness, BLOCK_MS, &clock_chain(BLOCKS, "{}")?, "{agreement: {}}");
+    let declared = || own_seconds(harness, BLOCK_MS, &clock_chain(BLOCKS, "")?, "{agreement: {}}");
     [row("built-in", runs, built_in), row("declared", runs, declared)]
 }
 

@@ -86,8 +86,8 @@ impl Builder {
         let copy = |file: &Path, name: &str| {
             let target = context.path().join("root").join(name);
             fs::create_dir_all(target.parent().expect("a file is in a folder"))
-                .and_then(|()| fs::copy(file, &target))
-                .unwrap_or_else(|error| panic!("cannot copy {}: {error}", file.display()));
+                .expect("the context is writable");
+            output_of(Command::new("cp").arg("-RL").args([file, &target]));
         };
         for (file, name) in files {
             copy(file, name);

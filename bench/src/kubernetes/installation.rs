@@ -2,9 +2,9 @@
 
 use std::{
     fs,
-    io::{BufRead as _, BufReader, Write as _},
+    io::{BufRead as _, BufReader},
     net::IpAddr,
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     sync::mpsc::{Receiver, RecvTimeoutError, channel},
     thread,
     time::{Duration, Instant},
@@ -17,7 +17,10 @@ use serde_json::Value;
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
 
-use crate::{harness::unix_ms, idle_nodes::NodeLocation};
+use crate::{
+    harness::{checked_output, unix_ms},
+    idle_nodes::NodeLocation,
+};
 
 /// The slot of the benchmark's cluster on this machine. The tests use other slots.
 pub const SLOT: u8 = 9;
@@ -221,27 +224,4 @@ impl Drop for FaultWatcher {
             eprintln!("cannot end kubectl: {error}");
         }
     }
-}
-
-/// Runs a command that must succeed, and returns its output.
-pub fn checked_output(mut command: Command, input: Option<&str>) -> Result<String> {
-    let what = format!("{:?}", command.get_args().collect::<Vec<_>>());
-    let stdin = if input.is_some() { Stdio::piped() } else { Stdio::null() };
-    let mut child = command
-        .stdin(stdin)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .with_context(|| format!("cannot run {what}"))?;
-    if let (Some(text), Some(mut stdin)) = (input, child.stdin.take()) {
-        stdin.write_all(text.as_bytes()).with_context(|| format!("{what} does not read its input"))?;
-    }
-    let ended = child.wait_with_output().with_context(|| format!("cannot wait for {what}"))?;
-    ensure!(
-        ended.status.success(),
-        "{what} ended with {}: {}",
-        ended.status,
-        String::from_utf8_lossy(&ended.stderr).trim()
-    );
-    Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
 }

@@ -9,10 +9,10 @@ use anyhow::{Context as _, Result, ensure};
 
 use self::{
     cross_traffic::{Arrival, CrossTraffic},
-    installation::{FaultWatcher, Installation, Testnet, bring_up, checked_output},
+    installation::{FaultWatcher, Installation, Testnet, bring_up},
 };
 use crate::{
-    harness::unix_ms,
+    harness::{checked_output, unix_ms},
     idle_nodes::NodeLocation,
     report::{Goal, Row, progress},
 };
