@@ -3,7 +3,7 @@
 use anyhow::Result;
 use netsplit_engine::{outcome::mebibytes, software::short_digest, table};
 use netsplit_host::error_chain;
-use netsplit_images::{Cache, Error, Listed, Sources};
+use netsplit_images::{Cache, Error, Listed, Source, Sources};
 use serde_json::json;
 
 use crate::{
@@ -19,16 +19,27 @@ pub fn run(args: &ImagesArgs) -> Result<()> {
         Some(ImagesCommand::Pull { names }) => names.iter().try_for_each(|name| {
             let found = cache.resolve(name, &Sources::of_user(), &Display::default())?;
             progress::announce(name, &found.digest, found.source);
+            let remedy = match found.source {
+                Source::Docker | Source::Podman => format!("{} pull", found.source),
+                Source::Archive => "netsplit images remove".to_owned(),
+                Source::Registry | Source::Cache => return Ok(()),
+            };
+            eprintln!("warning: no registry was asked, because the image is local: to update it, run `{remedy} {name}` first");
             Ok(())
         }),
         Some(ImagesCommand::Load { archive, name }) => {
-            let loaded = cache.load(archive, name.as_deref(), &Display::default())?;
-            print_each("loaded", &loaded);
+            // A run identifies a loaded image by its ID, even if a registry has the same image.
+            for image in cache.load(archive, name.as_deref(), &Display::default())? {
+                println!("loaded {} ({})", names(&image), image.id);
+            }
             Ok(())
         }
-        Some(ImagesCommand::Remove { names }) => names
-            .iter()
-            .try_for_each(|name| cache.remove(name).map(|removed| print_each("removed", &removed))),
+        Some(ImagesCommand::Remove { names: wanted }) => wanted.iter().try_for_each(|name| {
+            for image in cache.remove(name)? {
+                println!("removed {} ({})", names(&image), image.digest);
+            }
+            Ok(())
+        }),
     });
     Ok(done.map_err(|error| Usage(error_chain(&error)))?)
 }
@@ -54,12 +65,6 @@ fn list(cache: &Cache, is_json: bool) -> Result<(), Error> {
         print!("{}", table::render(&["IMAGE", "DIGEST", ">SIZE", "SOURCE"], &rows));
     }
     Ok(())
-}
-
-fn print_each(verb: &str, images: &[Listed]) {
-    for image in images {
-        println!("{verb} {} ({})", names(image), image.digest);
-    }
 }
 
 fn names(image: &Listed) -> String {
