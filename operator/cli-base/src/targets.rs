@@ -367,6 +367,11 @@ pub fn runs_already(command: &str, name: &str) -> String {
     )
 }
 
+/// Returns whether a local node has exited. A node in a pod, whose `pid` is 0 here, is restarted by Kubernetes.
+pub fn stays_down(node: &Node) -> bool {
+    node.pid != 0 && ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word))
+}
+
 fn names(all: &[Found]) -> String {
     if all.is_empty() {
         return "none runs".to_owned();

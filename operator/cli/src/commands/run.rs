@@ -185,7 +185,8 @@ impl<'a> Run<'a> {
         let nodes = netsplit_spec::node_names(testnet);
         self.prepare(&nodes)?;
         self.use_testnet(testnet.clone());
-        self.print_progress(&format!("starting {} ({} nodes)", testnet.name, nodes.len()));
+        let plural = if nodes.len() == 1 { "" } else { "s" };
+        self.print_progress(&format!("starting {} ({} node{plural})", testnet.name, nodes.len()));
         let mut launched = match self.launch(testnet).await {
             Ok(launched) => launched,
             // Do not read any logs, because a testnet with that name may belong to another user.

@@ -19,7 +19,7 @@ use crate::{
     cli::StartArgs,
     output::spinner,
     shutdown::Interrupt,
-    targets::{Launched, Target},
+    targets::{Launched, Target, stays_down},
     units,
 };
 
@@ -199,11 +199,6 @@ async fn follow_start(
 /// the first one.
 fn lacks_first_block(state: &State) -> bool {
     state.lacks_first_block && state.nodes.iter().all(|node| node.final_height == 0)
-}
-
-/// Returns whether a local node has exited. A node in a pod, whose `pid` is 0 here, is restarted by Kubernetes.
-fn stays_down(node: &Node) -> bool {
-    node.pid != 0 && ["exited", "killed", "failed"].iter().any(|word| node.state.starts_with(word))
 }
 
 /// Describes the exit of a node. If none of its processes has caused it, the launcher has failed before it started

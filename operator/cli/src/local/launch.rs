@@ -109,7 +109,7 @@ pub async fn up(wanted: &Testnet, own: bool, fresh: bool, observe: Observe) -> R
 
 /// Returns the spec from which a testnet would resume. It takes no lock, because that would block the commands of
 /// all testnets while an image is pulled. Errors are reported later, under the lock.
-fn stopped_spec(name: &str) -> Option<Testnet> {
+pub fn stopped_spec(name: &str) -> Option<Testnet> {
     kept_spec(&TestnetDir::of(name).ok().filter(directory::has_kept_data)?).ok()
 }
 

@@ -36,7 +36,8 @@ use tonic::{Response, Streaming};
 
 use self::client::Client;
 use crate::targets::{
-    DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target, Updates,
+    DoctorEntry, Found, Handle, Launched, Links, LogEntry, Logged, Page, RequestedExperiment, Target,
+    Updates, stays_down,
 };
 use crate::{
     images::{self, Need},
@@ -160,7 +161,13 @@ impl Target for Local {
     }
 
     async fn take_down(&self, name: &str, keep_data: bool) -> Result<()> {
-        down::take_down(&TestnetDir::of(name)?, keep_data).await
+        down::take_down(&TestnetDir::of(name)?, keep_data).await?;
+        if launch::stopped_spec(name).is_some_and(|kept| kept.in_images) {
+            eprintln!(
+                "note: only the nodes' folders are kept, and not what they wrote elsewhere in their images"
+            );
+        }
+        Ok(())
     }
 
     async fn logged(&self, testnet: &str) -> Result<Logged> {
@@ -215,7 +222,8 @@ impl Supervised {
             let is_starting = state.state == "starting"
                 || needs_blocks
                     && state.state == "running"
-                    && state.nodes.iter().any(|node| node.final_height <= state.resumed_height);
+                    && state.nodes.iter().any(|node| node.final_height <= state.resumed_height)
+                    && !state.nodes.iter().any(stays_down);
             if !is_starting || Instant::now() >= deadline {
                 return Ok(());
             }
