@@ -66,12 +66,16 @@ fn the_ceremony_the_node_its_sidecar_and_a_script_run_in_their_images() {
     chain["sidecars"] = json!([{
         "name": "signer",
         "image": images[1],
-        "init": ["signer-perl -e 'mkdir q(data/keys) or die'"],
+        "init": ["signer-perl -e 'mkdir $_ or die for qw(data/keys /tmp/sockets)'"],
         "command": "signer-perl node.pl signer",
     }]);
-    let list = "node-perl -le 'print join q(+), grep -e, qw(genesis made data/keys /signer-perl /usr/bin /node-perl)'";
+    let list = "node-perl -le 'print join q(+), grep -e, qw(genesis made data/keys /tmp/sockets /signer-perl /usr/bin /node-perl)'";
     let outcome = lab.passes(&lab.write("boxed.yaml", &(testnet(&chain) + &experiment(&kill(), Some(list)))));
-    assert!(outcome.words().contains("in v-0: genesis+made+data/keys+/node-perl"), "{}", outcome.words());
+    assert!(
+        outcome.words().contains("in v-0: genesis+made+data/keys+/tmp/sockets+/node-perl"),
+        "{}",
+        outcome.words()
+    );
 
     let report = report(&lab);
     let digests = images.map(|image| software_in(&report, image)["digest"].as_str().unwrap());

@@ -60,6 +60,8 @@ pub struct Layout {
     pub layer: PathBuf,
     /// The only folder of the host that is visible. It keeps its canonical path, by which the listener knows it.
     pub folder: PathBuf,
+    /// A private folder of the host that holds the `/tmp` of several containers. Without it, `/tmp` is in the layer.
+    pub shared: Option<PathBuf>,
     /// The files to copy into the layer, each as an absolute path in the image and a file of the host.
     pub files: Vec<(PathBuf, PathBuf)>,
     /// The address to which the host name resolves. The default is loopback.
@@ -86,6 +88,7 @@ impl Root {
         let canonical = |path: &Path| path.canonicalize().map_err(cannot(format!("find {}", path.display())));
         let (image, folder) = (canonical(&layout.image)?, canonical(&layout.folder)?);
         let layer = layer::create(&layout.layer)?;
+        let tmp = layout.shared.as_deref().map(layer::create_shared_tmp).transpose()?;
         let layout = Layout { image, layer, folder, ..layout.clone() };
         let sources = files::open_sources(&layout.files)?;
         let (namespace, written) = on_thread(|| {
@@ -98,7 +101,7 @@ impl Root {
             let root = layer::mount_over_image(&layout)?;
             files::add(&root, &layout, &sources)?;
             let written = Written::begin(File::open(layout.layer.join(layer::UPPER))?)?;
-            mounts::attach(&root, &layout.folder)?;
+            mounts::attach(&root, &layout.folder, tmp.as_deref())?;
             mounts::switch_to(&root)?;
             check_entrance(&namespace)?;
             Ok((namespace, written))

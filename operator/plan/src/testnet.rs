@@ -156,12 +156,15 @@ impl TestnetPlan {
     }
 
     /// Adapts the plan for pods, or for images on one machine. If a group has both an image and a program, it
-    /// runs the chain's own program from that image.
+    /// runs the chain's own program from that image, unless its overlay puts that program there.
     #[must_use]
     pub fn in_pods(mut self) -> Self {
-        let has_both =
-            |node: &&mut PlannedNode| node.software.image.is_some() && node.software.program.is_some();
-        for node in self.nodes.iter_mut().filter(has_both) {
+        let is_for_host = |node: &&mut PlannedNode| {
+            let own = &node.software;
+            let Some(program) = own.program.as_deref().filter(|_| own.image.is_some()) else { return false };
+            !own.overlay.keys().any(|path| path == program || path.rsplit('/').next() == Some(program))
+        };
+        for node in self.nodes.iter_mut().filter(is_for_host) {
             Arc::make_mut(&mut node.software).program = None;
         }
         self

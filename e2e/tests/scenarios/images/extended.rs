@@ -12,7 +12,7 @@ use netsplit_e2e::{Ended, Lab, PATIENCE, Pushed, Registry, document, exit, until
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::{PERL, chain, experiment, kill, report, testnet};
+use super::{PERL, chain, experiment, kill, report, software_in, testnet};
 use crate::{
     everywhere::{Place as _, crash_points::Crashing, single_processes},
     here::Here,
@@ -70,6 +70,52 @@ fn an_upgrade_to_another_image_is_proven_and_one_to_another_tag_is_not() {
     assert_eq!(code, exit::INVALID, "{}", outcome.words());
     assert!(lab.report("report.json").contains("FaultViolated"), "{}", outcome.words());
     lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
+/// Writes an experiment on one node that has the host's Perl at `path` of its overlay.
+fn write_with_overlay(lab: &Lab, chain: &Value, mut group: Value, path: &str, fault: &Value) -> String {
+    group["name"] = json!("v");
+    group["overlay"] = json!({ path: PERL });
+    let testnet = json!({ "chain": { "name": "boxed" }, "blockTime": "1s", "nodes": [group] });
+    let both = document("Chain", "boxed", chain) + &document("Testnet", "boxed", &testnet);
+    lab.write("boxed.yaml", &(both + &experiment(fault, None)))
+}
+
+#[test]
+fn a_program_of_the_overlay_either_runs_or_is_refused() {
+    let (lab, registry) = (Lab::new().with_images(), Registry::open());
+    let image = push_release(&lab, &registry, "v1", "v1").name;
+    let write = |chain: &Value, group, path| write_with_overlay(&lab, chain, group, path, &kill());
+    let plain = chain("node-perl", &image);
+
+    lab.passes(&write(&plain, json!({ "image": image, "program": "/opt/node-perl" }), "/opt/node-perl"));
+    assert_eq!(software_in(&report(&lab), &image)["program"], "/opt/node-perl");
+
+    let mut scripted = plain.clone();
+    scripted["command"] = json!(format!("sh -c 'exec {}'", plain["command"].as_str().unwrap()));
+    let file = write(&scripted, json!({}), "/opt/node-perl");
+    assert_refused(&lab.run(&["run", &file]), &["/opt/node-perl would not run"]);
+
+    let sidecars = json!([{ "name": "app", "image": image, "command": "busybox sleep 600" }]);
+    let file = write(&plain, json!({ "sidecars": sidecars }), "/bin/busybox");
+    assert_refused(&lab.run(&["run", &file]), &["/bin/busybox would not run", "`app`"]);
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn dropping_an_overlay_that_equals_the_file_of_the_image_is_no_upgrade() {
+    let (lab, registry) = (Lab::new().with_images(), Registry::open());
+    let image = push_perl(&registry, "v1").name;
+    let upgrade = json!({ "at": "0s", "upgrade": ["v"], "to": { "image": image } });
+    let file =
+        write_with_overlay(&lab, &chain("node-perl", &image), json!({}), "/usr/bin/node-perl", &upgrade);
+    let (code, outcome) = lab.experiment(&file);
+    assert!(
+        code == exit::INVALID && lab.report("report.json").contains("it had no effect"),
+        "{}",
+        outcome.words()
+    );
     lab.assert_nothing_left();
 }
 

@@ -14,12 +14,7 @@ mod overlay;
 pub(crate) mod setup;
 pub(crate) mod trial;
 
-use std::{
-    collections::BTreeMap,
-    fmt, io,
-    net::IpAddr,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, fmt, io, net::IpAddr, path::PathBuf};
 
 use netsplit_backend::Runs;
 use netsplit_node_shim::image_root::{Layout, Root};
@@ -61,6 +56,15 @@ pub struct Container {
     pub has_own_home: bool,
 }
 
+/// The parts of a [`Layout`] that do not depend on the [`Container`].
+#[derive(Debug, Default)]
+struct Site {
+    layer: PathBuf,
+    folder: PathBuf,
+    shared: Option<PathBuf>,
+    address: Option<IpAddr>,
+}
+
 impl Container {
     /// Returns what the testnet's file says about the container, which stays the same if a file is rebuilt.
     pub(crate) fn configuration(&self) -> String {
@@ -73,16 +77,19 @@ impl Container {
         let files = || self.overlay.iter();
         runs.image.clone_from(&self.image);
         runs.digest.clone_from(&self.digest);
-        runs.overlay = files().map(|file| (file.path.clone(), file.digest.clone())).collect();
+        // Otherwise an upgrade that only drops or adds a copy of the image's own file would count as proven.
+        let changed = files().filter(|file| file.change != overlay::Change::Nothing);
+        runs.overlay = changed.map(|file| (file.path.clone(), file.digest.clone())).collect();
         runs.files = files().map(|file| (file.source.display().to_string(), file.digest.clone())).collect();
     }
 
-    /// Mounts the container with its writable layer in `layer`. Of the host, only `folder` is visible in it.
-    fn mount(&self, layer: &Path, folder: &Path, address: Option<IpAddr>) -> io::Result<Root> {
+    fn mount(&self, site: Site) -> io::Result<Root> {
+        let Site { layer, folder, shared, address } = site;
         let root = Root::mount(&Layout {
             image: self.root.clone(),
-            layer: layer.to_owned(),
-            folder: folder.to_owned(),
+            layer,
+            folder,
+            shared,
             files: self.overlay.iter().map(|file| (PathBuf::from(&file.path), file.source.clone())).collect(),
             address,
             user: self.user,
@@ -94,14 +101,9 @@ impl Container {
     }
 
     /// Works like [`Self::mount`] on another thread, because copying an overlay may take long.
-    async fn mount_in_background(
-        &self,
-        layer: PathBuf,
-        folder: &Path,
-        address: Option<IpAddr>,
-    ) -> Result<Root, String> {
-        let (container, folder) = (self.clone(), folder.to_owned());
-        tokio::task::spawn_blocking(move || container.mount(&layer, &folder, address))
+    async fn mount_in_background(&self, site: Site) -> Result<Root, String> {
+        let container = self.clone();
+        tokio::task::spawn_blocking(move || container.mount(site))
             .await
             .unwrap_or_else(|error| Err(error.into()))
             .map_err(|error| format!("cannot create a container of the image {}: {error}", self.image))

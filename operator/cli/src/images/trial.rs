@@ -21,12 +21,7 @@ pub(super) async fn run(demands: &[Demand], pins: &Pins) -> Result<()> {
         let (container, _image) = found.map_err(|error| Usage(format!("{}: {error:#}", first.subject)))?;
         let sharing = demands.iter().filter(|demand| demand.recipe == first.recipe);
         let named = sharing.flat_map(|demand| demand.programs.iter().map(move |one| (demand, one.clone())));
-        // A script may start these without any command naming them.
-        let environment = first.programs.first().map(|one| one.environment.clone()).unwrap_or_default();
-        let of_overlay = container.overlay.iter().filter(|file| file.is_program());
-        let of_overlay = of_overlay
-            .map(|file| (first, TriedProgram { name: file.path.clone(), environment: environment.clone() }));
-        let (owners, programs): (Vec<&Demand>, Vec<TriedProgram>) = named.chain(of_overlay).unzip();
+        let (owners, programs): (Vec<&Demand>, Vec<TriedProgram>) = named.unzip();
         let trial = (container, programs);
         if PASSED.lock().contains(&trial) {
             continue;

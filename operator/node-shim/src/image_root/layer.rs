@@ -32,6 +32,16 @@ pub(super) fn create(layer: &Path) -> io::Result<PathBuf> {
         .map_err(cannot(format!("create {}", layer.display())))
 }
 
+/// Creates a `/tmp` below `shared` unless it exists, and returns its canonical path.
+pub(super) fn create_shared_tmp(shared: &Path) -> io::Result<PathBuf> {
+    let tmp = shared.join("tmp");
+    fs::create_dir_all(&tmp)
+        .and_then(|()| set_mode(shared, 0o700))
+        .and_then(|()| set_mode(&tmp, 0o1777))
+        .and_then(|()| tmp.canonicalize())
+        .map_err(cannot(format!("create {}", tmp.display())))
+}
+
 /// Mounts the image with its layer, and returns the mount point. This changes the thread's current folder.
 pub(super) fn mount_over_image(layout: &Layout) -> io::Result<PathBuf> {
     // The options cannot hold a path with `:` or `,`, so they name a descriptor and two relative paths.

@@ -29,12 +29,16 @@ pub(super) fn points(folder: &Path) -> [&Path; 4] {
     [Path::new("/proc"), Path::new("/sys"), Path::new("/dev"), folder]
 }
 
-pub(super) fn attach(root: &Path, folder: &Path) -> io::Result<()> {
+pub(super) fn attach(root: &Path, folder: &Path, tmp: Option<&Path>) -> io::Result<()> {
     // A user may mount a new `/proc` only for a PID namespace of its own.
     bind(root, Path::new("/proc"))?;
     bind(root, Path::new("/sys"))?;
     create_devices(root).map_err(cannot("create the container's /dev"))?;
-    // The folder may lie in `/dev/shm`, which is new.
+    if let Some(tmp) = tmp {
+        mount(Some(tmp), &root.join("tmp"), NONE, MsFlags::MS_BIND, NONE)
+            .map_err(cannot("mount the shared /tmp in the container"))?;
+    }
+    // The folder may lie in `/dev/shm` or `/tmp`, which are new.
     fs::create_dir_all(below(root, folder))?;
     bind(root, folder)
 }

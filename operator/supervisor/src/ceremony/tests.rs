@@ -101,7 +101,7 @@ async fn a_ceremony_in_images_runs_again_when_a_digest_changes() {
     let source = search.folder.path().join("build");
     for (digest, build) in [("old", "old"), ("new", "old"), ("new", "newer")] {
         search.write("build", build);
-        let overlay = vec![netsplit_backend_local::OverlayFile::read("/bin/node", &source).unwrap()];
+        let overlay = vec![netsplit_backend_local::OverlayFile::read("/bin/node", &source, None).unwrap()];
         let container = Container { digest: digest.to_owned(), overlay, ..Container::default() };
         let setup = || Setup { containers: vec![container.clone()], ..search.setup("true") };
         assert!(!search.reuses(setup()).await, "{digest} with {build}");

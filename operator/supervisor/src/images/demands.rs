@@ -1,6 +1,6 @@
 //! Lists the containers that a testnet or an experiment needs, with the programs that must start in each.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, path::Path};
 
 use anyhow::{Result, bail};
 use netsplit_backend_local::TriedProgram;
@@ -32,6 +32,12 @@ pub fn of_testnet(testnet: &Testnet, chain: &dyn Chain, plan: &TestnetPlan) -> R
         let (document, path) = (format!("Testnet/{}", testnet.name), format!("spec.nodes[{place}]"));
         let subject =
             testnet.origin.problem(&document, &path, format!("the group `{}` cannot start", node.group));
+        if let Some((sidecar, path)) = overlay_for_sidecar(node, &artifacts) {
+            bail!(
+                "{subject}: the overlay's {path} would not run, because the sidecar `{sidecar}` has its own image: \
+                 build an image with that file, or remove the sidecar's `image`"
+            );
+        }
         let mut add = |recipe: &Recipe, commands: &mut dyn Iterator<Item = &Vec<String>>| {
             let programs =
                 commands.filter_map(|words| words.first()).filter(|name| is_in_image(plan, node, name));
@@ -53,6 +59,21 @@ pub fn of_testnet(testnet: &Testnet, chain: &dyn Chain, plan: &TestnetPlan) -> R
         demands.add(&subject, &Recipe::of_step(command, plan, &recipes)?, program, &command.environment);
     }
     Ok(demands.0)
+}
+
+/// Returns a sidecar with its own image, and a file of the overlay that is named like the program of only such
+/// sidecars. An overlay does not reach their containers.
+fn overlay_for_sidecar<'a>(
+    node: &'a PlannedNode,
+    artifacts: &'a NodeArtifacts,
+) -> Option<(&'a str, &'a str)> {
+    node.software.overlay.keys().find_map(|path| {
+        let name = Path::new(path).file_name();
+        let runs = |words: &[String]| words.first().is_some_and(|first| Path::new(first).file_name() == name);
+        let sidecars = || artifacts.sidecars.iter().filter(|sidecar| runs(&sidecar.command));
+        let is_used = runs(&artifacts.command) || sidecars().any(|sidecar| sidecar.image.is_none());
+        Some((sidecars().next().filter(|_| !is_used)?.name.as_str(), path.as_str()))
+    })
 }
 
 /// Returns what the upgrades of an experiment need. It assumes that they happen in the order of the file.

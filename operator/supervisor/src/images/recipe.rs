@@ -60,7 +60,9 @@ impl Recipe {
     /// This blocks.
     pub fn container(&self, pins: &Pins) -> Result<(Container, Image)> {
         let (image, digest) = pins.open(&self.image)?;
-        let overlay = self.overlay.iter().map(|(path, source)| OverlayFile::read(path, source));
+        let overlay = self.overlay.iter().map(|(path, source)| -> Result<OverlayFile> {
+            Ok(OverlayFile::read(path, source, image.open_file(Path::new(path))?)?)
+        });
         let container = Container {
             image: self.image.clone(),
             digest,

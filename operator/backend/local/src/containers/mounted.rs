@@ -11,7 +11,7 @@ use netsplit_node_shim::{
     launch::MAIN_PROCESS,
 };
 
-use super::Container;
+use super::{Container, Site};
 use crate::wire::NodeSpec;
 
 /// The mounted containers of a node, by the name of their process. Each keeps its layer while the node restarts.
@@ -21,6 +21,8 @@ pub(crate) struct Mounted {
     roots: BTreeMap<String, (Option<Container>, Root)>,
     /// The number of mounts so far. Each gets a new layer, because a command may still run in the old one.
     mounts: u64,
+    /// How often the layers were discarded, and with them the shared `/tmp`.
+    discards: u64,
 }
 
 impl Mounted {
@@ -29,19 +31,25 @@ impl Mounted {
         layers.join("entries")
     }
 
-    /// Makes a process start in this container from now on.
+    /// Makes a process start in this container from now on. If the node `has_several`, they share `/tmp` as in a pod.
     pub(crate) async fn ensure(
         &mut self,
         node: &NodeSpec,
         process: &str,
         container: &Container,
+        has_several: bool,
     ) -> Result<(), String> {
         if self.roots.get(process).is_some_and(|(mounted, _)| mounted.as_ref() == Some(container)) {
             return Ok(());
         }
         self.mounts += 1;
-        let layer = node.layers.join(self.mounts.to_string());
-        let root = container.mount_in_background(layer, &node.directory, Some(node.address)).await?;
+        let site = Site {
+            layer: node.layers.join(self.mounts.to_string()),
+            folder: node.directory.clone(),
+            shared: has_several.then(|| node.layers.join(format!("shared-{}", self.discards))),
+            address: Some(node.address),
+        };
+        let root = container.mount_in_background(site).await?;
         root.entry()
             .publish(&Self::entries(&node.layers), process)
             .map_err(|error| format!("cannot publish the container of {}: {error}", node.name))?;
@@ -53,6 +61,7 @@ impl Mounted {
     /// Gives each process an empty layer from the node's next start on.
     pub(crate) fn discard_layers(&mut self) {
         self.roots.values_mut().for_each(|(container, _)| *container = None);
+        self.discards += 1;
     }
 
     /// Fails if a process would lose data by moving to this container. A new version that starts without the data

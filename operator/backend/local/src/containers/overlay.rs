@@ -25,23 +25,46 @@ pub struct OverlayFile {
     /// The absolute path on the host.
     pub source: PathBuf,
     pub digest: String,
+    pub(super) change: Change,
     stamp: Stamp,
 }
 
+/// What a file of the overlay does to its image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Change {
+    Adds,
+    Replaces,
+    /// The image has a file with the same contents at that path.
+    Nothing,
+}
+
 impl OverlayFile {
-    /// Reads the file as it is now. This blocks.
-    pub fn read(path: &str, source: &Path) -> io::Result<Self> {
+    /// Reads the file as it is now. `original` is what the image has at its path. This blocks.
+    pub fn read(path: &str, source: &Path, original: Option<fs::File>) -> io::Result<Self> {
         let read = || -> io::Result<Self> {
             // Opening a named pipe would block.
             if !fs::metadata(source)?.is_file() {
                 return Err(io::Error::other("it is not a regular file"));
             }
             let file = fs::File::open(source)?;
-            let stamp = Stamp::of(&file.metadata()?);
-            let mut digests = DIGESTS.lock();
-            let digest = digests.get(&stamp).cloned().map_or_else(|| digest(file), Ok)?;
-            digests.insert(stamp, digest.clone());
-            Ok(Self { path: path.to_owned(), source: source.to_owned(), digest, stamp })
+            let about = file.metadata()?;
+            let digest = cached_digest(file)?;
+            let is_equal = |original: fs::File| -> io::Result<bool> {
+                let other = original.metadata()?;
+                Ok(other.is_file() && other.len() == about.len() && cached_digest(original)? == digest)
+            };
+            let change = match original.map(is_equal).transpose()? {
+                None => Change::Adds,
+                Some(false) => Change::Replaces,
+                Some(true) => Change::Nothing,
+            };
+            Ok(Self {
+                path: path.to_owned(),
+                source: source.to_owned(),
+                digest,
+                change,
+                stamp: Stamp::of(&about),
+            })
         };
         read().map_err(|error| {
             io::Error::new(error.kind(), format!("cannot read {}: {error}", source.display()))
@@ -50,7 +73,7 @@ impl OverlayFile {
 
     /// Returns whether the file is a binary or a script. The mode alone does not say that, because on some file
     /// systems every file is executable.
-    pub fn is_program(&self) -> bool {
+    pub(super) fn is_program(&self) -> bool {
         is_program(&self.source) && [ELF, SHEBANG].iter().any(|start| begins_with(&self.source, start))
     }
 
@@ -66,6 +89,14 @@ impl OverlayFile {
     }
 }
 
+fn cached_digest(file: fs::File) -> io::Result<String> {
+    let stamp = Stamp::of(&file.metadata()?);
+    let mut digests = DIGESTS.lock();
+    let digest = digests.get(&stamp).cloned().map_or_else(|| digest(file), Ok)?;
+    digests.insert(stamp, digest.clone());
+    Ok(digest)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -75,12 +106,29 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let [source, new] = ["node", "new"].map(|name| folder.path().join(name));
         fs::write(&source, "old").unwrap();
-        let first = OverlayFile::read("/bin/node", &source).unwrap();
+        let first = OverlayFile::read("/bin/node", &source, None).unwrap();
         first.ensure_unchanged().unwrap();
         fs::write(&new, "new").unwrap();
         fs::rename(&new, &source).unwrap();
         first.ensure_unchanged().unwrap_err();
-        assert_ne!(OverlayFile::read("/bin/node", &source).unwrap().digest, first.digest);
-        OverlayFile::read("/bin/node", folder.path()).unwrap_err();
+        assert_ne!(OverlayFile::read("/bin/node", &source, None).unwrap().digest, first.digest);
+        OverlayFile::read("/bin/node", folder.path(), None).unwrap_err();
+    }
+
+    #[test]
+    fn a_file_is_compared_with_the_one_in_the_image() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str, text: &str| {
+            fs::write(folder.path().join(name), text).unwrap();
+            folder.path().join(name)
+        };
+        let source = file("node", "new");
+        let originals =
+            [None, Some(file("a", "old")), Some(folder.path().to_owned()), Some(file("b", "new"))];
+        let changes = originals.map(|original| {
+            let original = original.map(|path| fs::File::open(path).unwrap());
+            OverlayFile::read("/bin/node", &source, original).unwrap().change
+        });
+        assert_eq!(changes, [Change::Adds, Change::Replaces, Change::Replaces, Change::Nothing]);
     }
 }

@@ -9,7 +9,7 @@ use std::{
 use netsplit_node_shim::image_root::Root;
 use serde::{Deserialize, Serialize};
 
-use super::Container;
+use super::{Container, Site};
 use crate::{
     exec::ProcessGroupGuard,
     namespaces,
@@ -45,11 +45,14 @@ impl From<Ended> for Output {
     }
 }
 
-/// The containers of a ceremony. As in a pod, commands with the same image see each other's changes to it.
+/// The containers of a ceremony. As in a pod, commands with the same image see each other's changes to it, and
+/// all share `/tmp`.
 #[derive(Debug, Default)]
 pub(crate) struct Ceremony {
     roots: Vec<(Container, Root)>,
     mounts: u64,
+    /// The number of earlier ceremonies.
+    ended: u64,
 }
 
 impl Ceremony {
@@ -60,8 +63,10 @@ impl Ceremony {
         let place = known.unwrap_or(self.roots.len());
         if known.is_none() {
             self.mounts += 1;
+            let layer = layers.join(self.mounts.to_string());
+            let shared = Some(layers.join(format!("shared-{}", self.ended)));
             let mounted =
-                container.mount_in_background(layers.join(self.mounts.to_string()), &root, None).await?;
+                container.mount_in_background(Site { layer, folder: root, shared, address: None }).await?;
             self.roots.push((container, mounted));
         }
         let network =
@@ -90,5 +95,6 @@ impl Ceremony {
     /// Unmounts the containers. Their layers are removed with those of the nodes.
     pub(crate) fn end(&mut self) {
         self.roots.clear();
+        self.ended += 1;
     }
 }

@@ -10,7 +10,7 @@ use netsplit_backend::Refusal;
 use netsplit_node_shim::image_root::{self, remove_layers};
 use serde::{Deserialize, Serialize};
 
-use super::Container;
+use super::{Container, Site, overlay::Change};
 use crate::{preflight, wire::Opening};
 
 /// The timeout of a trial, which copies the overlay and runs the image's dynamic loader for each program.
@@ -28,7 +28,7 @@ pub struct TriedProgram {
 pub enum TrialFailure {
     /// This machine cannot run any image.
     Machine(Refusal),
-    /// The container cannot be built, for example because a file of its overlay would replace a folder.
+    /// The container cannot be built, or a program of its overlay would not run.
     Container(String),
     /// The program at this index cannot start.
     Program { index: usize, why: String },
@@ -42,7 +42,8 @@ pub(crate) struct Trial {
     scratch: PathBuf,
 }
 
-/// Mounts a container in a sandbox of its own, and checks that these programs can start in it. None is run.
+/// Mounts a container in a sandbox of its own, and checks that these programs and those of its overlay can start in
+/// it. None is run.
 pub async fn try_container(container: Container, programs: Vec<TriedProgram>) -> Result<(), TrialFailure> {
     let no_scratch = |error| {
         let missing = format!("netsplit cannot check an image in a temporary folder ({error})");
@@ -59,17 +60,29 @@ impl Trial {
     /// Runs the trial. The sandbox calls this.
     pub(crate) fn run(&self) -> Result<(), TrialFailure> {
         let folder = self.scratch.join("node");
-        let mount = || self.container.mount(&self.scratch.join("layer"), &folder, None);
-        let root = fs::create_dir(&folder).and_then(|()| mount());
+        let site = Site { layer: self.scratch.join("layer"), folder, ..Site::default() };
+        let root = fs::create_dir(&site.folder).and_then(|()| self.container.mount(site));
         let root = root.map_err(|error| self.unless_machine(TrialFailure::Container(error.to_string())))?;
         let added: Vec<&Path> = self.container.overlay.iter().map(|file| Path::new(&file.path)).collect();
-        self.programs.iter().enumerate().try_for_each(|(index, TriedProgram { name, environment })| {
-            let entry = root.entry();
+        let entry = root.entry();
+        for (index, TriedProgram { name, environment }) in self.programs.iter().enumerate() {
             let checked = entry
                 .check_not_shadowed(name, environment, &added)
                 .and_then(|()| entry.check_program_with(name, environment));
-            checked.map_err(|why| self.unless_machine(TrialFailure::Program { index, why }))
-        })
+            checked.map_err(|why| self.unless_machine(TrialFailure::Program { index, why }))?;
+        }
+        // A script may start the programs of the overlay without any command naming them.
+        let environment = self.programs.first().map(|one| one.environment.as_slice()).unwrap_or_default();
+        for file in self.container.overlay.iter().filter(|file| file.is_program()) {
+            let is_named = self.programs.iter().any(|program| program.name == file.path);
+            // The image's scripts cannot know a path that the image lacks, so they find the file only by its name.
+            let name = file.path.rsplit('/').next().filter(|_| file.change == Change::Adds && !is_named);
+            let checked = name
+                .map_or(Ok(()), |name| entry.check_not_shadowed(name, environment, &added))
+                .and_then(|()| entry.check_program_with(&file.path, environment));
+            checked.map_err(|why| self.unless_machine(TrialFailure::Container(why)))?;
+        }
+        Ok(())
     }
 
     /// Blames the machine instead, if it cannot run an empty image either.

@@ -20,7 +20,7 @@ impl Node {
         let mut mounted = self.mounted.lock().await;
         let startup = self.startup();
         for (process, container) in &startup.containers {
-            mounted.ensure(&self.spec, process, container).await?;
+            mounted.ensure(&self.spec, process, container, startup.containers.len() > 1).await?;
         }
         Ok(startup)
     }
@@ -37,7 +37,7 @@ impl Node {
         container: Container,
     ) -> Result<(), String> {
         let mut mounted = self.mounted.lock().await;
-        mounted.ensure(&self.spec, &sidecar, &container).await?;
+        mounted.ensure(&self.spec, &sidecar, &container, true).await?;
         self.current.lock().startup.containers.insert(sidecar, container);
         Ok(())
     }
