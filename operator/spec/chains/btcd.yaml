@@ -24,12 +24,13 @@ spec:
     --listen={{ node.bind | at(18444) }} --rpclisten={{ node.bind | at(18443) }}
     --rpccert=rpc.cert --rpckey=rpc.key --rpcuser=t --rpcpass=t --rpcmaxclients=100
     --trickleinterval=100ms --miningaddr=mfcGAzvis9JQAb6avB6WBGiGrgWzLxuGaC --uacomment={{ node.name }}
-  # A node that can sync from another implementation does that first: until then, `getblockhash` fails and netsplit
-  # tries again.
+  # A btcd that is still syncing ignores requests for headers, and one that has asked it waits for three minutes. A node that can
+  # sync from another implementation therefore does that first, including the 150 blocks with which `bitcoin` begins. Until then,
+  # `getblockhash` fails and netsplit tries again.
   connect: >-
     (peer.ip | at(peer.ports.peer[0])) in (rpc('getpeerinfo') | map(attribute='addr') | list)
     or [peer.chain == node.chain and node.dials | rejectattr('chain', 'eq', node.chain) | list
-    and rpc('getblockhash', (rpc('getpeerinfo') | map(attribute='startingheight') | list + [1]) | max),
+    and rpc('getblockhash', (rpc('getpeerinfo') | map(attribute='startingheight') | list + [150 if nodes[0].chain == 'bitcoin' else 1]) | max),
     rpc('node', 'connect', peer.ip | at(peer.ports.peer[0]), 'perm')]
   produce: rpc('generate', 1)
   height: rpc('getblockcount')

@@ -62,6 +62,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("etcd", "2a106ec5"),
     ("ethereum", "266d827a"),
     ("litecoin", "606cfbac"),
+    ("btcd", "5615fa33"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
