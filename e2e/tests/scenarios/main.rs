@@ -27,6 +27,7 @@ mod peers;
 mod ports;
 mod real_chains;
 mod setup;
+mod sidecars;
 mod soak;
 mod suites;
 mod topologies;

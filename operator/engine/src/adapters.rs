@@ -67,10 +67,29 @@ pub fn for_backend(node: netsplit_chain_api::NodeArtifacts, interpose: Interpose
     let sidecars = node.sidecars.into_iter().map(sidecar).collect();
     match node.start {
         Start::Direct => direct.beside(sidecars),
-        Start::Launched { init, patches, grace, has_ceremony, accepts_join } => {
+        Start::Launched {
+            init,
+            patches,
+            own_init,
+            own_port,
+            start_within,
+            grace,
+            has_ceremony,
+            accepts_join,
+        } => {
             let patches = patches.into_iter().map(patch).collect();
             direct.launched(
-                Launch { init, patches, sidecars, grace, accepts_join, ..Launch::default() },
+                Launch {
+                    init,
+                    patches,
+                    sidecars,
+                    own_init,
+                    own_port,
+                    start_within,
+                    grace,
+                    accepts_join,
+                    ..Launch::default()
+                },
                 has_ceremony,
             )
         }

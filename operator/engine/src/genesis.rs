@@ -89,11 +89,17 @@ impl Session {
         let Some(status) = status.filter(|status| status.state == NodeState::Running) else {
             return Some("it was not running".to_owned());
         };
+        // The processes after it have not been started, so only this one is to blame.
+        if let Some(process) =
+            status.runs.processes.iter().find(|process| process.runs && process.is_starting)
+        {
+            return Some(format!("its process `{}` did not listen on its `port` yet", process.name));
+        }
         if let Some(process) = status.runs.processes.iter().find(|process| !process.runs) {
             return Some(format!("its process `{}` was not running", process.name));
         }
         // A sidecar may answer before the others have started. Without faults, pods do not report processes.
-        let has_sidecars = self.plan.declaration_of(node).is_some_and(|chain| !chain.sidecars.is_empty());
+        let has_sidecars = !node.processes.sidecars.is_empty();
         if has_sidecars && self.spec.faults && status.runs.processes.is_empty() {
             return Some("its processes had not started".to_owned());
         }

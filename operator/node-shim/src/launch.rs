@@ -36,6 +36,8 @@ use crate::{
 pub const MAIN_PROCESS: &str = "node";
 /// The default time that each process has between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
+/// The least time that a process has from its start until it must listen on its port.
+const PORT_LIMIT: Duration = Duration::from_mins(2);
 /// The time that a shutdown may take in addition to the grace periods.
 const SHUTDOWN_SLACK: Duration = Duration::from_secs(2);
 /// The launcher's own folder inside the node's folder.
@@ -65,6 +67,12 @@ pub struct Launch {
     pub patches: Vec<Patch>,
     pub sidecars: Vec<Sidecar>,
     pub command: Vec<String>,
+    /// The commands that initialize a new folder for the node's own process, after those of the sidecars.
+    pub own_init: Vec<Vec<String>>,
+    /// The TCP port on which the node's own process listens once it is ready.
+    pub own_port: Option<u16>,
+    /// The time that the chain allows for its start. See [`Self::port_limit`].
+    pub start_within: Option<Duration>,
     /// Whether the backend has already prepared the node's folder, which may then be read-only.
     pub is_laid_out: bool,
     /// Whether the node gets [additions](crate::join) after a `join`.
@@ -130,6 +138,12 @@ impl Launch {
             + SHUTDOWN_SLACK
     }
 
+    /// Returns the time that a process has from its start until it must listen on its port. A short start
+    /// does not lower it, because a process that has data may take longer than at its first start.
+    pub fn port_limit(&self) -> Duration {
+        self.start_within.unwrap_or_default().max(PORT_LIMIT)
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let mut all = Vec::new();
         let mut record = |word: &str, bytes: &[u8]| records::push(&mut all, word, bytes);
@@ -141,6 +155,19 @@ impl Launch {
         }
         if let Some(grace) = self.grace {
             record("grace-ms", grace.as_millis().to_string().as_bytes());
+        }
+        // A record without effect is left out, because a changed launch file restarts the node.
+        if let Some(within) = self.start_within.filter(|within| *within > PORT_LIMIT) {
+            record("start-within-ms", within.as_millis().to_string().as_bytes());
+        }
+        if let Some(port) = self.own_port {
+            record("own-port", port.to_string().as_bytes());
+        }
+        for command in &self.own_init {
+            record("own-init", &[]);
+            for word in command {
+                record("own-init-word", word.as_bytes());
+            }
         }
         for sidecar in &self.sidecars {
             record("sidecar", format!("{} {}", sidecar.port.unwrap_or_default(), sidecar.name).as_bytes());
@@ -196,6 +223,10 @@ impl Launch {
                 "laid-out" => launch.is_laid_out = true,
                 "accepts-join" => launch.accepts_join = true,
                 "grace-ms" => launch.grace = Some(Duration::from_millis(text()?.parse::<u32>().ok()?.into())),
+                "start-within-ms" => launch.start_within = Some(Duration::from_millis(text()?.parse().ok()?)),
+                "own-port" => launch.own_port = Some(text()?.parse().ok()?),
+                "own-init" => launch.own_init.push(Vec::new()),
+                "own-init-word" => launch.own_init.last_mut()?.push(text()?.to_owned()),
                 "sidecar" => {
                     let (port, name) = text()?.split_once(' ')?;
                     let port = Some(port.parse().ok()?).filter(|port| *port > 0);
@@ -221,7 +252,7 @@ impl Launch {
         self.command = upgrade.command(&self.command);
         let sidecars = self.sidecars.iter_mut().filter(|sidecar| sidecar.image.is_none());
         let of_sidecars = sidecars.flat_map(|sidecar| sidecar.init.iter_mut().chain([&mut sidecar.command]));
-        let others = self.init.iter_mut().chain(of_sidecars);
+        let others = self.init.iter_mut().chain(of_sidecars).chain(&mut self.own_init);
         for first in others.filter_map(|command| command.first_mut()) {
             if let Some(program) = upgrade.program.as_ref().filter(|_| usual.as_ref() == Some(first)) {
                 first.clone_from(program);
@@ -281,16 +312,17 @@ impl Launch {
                 .map_err(cannot("record the end of `init`"))?;
         }
         patched.update(&self.patches, patcher)?;
-        for sidecar in &self.sidecars {
-            let ready = folder.join(READY_SIDECARS).join(&sidecar.name);
-            if sidecar.init.is_empty() || ready.exists() {
+        let of_sidecars = self.sidecars.iter().map(|it| (it.name.as_str(), &it.init, Some(it)));
+        for (name, init, sidecar) in of_sidecars.chain([(MAIN_PROCESS, &self.own_init, None)]) {
+            let ready = folder.join(READY_SIDECARS).join(name);
+            if init.is_empty() || ready.exists() {
                 continue;
             }
             // A sidecar that is added later must not cost the node its data if its `init` fails.
             if is_new {
                 forget(folder).map_err(cannot("record the start of `init`"))?;
             }
-            self.run_init(&sidecar.init, folder, Some(sidecar))?;
+            self.run_init(init, folder, sidecar)?;
             write_atomically(folder, &ready, 0o644, &[])
                 .and_then(|()| remove(&folder.join(WIPE_MARKER)))
                 .map_err(cannot("record the end of `init`"))?;
@@ -448,14 +480,19 @@ pub fn run(file: &Path, patcher: Patcher) -> Result<u8, LaunchError> {
     if !launch.is_laid_out {
         launch.prepare(&folder, patcher)?;
     }
+    let awaited = |port: Option<u16>| port.map(|port| (port, launch.port_limit()));
     let mut members = Vec::new();
     for sidecar in &launch.sidecars {
         let command = launch.command_line(&sidecar.command, &folder, Some(sidecar));
-        let mut member = Member::new(&sidecar.name, command, sidecar.port)?;
+        let mut member = Member::new(&sidecar.name, command, awaited(sidecar.port))?;
         member.container = Container::of(sidecar);
         members.push(member);
     }
-    members.push(Member::new(MAIN_PROCESS, launch.command_line(&launch.command, &folder, None), None)?);
+    members.push(Member::new(
+        MAIN_PROCESS,
+        launch.command_line(&launch.command, &folder, None),
+        awaited(launch.own_port),
+    )?);
     supervise(members, launch.grace.unwrap_or(GRACE))
 }
 

@@ -163,7 +163,8 @@ impl Launcher<'_> {
                 self.suspend_and_start(grace)?;
                 let is_reported = self.report_states();
                 // A fault never targets a single process of a node without sidecars, so that needs no tick.
-                next_tick = (self.has_sidecars() || !is_reported).then(|| Instant::now() + TICK);
+                let is_waiting = !is_reported || self.members.iter().any(Member::is_starting);
+                next_tick = (self.has_sidecars() || is_waiting).then(|| Instant::now() + TICK);
             }
             let next_check =
                 self.members.iter_mut().filter_map(|member| member.check_redirection(&captured)).min();

@@ -39,8 +39,6 @@ use crate::{
     upgrade::Upgrade,
 };
 
-/// The time that a sidecar has from its start until it must listen on its port.
-const READY_WITHIN: Duration = Duration::from_mins(2);
 const MAX_LOOK_PAUSE: Duration = Duration::from_millis(500);
 /// The interval at which memory is measured. Each new value rewrites the file of the states.
 const MEASURE_EVERY: Duration = Duration::from_secs(2);
@@ -54,7 +52,8 @@ pub(crate) struct Member {
     command: CommandLine,
     /// The container of a sidecar that has its own. Any other process is a child of the launcher.
     pub container: Option<Container>,
-    port: Option<u16>,
+    /// The port on which the process must listen, and the time that it has for that after each start.
+    port: Option<(u16, Duration)>,
     /// The pipe that receives the standard output and standard error of the process and its children.
     output: PipeReader,
     /// The other end of that pipe, which is reused for each start.
@@ -87,7 +86,7 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub fn new(name: &str, command: CommandLine, port: Option<u16>) -> Result<Self, String> {
+    pub fn new(name: &str, command: CommandLine, port: Option<(u16, Duration)>) -> Result<Self, String> {
         let (output, writer) = output_pipe()
             .map_err(|error| format!("cannot make a pipe for the output of `{name}`: {error}"))?;
         Ok(Self {
@@ -175,6 +174,11 @@ impl Member {
         self.suspension.is_some_and(ProcessFault::is_down)
     }
 
+    /// Returns whether the process has yet to listen on its port.
+    pub fn is_starting(&self) -> bool {
+        self.port.is_some() && self.starting_since.is_some()
+    }
+
     pub fn measure_memory(&mut self, now: Instant) {
         if let Some(pid) = self.pid.filter(|_| now >= self.memory.1) {
             let bytes = kernel::family_of(pid).into_iter().filter_map(kernel::resident_bytes).sum();
@@ -231,7 +235,9 @@ impl Member {
             self.is_killed = false;
             self.starting_since = Some(Instant::now());
         }
-        let Some((port, since)) = self.port.zip(self.starting_since) else { return Ok(!self.is_killed) };
+        let Some(((port, limit), since)) = self.port.zip(self.starting_since) else {
+            return Ok(!self.is_killed);
+        };
         if Instant::now() < self.next_look {
             return Ok(false);
         }
@@ -241,11 +247,9 @@ impl Member {
             self.starting_since = None;
         } else if self.suspension.is_some() {
             self.starting_since = Some(Instant::now());
-        } else if since.elapsed() > READY_WITHIN {
+        } else if since.elapsed() > limit {
             // `compare` identifies this failure by its text, also in the reports of earlier releases.
-            return Err(
-                format!("`{}` does not listen on port {port} after {READY_WITHIN:?}", self.name).into()
-            );
+            return Err(format!("`{}` does not listen on port {port} after {limit:?}", self.name).into());
         }
         Ok(self.starting_since.is_none() && !self.is_killed)
     }
@@ -273,7 +277,7 @@ impl Member {
             has_lapsed: self.has_lapsed,
             restarts: self.starts.saturating_sub(1),
             pid: self.last_pid.map(|pid| pid.as_raw().cast_unsigned()),
-            is_starting: self.port.is_some() && self.starting_since.is_some(),
+            is_starting: self.is_starting(),
             resident_bytes: self.pid.map_or(0, |_| self.memory.0),
             started: self.started.clone(),
         }

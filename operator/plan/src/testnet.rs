@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use netsplit_spec::{
-    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, ParameterValue, Retention,
-    Role, Software, Testnet, Timeouts, Topology, units,
+    BaseLinks, Chain, Conduct, Consensus, Declaration, Discovery, Load, NodeIndex, ParameterValue, Processes,
+    Retention, Role, Software, Testnet, Timeouts, Topology, units,
 };
 use serde::{Deserialize, Serialize};
 
@@ -86,6 +86,9 @@ pub struct PlannedNode {
     /// What its group adds to the chain's command and files.
     #[serde(skip)]
     pub software: Arc<Software>,
+    /// The entries of `sidecars` that apply to it, from both its Chain and its group.
+    #[serde(skip)]
+    pub processes: Arc<Processes>,
     /// The node's index in its group.
     pub ordinal: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -209,13 +212,17 @@ impl TestnetPlan {
 pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
     let others: Vec<_> = testnet.group_declarations.iter().map(|chain| testnet.completed(chain)).collect();
     let members = testnet.nodes.iter().flat_map(|group| {
-        let shared = (Arc::new(group.software.clone()), Arc::new(testnet.parameters_of(group)));
+        let shared = (
+            Arc::new(group.software.clone()),
+            Arc::new(testnet.parameters_of(group)),
+            Arc::new(testnet.processes_of(group)),
+        );
         (0..group.count).map(move |ordinal| (group, ordinal, shared.clone()))
     });
     let nodes = members
         .zip(netsplit_spec::neighbours(testnet))
         .enumerate()
-        .map(|(index, ((group, ordinal, (software, parameters)), peers))| PlannedNode {
+        .map(|(index, ((group, ordinal, (software, parameters, processes)), peers))| PlannedNode {
             name: format!("{}-{ordinal}", group.name),
             group: group.name.clone(),
             role: group.role,
@@ -226,6 +233,7 @@ pub fn plan_testnet(testnet: &Testnet) -> TestnetPlan {
             declaration: others.iter().find(|it| it.name == testnet.chain_of(group).as_str()).cloned(),
             parameters,
             software,
+            processes,
             ordinal,
             region: group.region(ordinal).map(str::to_owned),
             index,

@@ -15,7 +15,7 @@ use crate::ports::{NamedPort, Tls};
 use crate::problem::Origin;
 use crate::read::declaration::{named, source};
 use crate::setup::{Setup, SetupCommand};
-use crate::software::{Sidecar, sidecars};
+use crate::software::Sidecar;
 use crate::unsupported::Unsupported;
 
 /// The maximum number of entries in each list or map of files, variables, keys, ports or commands.
@@ -133,12 +133,14 @@ pub struct Declaration {
     /// How a node starts after a `join` fault, for example from a snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join: Option<crate::Join>,
-    /// A template for the command that runs the node. It is split into words and run without a shell.
-    #[field(need = "command: my-node --port 26600", form = source(), or = String::new())]
+    /// A template for the command that runs the node. It is split into words and run without a shell. If it is
+    /// omitted, the last of `sidecars` that applies to a node is that node's own process.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[field(form = source(), or = String::new())]
     pub command: String,
     /// Additional processes of each node. They start in this order, before the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[field(form = sidecars(), or = Vec::new())]
+    #[field(form = list("sidecars", MAX_ITEMS, Sidecar::form), or = Vec::new())]
     pub sidecars: Vec<Sidecar>,
     /// How long the node and each sidecar have between SIGTERM and SIGKILL, up to 10m. The default is 5s.
     #[serde(default, with = "crate::units::serde_duration_option", skip_serializing_if = "Option::is_none")]

@@ -7,6 +7,7 @@
 //! # Where to change what
 //!
 //! * `declaration.rs` defines the fields of a Chain, and `software.rs` defines what a group of nodes runs.
+//! * `processes.rs` decides which sidecars a node runs, and `condition.rs` evaluates their `if`.
 //! * `form/mod.rs` describes how the reader and the schema of a field are derived from its type.
 //! * `check/node_table.rs` and `check/selector.rs` decide which nodes a selector names.
 //! * `check/repeats.rs` decides when a repeated fault begins.
@@ -27,6 +28,7 @@ mod capabilities;
 mod characters;
 mod check;
 pub mod checks;
+mod condition;
 mod consensus;
 mod crash_point;
 pub mod crd;
@@ -52,6 +54,7 @@ mod patch;
 mod pods;
 pub mod ports;
 mod problem;
+mod processes;
 mod read;
 mod report;
 mod series;
@@ -92,6 +95,7 @@ pub use parameters::{Parameter, ParameterType, ParameterValue};
 pub use patch::{FileFormat, Patch};
 pub use pods::PodFields;
 pub use problem::{Origin, Problem, Problems};
+pub use processes::{ActiveEntry, Processes};
 pub use series::{Series, SeriesValue};
 pub use setup::{Bech32Step, ReplaceStep, Setup, SetupCommand, SetupStep, StepFolders};
 pub use sharing::{Download, FileLimits};

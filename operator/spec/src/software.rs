@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 
 use crate::declaration::{ChainFile, MAX_ITEMS};
-use crate::form::{Form, HasForm as _, Written, label, list};
+use crate::form::{Form, HasForm as _, Written, label, list, text};
 use crate::patch::{Patch, patches};
 use crate::read::declaration::{named, source};
 
 /// The name by which a fault refers to a node's main process, as opposed to its sidecars.
 pub const MAIN_PROCESS: &str = "node";
+/// The maximum number of sidecars that a node gets from its Chain, and of those that its group lists.
 pub(crate) const MAX_SIDECARS: usize = 8;
 
 /// A group's additions to the command, environment variables and files of its chain.
@@ -49,18 +50,24 @@ pub struct Software {
     #[field(form = patches(), or = Vec::new())]
     pub patches: Vec<Patch>,
     /// Additional processes of each node. They start in this order, after the chain's sidecars and before the
-    /// node.
+    /// node. An entry with the name of one of the Chain's replaces that entry in its place.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[field(form = sidecars(), or = Vec::new())]
+    #[field(form = list("sidecars", MAX_SIDECARS, Sidecar::form), or = Vec::new())]
     pub sidecars: Vec<Sidecar>,
 }
 
 /// A process that runs with a node, and shares the node's network and folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
 pub struct Sidecar {
     /// The name by which a fault's `process` refers to the sidecar.
     #[field(need = "name: app", form = label(), or = String::new())]
     pub name: String,
+    /// A condition on `parameters.NAME`, `node.role` and `node.group` that says whether a node has this
+    /// sidecar. Entries may share a name if their conditions exclude each other.
+    #[serde(default, rename = "if", skip_serializing_if = "Option::is_none")]
+    #[field(name = "if", form = source().with("maxLength", crate::condition::MAX_LENGTH))]
+    pub condition: Option<String>,
     /// The sidecar's command. It is split into words and run without a shell.
     #[field(need = "command: my-app --port 26658", form = source(), or = String::new())]
     pub command: String,
@@ -76,10 +83,15 @@ pub struct Sidecar {
     /// If this is set, the next process starts only once the sidecar listens on this TCP port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// An expression for the version of the sidecar's software. Only the sidecars of a Chain can have one.
+    /// An expression for the version of the sidecar's software, in a declared chain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub version: Option<String>,
+    /// The path of the sidecar's metrics, on the port in `ports.named` whose `process` is this sidecar. It
+    /// replaces that port's own `metricsPath`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = text("a path such as `/metrics`", 128))]
+    pub metrics_path: Option<String>,
 }
 
 /// The software that nodes run after an upgrade. An omitted field has the value of the node's group.
@@ -109,10 +121,6 @@ pub struct Upgrade {
 /// comparing the faults of two specs.
 fn short() -> Form<String> {
     source().with("maxLength", 512)
-}
-
-pub(crate) fn sidecars() -> Form<Vec<Sidecar>> {
-    list("sidecars", MAX_SIDECARS, Sidecar::form)
 }
 
 impl Sidecar {

@@ -202,10 +202,8 @@ impl Testnet {
     pub fn extra_shutdown_time(&self) -> Duration {
         const DEFAULT_GRACE: Duration = Duration::from_secs(5);
         let of_group = |group: &NodeGroup| {
-            let chain = self.declaration_of(group);
-            let grace = chain.as_ref().and_then(|chain| chain.grace_period).unwrap_or(DEFAULT_GRACE);
-            let sidecars = chain.map_or(0, |chain| chain.sidecars.len()) + group.software.sidecars.len();
-            grace.saturating_mul(1 + sidecars as u32)
+            let grace = self.declaration_of(group).and_then(|chain| chain.grace_period);
+            grace.unwrap_or(DEFAULT_GRACE).saturating_mul(self.processes_of(group).names().count() as u32)
         };
         self.nodes.iter().map(of_group).max().unwrap_or_default().saturating_sub(DEFAULT_GRACE)
     }

@@ -151,13 +151,13 @@ impl NodeArtifacts {
     }
 
     fn commands_with(&mut self, is_included: fn(&Sidecar) -> bool) -> impl Iterator<Item = &mut Vec<String>> {
-        let init = match &mut self.start {
-            Start::Direct => &mut [],
-            Start::Launched { init, .. } => init.as_mut_slice(),
+        let (init, own_init): (&mut [_], &mut [_]) = match &mut self.start {
+            Start::Direct => (&mut [], &mut []),
+            Start::Launched { init, own_init, .. } => (init, own_init),
         };
         let sidecars = self.sidecars.iter_mut().filter(move |sidecar| is_included(sidecar));
         let sidecars = sidecars.flat_map(|sidecar| sidecar.init.iter_mut().chain([&mut sidecar.command]));
-        init.iter_mut().chain(sidecars).chain([&mut self.command])
+        init.iter_mut().chain(sidecars).chain(own_init).chain([&mut self.command])
     }
 
     /// Applies a group's additions.
@@ -194,6 +194,12 @@ pub enum Start {
         init: Vec<Vec<String>>,
         /// The patches that the launcher applies after `init`.
         patches: Vec<crate::FilePatch>,
+        /// The `init` of an entry of `sidecars` that is the node's own process. It follows that of the sidecars.
+        own_init: Vec<Vec<String>>,
+        /// The TCP port on which that process listens once it is ready.
+        own_port: Option<u16>,
+        /// The time that the Chain allows for its start, if a process has a port to wait for.
+        start_within: Option<Duration>,
         /// The time that each process gets between SIGTERM and SIGKILL, or `None` for the default.
         grace: Option<Duration>,
         /// Whether a ceremony's result replaces the files. Those that the node deletes then stay deleted.

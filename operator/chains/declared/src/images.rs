@@ -9,6 +9,7 @@ use crate::{
     Declared, Shared,
     language::Templates,
     launch::sample_hosts,
+    processes,
     variables::{PARAMETERS, Scope},
 };
 
@@ -39,24 +40,56 @@ impl Shared {
         )
     }
 
-    /// Returns the image that a node's group names, or else that of the Chain.
+    /// Renders the image of the entry of `sidecars` that is a node's own process.
+    fn own_image(
+        &self,
+        templates: &Templates<'_>,
+        node: &PlannedNode,
+    ) -> Result<Option<String>, ArtifactsError> {
+        let Some(own) = &node.processes.own else { return Ok(None) };
+        let scope = self.variables.scope(Some(node.index), &[]);
+        processes::of_entry(own, &self.plan, node, templates, |path| {
+            optional_text(&format!("{path}.image"), own.written.image.as_deref(), templates, &scope)
+        })
+    }
+
+    /// Refuses own processes with different images in one group, because the first node decides for all.
+    pub(crate) fn validate_own_image(&self, group: &[PlannedNode]) -> Result<(), ArtifactsError> {
+        let templates = Templates::validating(&self.declaration);
+        let images: BTreeSet<_> =
+            group.iter().map(|node| self.own_image(&templates, node)).collect::<Result<_, _>>()?;
+        let node = &group[0];
+        let Some(own) = node.processes.own.as_ref().filter(|_| images.len() > 1) else { return Ok(()) };
+        let why =
+            format!("differs between the nodes of the group `{}`: use one group for each image", node.group);
+        Err(processes::of_entry(own, &self.plan, node, &templates, |path| {
+            templates.error_at(&format!("{path}.image"), why)
+        }))
+    }
+
+    /// Returns the image that a node's group names, or else that of its own process, or else that of the Chain.
     pub(crate) fn image_of(
         &self,
         templates: &Templates<'_>,
         node: &PlannedNode,
     ) -> Result<Option<String>, ArtifactsError> {
-        match &node.software.image {
+        if node.software.image.is_some() {
+            return Ok(node.software.image.clone());
+        }
+        match self.own_image(templates, node)? {
             None => self.image(templates, Some(node.index)),
-            own => Ok(own.clone()),
+            own => Ok(own),
         }
     }
 
-    /// Returns the image of a node's group, which may name its `own`.
-    fn pod_image(&self, node: Option<usize>, own: Option<&String>) -> Result<PodImage, String> {
+    /// Returns the image of a node's group, or without a node that of the Chain.
+    fn pod_image(&self, node: Option<&PlannedNode>) -> Result<PodImage, String> {
         let chain = &self.declaration;
         let name = &chain.name;
-        let rendered = self.image(&Templates::new(chain), node).map_err(|error| error.to_string())?;
-        let image = own.cloned().or(rendered).ok_or_else(|| match &chain.image {
+        let templates = Templates::new(chain);
+        let rendered =
+            node.map_or_else(|| self.image(&templates, None), |node| self.image_of(&templates, node));
+        let image = rendered.map_err(|error| error.to_string())?.ok_or_else(|| match &chain.image {
             Some(template) => format!(
                 "spec.chain: pods need an image, but `{template}` in the Chain `{name}` is empty: set the parameters that it reads"
             ),
@@ -75,8 +108,7 @@ impl Declared {
         for node in plan.nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
             let shared = self.chain_of(node.index);
             images.extend(shared.image_of(&Templates::new(&shared.declaration), node)?);
-            let mut sidecars = shared.declaration.sidecars.iter().chain(&node.software.sidecars);
-            has_sidecar_image |= sidecars.any(|sidecar| sidecar.image.is_some());
+            has_sidecar_image |= node.processes.sidecars.iter().any(|entry| entry.written.image.is_some());
         }
         // Rendering all nodes or the ceremony takes long, so it is done only if they can add an image.
         let hosts = sample_hosts(plan);
@@ -97,16 +129,12 @@ impl Declared {
         let nodes = &self.0.plan.nodes;
         let mut groups = BTreeMap::new();
         for node in nodes.chunk_by(|one, next| one.group == next.group).map(|group| &group[0]) {
-            groups.insert(
-                node.group.clone(),
-                self.chain_of(node.index).pod_image(Some(node.index), node.software.image.as_ref())?,
-            );
+            groups.insert(node.group.clone(), self.chain_of(node.index).pod_image(Some(node))?);
         }
         // If every group has its own image, any of them can serve as the default.
-        let any = nodes.iter().find_map(|node| node.software.image.as_ref());
-        Ok(Pods::OwnImage {
-            default: self.0.pod_image(None, None).or_else(|_| self.0.pod_image(None, any))?,
-            groups,
-        })
+        let named = nodes.iter().find(|node| node.software.image.is_some()).or(nodes.first());
+        let any = named.and_then(|node| groups.get(&node.group));
+        let any = any.map(|any| PodImage { image: any.image.clone(), user: self.0.declaration.user });
+        Ok(Pods::OwnImage { default: self.0.pod_image(None).or_else(|why| any.ok_or(why))?, groups })
     }
 }

@@ -4,11 +4,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     net::Ipv4Addr,
     path::PathBuf,
+    time::Duration,
 };
 
 use netsplit_chain_api::{
     Additions, ArtifactFile, ArtifactsError, Ceremony, CeremonyJob, Launch, NodeArtifacts, NodeHost, Pods,
-    Port, Ports, Program, Protocol, Sidecar, Start,
+    Port, Ports, Program, Protocol, Start,
     launch::{NamedPort, hosts_fit, is_own_file},
 };
 use netsplit_plan::{PlannedNode, TestnetPlan};
@@ -18,10 +19,10 @@ use netsplit_spec::{
 };
 
 use crate::{
-    Declared, ceremony,
-    images::optional_text,
+    Declared, ceremony, genesis,
     language::Templates,
     patches::{self, After},
+    processes,
     tls::Certificate,
     variables::{PARAMETERS, Scope, Variables},
 };
@@ -75,7 +76,13 @@ impl Launch for Declared {
         let named = chain.ports.named.iter().map(|(name, port)| NamedPort {
             name: name.clone(),
             number: port.port,
-            metrics_path: port.metrics_path.clone(),
+            metrics_path: self
+                .0
+                .plan
+                .nodes
+                .get(node)
+                .and_then(|node| node.processes.metrics_path(port))
+                .map(str::to_owned),
             process: port.process.as_deref().unwrap_or(netsplit_spec::MAIN_PROCESS).to_owned(),
         });
         Ports {
@@ -129,6 +136,7 @@ impl Declared {
         for group in plan.nodes.chunk_by(|one, next| one.group == next.group) {
             let shared = self.chain_of(group[0].index);
             shared.image(&Templates::validating(&shared.declaration), Some(group[0].index))?;
+            shared.validate_own_image(group)?;
         }
         self.render_nodes(plan, &hosts, &Templates::validating(chain))?;
         ceremony::render(self, plan, &hosts, &Templates::validating(chain)).map(drop)
@@ -147,12 +155,13 @@ impl Declared {
         hosts_fit(plan, hosts)?;
         refuse_unread_parameters(plan)?;
         let variables = self.template_variables(plan, hosts);
+        let within = genesis::start_within(&self.0)?;
         let mut nodes = BTreeMap::new();
         for shared in self.chains() {
             let chain = &shared.declaration;
             let variables = variables.for_chain(&shared.variables);
-            let rendered =
-                templates.of_chain(chain, || Self::render_nodes_of(chain, plan, &variables, templates))?;
+            let rendered = templates
+                .of_chain(chain, || Self::render_nodes_of(chain, plan, within, &variables, templates))?;
             nodes.extend(plan.nodes_of(chain).map(|node| node.index).zip(rendered));
         }
         Ok(nodes.into_values().collect())
@@ -161,6 +170,7 @@ impl Declared {
     fn render_nodes_of(
         chain: &Declaration,
         plan: &TestnetPlan,
+        start_within: Option<Duration>,
         variables: &Variables,
         templates: &Templates<'_>,
     ) -> Result<Vec<NodeArtifacts>, ArtifactsError> {
@@ -185,20 +195,29 @@ impl Declared {
             let init =
                 |(n, command): (usize, &String)| templates.command(&format!("init[{n}]"), command, &scope);
             let tls = chain.tls.iter().flat_map(|paths| Certificate::of(plan.seed).files(paths));
+            let process = |entry| processes::render(entry, plan, node, templates, &scope);
+            let (command, own_init, own_port) = match node.processes.own.as_ref().map(process).transpose()? {
+                Some(own) => (own.command, own.init, own.port),
+                None => (templates.command("command", &chain.command, &scope)?, Vec::new(), None),
+            };
+            let has_port = node.processes.entries().any(|entry| entry.written.port.is_some());
             let usual = NodeArtifacts {
                 node: node.name.clone(),
                 files: chain.files.iter().map(file).chain(tls.map(Ok)).collect::<Result<_, _>>()?,
                 start: Start::Launched {
                     init: chain.init.iter().enumerate().map(init).collect::<Result<_, _>>()?,
                     patches: patches::of_node(After::Init, chain, plan, node, templates, &scope)?,
+                    own_init,
+                    own_port,
+                    start_within: start_within.filter(|_| has_port),
                     grace: chain.grace_period,
                     has_ceremony: plan.declaration.as_ref().is_some_and(|chain| chain.setup.is_some()),
                     accepts_join: crate::join::applies(chain, templates, &scope)?,
                 },
-                command: templates.command("command", &chain.command, &scope)?,
+                command,
                 environment: environment("env", &chain.env, templates, &scope)?,
                 admin_socket: None,
-                sidecars: sidecars(&chain.sidecars, templates, &scope)?,
+                sidecars: node.processes.sidecars.iter().map(process).collect::<Result<_, _>>()?,
             };
             let added =
                 templates.of_group(&plan.name, &node.group, || additions(&node.software, templates, &scope));
@@ -243,26 +262,9 @@ fn additions(own: &Software, templates: &Templates<'_>, scope: &Scope) -> Result
         args: arguments("args", &own.args, templates, scope)?,
         environment: environment("env", &own.env, templates, scope)?,
         files: files("files", &own.files, templates, scope)?,
-        sidecars: sidecars(&own.sidecars, templates, scope)?,
+        // The group's sidecars are among the node's processes already.
+        sidecars: Vec::new(),
     })
-}
-
-fn sidecars(
-    written: &[netsplit_spec::Sidecar],
-    templates: &Templates<'_>,
-    scope: &Scope,
-) -> Result<Vec<Sidecar>, ArtifactsError> {
-    let sidecar = |(n, sidecar): (usize, &netsplit_spec::Sidecar)| {
-        let command = templates.command(&format!("sidecars[{n}].command"), &sidecar.command, scope)?;
-        let image =
-            optional_text(&format!("sidecars[{n}].image"), sidecar.image.as_deref(), templates, scope)?;
-        let step = |(step, command): (usize, &String)| {
-            templates.command(&format!("sidecars[{n}].init[{step}]"), command, scope)
-        };
-        let init = sidecar.init.iter().enumerate().map(step).collect::<Result<_, _>>()?;
-        Ok(Sidecar { name: sidecar.name.clone(), command, port: sidecar.port, image, init })
-    };
-    written.iter().enumerate().map(sidecar).collect()
 }
 
 pub(crate) fn arguments(

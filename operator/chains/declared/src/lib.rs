@@ -34,6 +34,7 @@ mod memory;
 mod node;
 mod patches;
 mod ports;
+mod processes;
 mod stake;
 mod tls;
 mod topology;
@@ -41,7 +42,7 @@ mod transfers;
 mod variables;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     ops::RangeInclusive,
     sync::{Arc, atomic::AtomicU64},
 };
@@ -78,6 +79,7 @@ struct Shared {
     /// The nodes that run this Chain, in ascending order.
     members: Vec<usize>,
     expressions: Expressions,
+    group_versions: processes::GroupVersions,
     evaluator: Evaluator,
     memory: memory::Account,
     /// The testnet's variables, without the nodes' addresses, which are not known yet.
@@ -117,6 +119,7 @@ impl Shared {
         trace: Option<Trace>,
     ) -> Result<Self, ArtifactsError> {
         let expressions = Expressions::of(&declaration)?;
+        let group_versions = processes::group_versions(&declaration, plan)?;
         let variables = Variables::of(&declaration, plan, None);
         let members: Vec<usize> = plan.nodes_of(&declaration).map(|node| node.index).collect();
         let mut expected = HashMap::new();
@@ -137,6 +140,7 @@ impl Shared {
             plan: plan.clone(),
             members,
             expressions,
+            group_versions,
             evaluator: Evaluator::default(),
             memory: first.map(|first| first.memory.clone()).unwrap_or_default(),
             variables,
@@ -222,6 +226,9 @@ impl Chain for Declared {
     fn validate(&self) -> Result<(), ArtifactsError> {
         for chain in self.chains() {
             chain.expressions.validate(&chain.declaration, &chain.variables, &chain.members)?;
+            for version in chain.group_versions.values().flat_map(BTreeMap::values) {
+                version.validate().map_err(|problem| version.error(problem))?;
+            }
         }
         self.validate_templates()?;
         self.start_within()?;

@@ -236,7 +236,12 @@ fn fields(chain: &Declaration, plan: &TestnetPlan, node: &PlannedNode, host: Opt
     let Software { program, args, env, files, patches, .. } = &*node.software;
     let is_plain =
         program.is_none() && args.is_empty() && env.is_empty() && files.is_empty() && patches.is_empty();
-    all.entry("customized".to_owned()).or_insert_with(|| (!is_plain).into());
+    let is_replacement = |entry: &netsplit_spec::ActiveEntry| {
+        let of_chain = &plan.declaration_of(node).map_or(chain, Arc::as_ref).sidecars;
+        entry.is_of_group && of_chain.iter().any(|replaced| replaced.name == entry.written.name)
+    };
+    let is_customized = !is_plain || node.processes.entries().any(is_replacement);
+    all.entry("customized".to_owned()).or_insert_with(|| is_customized.into());
     all.entry("ports".to_owned())
         .or_insert_with(|| crate::ports::variable(plan.declaration_of(node).map_or(chain, Arc::as_ref)));
     own.extend(chain.staked.then(|| ("stake", crate::stake::of(node).into())));

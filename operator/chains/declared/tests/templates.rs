@@ -8,6 +8,8 @@ mod configuration;
 mod lifecycle;
 #[path = "templates/ports.rs"]
 mod ports;
+#[path = "templates/processes.rs"]
+mod processes;
 
 use std::net::Ipv4Addr;
 

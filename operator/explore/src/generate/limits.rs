@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_spec::{Fault, Feature, MAIN_PROCESS, NodeGroup, Role, Testnet};
+use netsplit_spec::{Fault, Feature, NodeGroup, Role, Testnet};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -150,12 +150,11 @@ pub(super) fn honest_nodes(group: &NodeGroup) -> Vec<String> {
 }
 
 fn processes_of(group: &NodeGroup, testnet: &Testnet) -> Vec<(String, String)> {
-    let chain = testnet.declaration_of(group);
-    let sidecars = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
-    let mut names: Vec<String> = sidecars.map(|sidecar| sidecar.name.clone()).collect();
-    if !names.is_empty() {
-        names.push(MAIN_PROCESS.to_owned());
+    let processes = testnet.processes_of(group);
+    if processes.sidecars.is_empty() {
+        return Vec::new();
     }
+    let names: Vec<String> = processes.names().map(str::to_owned).collect();
     let of_node = |node: String| names.iter().map(move |name| (node.clone(), name.clone()));
     honest_nodes(group).into_iter().flat_map(of_node).collect()
 }

@@ -34,6 +34,20 @@ fn all_suitable_kinds_are_drawn_and_only_their_runs_intercept_calls() {
 }
 
 #[test]
+fn a_fault_of_one_process_is_drawn_only_where_that_process_runs() {
+    let chain = "sidecars: [{name: app, if: \"node.group == 'old'\", command: app}]";
+    let own = generator(chain, TWO_VERSIONS, &[Kind::KillProcess]).unwrap();
+    let faults = faults(&own);
+    assert!(!faults.is_empty());
+    for fault in faults {
+        assert!(
+            matches!(&fault.kind, FaultKind::KillOne { kill, .. } if kill[0].starts_with("old")),
+            "{fault:?}"
+        );
+    }
+}
+
+#[test]
 fn a_fault_that_the_chain_does_not_support_is_never_drawn() {
     let without = |faults: &str, groups, kinds: &[Kind]| {
         generator(&format!("unsupported: {{faults: {{{faults}}}}}"), groups, kinds)

@@ -59,6 +59,10 @@ impl UpgradePath {
         if !new.software.overlay.is_empty() {
             return None;
         }
+        // Different entries may be different implementations.
+        if testnet.processes_of(old).own != testnet.processes_of(new).own {
+            return None;
+        }
         let before = software_of(old, testnet);
         let after = software_of(new, testnet);
         let to = Upgrade {
@@ -80,9 +84,11 @@ impl UpgradePath {
 /// Returns the program and the image that a group runs. It omits a template, which an upgrade cannot contain.
 fn software_of(group: &NodeGroup, testnet: &Testnet) -> Upgrade {
     let chain = testnet.declaration_of(group);
-    let program =
-        chain.as_ref().map_or(Some(BUILT_IN_PROGRAM), |chain| chain.command.split_whitespace().next());
-    let image = chain.as_ref().and_then(|chain| chain.image.as_deref());
+    let entry = testnet.processes_of(group).own.map(|own| own.written);
+    let command = entry.as_ref().map(|entry| &entry.command).or(chain.as_ref().map(|chain| &chain.command));
+    let program = command.map_or(Some(BUILT_IN_PROGRAM), |command| command.split_whitespace().next());
+    let image =
+        entry.as_ref().and_then(|entry| entry.image.as_deref()).or_else(|| chain.as_ref()?.image.as_deref());
     let literal = |text: Option<&str>| text.filter(|text| !text.contains('{')).map(str::to_owned);
     let own =
         group.software.program.as_deref().filter(|_| !testnet.in_images || group.software.image.is_none());

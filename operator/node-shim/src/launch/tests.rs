@@ -13,6 +13,9 @@ fn launch(config: &str, init: &str) -> Launch {
             port: Some(9),
             ..Sidecar::default()
         }],
+        own_init: Vec::new(),
+        own_port: Some(10),
+        start_within: Some(Duration::from_secs(200)),
         patches: Vec::new(),
         is_laid_out: false,
         accepts_join: true,
@@ -26,6 +29,7 @@ fn a_launch_is_read_as_it_was_written_and_a_part_of_one_never_panics() {
     let mut launch = launch("word 3\n\0", "true");
     launch.sidecars[0].image = Some("app:1".to_owned());
     launch.sidecars[0].init = vec![launch.command.clone(); 2];
+    launch.own_init = vec![launch.command.clone(); 2];
     let bytes = launch.encode();
     assert_eq!(Launch::decode(&bytes), Some(launch.clone()));
     assert!((0..bytes.len()).all(|end| Launch::decode(&bytes[..end]).as_ref() != Some(&launch)));
@@ -81,6 +85,26 @@ fn the_init_of_a_sidecar_runs_once_and_its_failure_empties_only_a_new_folder() {
     assert_eq!(runs("added", "true"), "node,app,added,added,");
     forget(folder.path()).unwrap();
     assert_eq!(runs("app", "true"), "node,app,");
+}
+
+#[test]
+fn the_init_of_the_own_process_runs_once_after_that_of_the_sidecars() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = |word: &str| vec![vec!["sh".into(), "-c".into(), format!("printf {word}, >>runs")]];
+    let mut launch = Launch { own_init: log("own"), ..launch("1", "printf chain, >>runs") };
+    launch.sidecars[0].init = log("app");
+    for _ in 0..2 {
+        launch.prepare(folder.path(), append).unwrap();
+        assert_eq!(fs::read_to_string(folder.path().join("runs")).unwrap(), "chain,app,own,");
+    }
+}
+
+#[test]
+fn a_long_start_extends_the_time_to_open_a_port() {
+    let limit = |seconds: Option<u64>| {
+        Launch { start_within: seconds.map(Duration::from_secs), ..Launch::default() }.port_limit().as_secs()
+    };
+    assert_eq!([None, Some(30), Some(200)].map(limit), [120, 120, 200]);
 }
 
 #[test]

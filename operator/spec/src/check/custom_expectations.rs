@@ -12,7 +12,6 @@ use crate::checks::{
     LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, QueryCheck, Script, ScriptCheck, Seen, ValidCheck,
     ValidLog, ValidMetric, ValidQuery, ValidScript,
 };
-use crate::declaration::Declaration;
 use crate::expectation::Expectation;
 use crate::read::experiment::{Draft, ExpectDraft};
 use crate::report::Report;
@@ -162,16 +161,27 @@ impl Place<'_> {
     /// Checks that each of the nodes serves metrics, on the named port if there is one.
     fn metrics_port(&self, report: &mut Report, port: Option<&str>, nodes: &[NodeIndex]) {
         let Some(context) = self.context else { return };
-        let lack_of = |chain: &Declaration| {
+        let lack_of = |node: &NodeIndex| {
+            let chain = context.table.declaration_of(*node)?;
+            let processes = context.table.processes(*node);
             let (field, path) = match port.map(|name| (name, chain.named_port(name))) {
                 None => ("ports.metrics".to_owned(), chain.metrics_path()),
                 Some((name, Ok(port))) => {
-                    (format!("ports.named.{name}.metricsPath"), port.metrics_path.as_deref())
+                    if let Some(process) =
+                        port.process.as_ref().filter(|it| processes.running_name(it).is_none())
+                    {
+                        let node = context.table.name(*node);
+                        return Some(format!(
+                            "`{node}` has no process `{process}`: name other nodes in `of`"
+                        ));
+                    }
+                    (format!("ports.named.{name}.metricsPath"), processes.metrics_path(port))
                 }
                 Some((_, Err(unknown))) => return Some(unknown),
             };
             path.is_none().then(|| {
-                let other = chain.ports.named.iter().find(|(_, other)| other.metrics_path.is_some());
+                let other =
+                    chain.ports.named.iter().find(|(_, other)| processes.metrics_path(other).is_some());
                 let hint = other.map(|(name, _)| format!(", or write `port: {name}`")).unwrap_or_default();
                 format!("needs `{field}` in the Chain `{}`: add it there{hint}", chain.name)
             })
@@ -179,8 +189,7 @@ impl Place<'_> {
         let path = if port.is_some() { self.field("port") } else { self.path.to_owned() };
         if port.is_some() && context.chain.has(Feature::Admin) {
             report.problem(&path, "the built-in chain has no named ports: remove it");
-        } else if let Some(lack) = nodes.iter().find_map(|node| lack_of(context.table.declaration_of(*node)?))
-        {
+        } else if let Some(lack) = nodes.iter().find_map(lack_of) {
             report.problem(&path, lack);
         }
     }

@@ -32,7 +32,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     }
     software::identifiers(report, "spec.background", chain.background.keys());
     crate::background::check_chain(report, chain);
-    software::sidecars(report, "spec.sidecars", &chain.sidecars, &[]);
+    super::sidecars::of_chain(report, chain);
     bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
     if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {
         between(report, "spec.finality.depth", depth.into(), 1, MAX_DEPTH.into());

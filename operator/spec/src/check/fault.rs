@@ -72,25 +72,26 @@ fn resolve(
         FaultKind::Link { link } => link_of(report, &format!("{path}.link"), link, selection),
         FaultKind::KillOne { kill, process } => {
             let nodes = selected(report, &format!("{path}.kill"), kill, selection)?;
-            with_process(report, path, nodes, process, selection.table)
-                .map(|kill| FaultKind::KillOne { kill, process: process.clone() })
+            process_of(report, path, &nodes, process, selection.table)
+                .map(|process| FaultKind::KillOne { kill: nodes, process })
         }
         FaultKind::PauseOne { pause, process } => {
             let nodes = selected(report, &format!("{path}.pause"), pause, selection)?;
-            with_process(report, path, nodes, process, selection.table)
-                .map(|pause| FaultKind::PauseOne { pause, process: process.clone() })
+            process_of(report, path, &nodes, process, selection.table)
+                .map(|process| FaultKind::PauseOne { pause: nodes, process })
         }
         FaultKind::RestartOne { restart, process } => {
             let nodes = selected(report, &format!("{path}.restart"), restart, selection)?;
-            with_process(report, path, nodes, process, selection.table)
-                .map(|restart| FaultKind::RestartOne { restart, process: process.clone() })
+            process_of(report, path, &nodes, process, selection.table)
+                .map(|process| FaultKind::RestartOne { restart: nodes, process })
         }
         FaultKind::Upgrade { upgrade, process, to, .. } => {
             software::upgrade(report, &format!("{path}.to"), to);
-            let mut upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
-            if let Some(process) = process {
-                upgrade = with_process(report, path, upgrade, process, selection.table)?;
-            }
+            let upgrade = selected(report, &format!("{path}.upgrade"), upgrade, selection)?;
+            let process = match process {
+                Some(process) => Some(process_of(report, path, &upgrade, process, selection.table)?),
+                None => None,
+            };
             let mut to = to.clone();
             let table = selection.table;
             if !to.args.is_empty()
@@ -105,7 +106,7 @@ fn resolve(
             // change, and so prove the upgrade.
             to.env
                 .retain(|name, value| upgrade.iter().any(|node| table.variable(*node, name) != Some(value)));
-            Some(FaultKind::Upgrade { upgrade, process: process.clone(), to, in_turn: None })
+            Some(FaultKind::Upgrade { upgrade, process, to, in_turn: None })
         }
         FaultKind::Kill { kill } => {
             selected(report, &format!("{path}.kill"), kill, selection).map(|kill| FaultKind::Kill { kill })
@@ -153,28 +154,40 @@ fn resolve(
     }
 }
 
-fn with_process(
+/// Returns the name under which the process that a fault names runs on all of these nodes.
+fn process_of(
     report: &mut Report,
     path: &str,
-    nodes: Vec<NodeIndex>,
+    nodes: &[NodeIndex],
     process: &str,
     table: &NodeTable,
-) -> Nodes {
-    for node in &nodes {
-        let name = table.name(*node);
-        let sidecars = table.sidecars(*node).iter().map(String::as_str);
-        let known: Vec<&str> = sidecars.chain([MAIN_PROCESS]).collect();
-        let message = if known.len() == 1 {
+) -> Option<String> {
+    let running_name = |node: NodeIndex| table.processes(node).running_name(process);
+    let Some(first) = nodes.first().copied() else { return Some(process.to_owned()) };
+    for &node in nodes {
+        let name = table.name(node);
+        let processes = table.processes(node);
+        let message = if processes.sidecars.is_empty() {
             format!("`{name}` has no `sidecars`: remove `process`, or name other nodes")
-        } else if known.contains(&process) {
-            continue;
-        } else {
+        } else if running_name(node).is_none() {
+            let entries = processes.entries().map(|entry| entry.written.name.as_str());
+            let known: Vec<&str> = entries.chain([MAIN_PROCESS]).collect();
             format!("`{name}`: {}", suggest::unknown("process", process, &known))
+        } else if running_name(node) != running_name(first) {
+            let [own, other] =
+                if running_name(node) == Some(MAIN_PROCESS) { [node, first] } else { [first, node] };
+            format!(
+                "`{process}` is the own process of `{}`, but a sidecar of `{}`: write one fault for each of their groups",
+                table.name(own),
+                table.name(other)
+            )
+        } else {
+            continue;
         };
         report.problem(&format!("{path}.process"), message);
         return None;
     }
-    Some(nodes)
+    running_name(first).map(str::to_owned)
 }
 
 fn disk_of(

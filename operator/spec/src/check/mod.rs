@@ -20,6 +20,7 @@ mod repeats;
 mod roles;
 mod selector;
 mod shell;
+mod sidecars;
 mod software;
 mod standing;
 pub(crate) mod testnet;

@@ -8,6 +8,7 @@ use crate::attack::Attack;
 use crate::capabilities::Feature;
 use crate::consensus::Consensus;
 use crate::declaration::Declaration;
+use crate::processes::Processes;
 use crate::suggest;
 use crate::testnet::{Role, Testnet};
 use crate::units::clip;
@@ -40,8 +41,7 @@ pub(crate) struct NodeTable {
 struct GroupSoftware {
     /// The index after the group's last node.
     end: NodeIndex,
-    /// The names of the sidecars, including those of the chain.
-    sidecars: Vec<String>,
+    processes: Processes,
     env: BTreeMap<String, String>,
     /// The processes that additional arguments would not reach.
     drops_args: Vec<String>,
@@ -108,16 +108,18 @@ impl NodeTable {
                 attacks.push(group.conduct.byzantine);
             }
             groups.insert(group.name.clone(), first..roles.len());
-            let all = chain.iter().flat_map(|chain| &chain.sidecars).chain(&group.software.sidecars);
-            let sidecars = all.clone().map(|sidecar| sidecar.name.clone()).collect();
+            let processes = testnet.processes_of(group);
             let of_chain = chain.iter().flat_map(|chain| chain.env.clone());
             let env = of_chain.chain(group.software.env.clone()).collect();
-            let drops_args = all
+            let drops_args = processes
+                .sidecars
+                .iter()
+                .map(|entry| &entry.written)
                 .filter(|sidecar| super::shell::drops_arguments(&sidecar.command))
                 .map(|sidecar| sidecar.name.clone())
                 .chain(super::software::drops_args(testnet, group).then(|| crate::MAIN_PROCESS.to_owned()))
                 .collect();
-            software.push(GroupSoftware { end: roles.len(), sidecars, env, drops_args, chain });
+            software.push(GroupSoftware { end: roles.len(), processes, env, drops_args, chain });
         }
         Self {
             finality: finality(testnet, &roles),
@@ -153,8 +155,8 @@ impl NodeTable {
         self.attacks[index]
     }
 
-    pub fn sidecars(&self, index: NodeIndex) -> &[String] {
-        &self.software_of(index).sidecars
+    pub fn processes(&self, index: NodeIndex) -> &Processes {
+        &self.software_of(index).processes
     }
 
     /// Returns the value that the node's chain or group gives to an environment variable, as it is written.

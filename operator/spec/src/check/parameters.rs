@@ -25,7 +25,7 @@ pub(super) fn declared(report: &mut Report, chain: &Declaration) {
                     &format!("{path}.{field}"),
                     "only a Testnet can use `from`: write the value itself",
                 );
-            } else if let Some(why) = mismatch(parameter, value) {
+            } else if let Some(why) = parameter.mismatch(value) {
                 report.problem(&format!("{path}.{field}"), why);
             }
         }
@@ -83,7 +83,7 @@ fn values(report: &mut Report, field: &str, named: &Chain, chain: &Declaration) 
     let known: Vec<&str> = chain.parameters.keys().map(String::as_str).collect();
     for (name, value) in named.parameters() {
         let why = match chain.parameters.get(name) {
-            Some(parameter) => mismatch(parameter, value),
+            Some(parameter) => parameter.mismatch(value),
             None if known.is_empty() => {
                 Some(format!("the Chain `{}` has no parameters: remove it", chain.name))
             }
@@ -110,24 +110,27 @@ fn required(report: &mut Report, field: &str, named: &Chain, chain: &Declaration
     }
 }
 
-fn mismatch(parameter: &Parameter, value: &ParameterValue) -> Option<String> {
-    let shown = |value: &ParameterValue| match value {
-        ParameterValue::String(text) => format!("`\"{}\"`", clip(text)),
-        other => format!("`{}`", clip(&json!(other).to_string())),
-    };
-    let expected = match (parameter.kind, value) {
-        (ParameterType::String, ParameterValue::Unread { .. }) => return None,
-        (ParameterType::String, ParameterValue::String(_))
-        | (ParameterType::Integer, ParameterValue::Integer(_))
-        | (ParameterType::Boolean, ParameterValue::Boolean(_)) => {
-            if parameter.values.is_empty() || parameter.values.contains(value) {
-                return None;
+impl Parameter {
+    /// Returns why the parameter cannot have this value.
+    pub(crate) fn mismatch(&self, value: &ParameterValue) -> Option<String> {
+        let shown = |value: &ParameterValue| match value {
+            ParameterValue::String(text) => format!("`\"{}\"`", clip(text)),
+            other => format!("`{}`", clip(&json!(other).to_string())),
+        };
+        let expected = match (self.kind, value) {
+            (ParameterType::String, ParameterValue::Unread { .. }) => return None,
+            (ParameterType::String, ParameterValue::String(_))
+            | (ParameterType::Integer, ParameterValue::Integer(_))
+            | (ParameterType::Boolean, ParameterValue::Boolean(_)) => {
+                if self.values.is_empty() || self.values.contains(value) {
+                    return None;
+                }
+                format!("one of {}", self.values.iter().map(shown).collect::<Vec<_>>().join(", "))
             }
-            format!("one of {}", parameter.values.iter().map(shown).collect::<Vec<_>>().join(", "))
-        }
-        (ParameterType::String, _) => "a string in quotes".to_owned(),
-        (ParameterType::Integer, _) => "a whole number without quotes".to_owned(),
-        (ParameterType::Boolean, _) => "`true` or `false`".to_owned(),
-    };
-    Some(format!("expected {expected}, found {}", shown(value)))
+            (ParameterType::String, _) => "a string in quotes".to_owned(),
+            (ParameterType::Integer, _) => "a whole number without quotes".to_owned(),
+            (ParameterType::Boolean, _) => "`true` or `false`".to_owned(),
+        };
+        Some(format!("expected {expected}, found {}", shown(value)))
+    }
 }

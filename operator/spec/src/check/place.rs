@@ -2,8 +2,9 @@
 
 use crate::experiment::Experiment;
 use crate::problem::Problems;
+use crate::processes::{ActiveEntry, Processes};
 use crate::report::Report;
-use crate::software::{Sidecar, is_relative};
+use crate::software::is_relative;
 use crate::testnet::{NodeGroup, Testnet};
 
 /// The environment in which a testnet runs.
@@ -37,19 +38,28 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
         })
     };
     let needs_image = if place == Place::Images { NEEDS_OVERLAY } else { NEEDS_IMAGE };
-    for (n, group) in groups() {
+    let processes: Vec<Processes> = groups().map(|(_, group)| testnet.processes_of(group)).collect();
+    for ((n, group), own_processes) in groups().zip(&processes) {
         let own = &group.software;
         let path = format!("spec.nodes[{n}]");
-        let differs_only_in_image = |sidecar: &Sidecar| {
-            let mut others = groups().flat_map(|(_, other)| &other.software.sidecars);
-            sidecar.image.is_some()
+        let differs_only_in_image = |entry: &&ActiveEntry| {
+            let sidecar = &entry.written;
+            let is_comparable =
+                |other: &&ActiveEntry| other.is_of_group || other.written.name == sidecar.name;
+            let mut others = processes
+                .iter()
+                .flat_map(Processes::entries)
+                .filter(is_comparable)
+                .map(|other| &other.written);
+            entry.is_of_group
+                && sidecar.image.is_some()
                 && others.any(|other| other.command == sidecar.command && other.image != sidecar.image)
         };
         if place == Place::OneMachine
-            && let Some(n) = own.sidecars.iter().position(differs_only_in_image)
+            && let Some(entry) = own_processes.entries().find(differs_only_in_image)
         {
             report.problem(
-                &format!("{path}.sidecars[{n}].image"),
+                &format!("{path}.sidecars[{}].image", entry.index),
                 "is not used when the nodes run this machine's programs: name a program with the same version in \
                  `command`, or run a declared chain in its images",
             );
@@ -110,13 +120,22 @@ pub fn fits(place: Place, testnet: &Testnet, experiment: Option<&Experiment>) ->
     if problems.is_empty() { Ok(()) } else { Err(Problems::of(problems)) }
 }
 
-/// Returns whether an upgrade names a process that has no container of its own on any node.
+/// Returns whether an upgrade names a process that has no container of its own on any of its nodes.
 fn shares_container(upgrade: &crate::FaultKind, testnet: &Testnet) -> bool {
-    let crate::FaultKind::Upgrade { process: Some(process), .. } = upgrade else { return false };
-    let chains = testnet.declarations();
-    let of_groups = testnet.nodes.iter().flat_map(|group| &group.software.sidecars);
-    let mut sidecars = chains.iter().flat_map(|chain| &chain.sidecars).chain(of_groups);
-    !sidecars.any(|sidecar| sidecar.name == *process && sidecar.image.is_some())
+    let crate::FaultKind::Upgrade { upgrade, process: Some(process), .. } = upgrade else { return false };
+    // A random pick, or a selector such as `leader:next`, may get any node.
+    let is_fixed = !upgrade.iter().any(|selector| super::selector::is_random(selector));
+    let selected = super::select(testnet, std::slice::from_ref(upgrade))
+        .ok()
+        .filter(|_| is_fixed)
+        .map(|lists| lists.concat());
+    let is_selected = |group: &&NodeGroup| {
+        let is_member = |node: &String| testnet.group_of(node).is_some_and(|own| own.name == group.name);
+        selected.as_ref().is_none_or(|nodes| nodes.iter().any(is_member))
+    };
+    let mut sidecars =
+        testnet.nodes.iter().filter(is_selected).flat_map(|group| testnet.processes_of(group).sidecars);
+    !sidecars.any(|entry| entry.written.name == *process && entry.written.image.is_some())
 }
 
 const NEEDS_PROGRAM: &str = "is not used when the nodes run this machine's programs: add `program` with the same \

@@ -74,8 +74,8 @@ fn named(report: &mut Report, chain: &Declaration) {
     if count > MAX_NAMED {
         report.problem("spec.ports.named", format!("has {count} ports: at most {MAX_NAMED} are allowed"));
     }
-    let processes: Vec<&str> =
-        chain.sidecars.iter().map(|sidecar| sidecar.name.as_str()).chain([MAIN_PROCESS]).collect();
+    let names: BTreeSet<&str> = chain.sidecars.iter().map(|sidecar| sidecar.name.as_str()).collect();
+    let processes: Vec<&str> = names.into_iter().chain([MAIN_PROCESS]).collect();
     // A script's variable joins the names of a port and a node with `_`, in upper case.
     let mut taken = BTreeSet::from(RESERVED_NAMES.map(str::to_owned));
     for (name, port) in &chain.ports.named {

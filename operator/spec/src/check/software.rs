@@ -1,11 +1,11 @@
-//! Checks the software that nodes run: the variables, files and sidecars of a chain or a group, and upgrades.
+//! Checks the software that nodes run: the variables and files of a chain or a group, and upgrades.
 
 use std::collections::BTreeMap;
 
-use super::{label, overlay, shell};
+use super::{overlay, shell, sidecars};
 use crate::declaration::ChainFile;
 use crate::report::Report;
-use crate::software::{MAIN_PROCESS, Sidecar, Upgrade};
+use crate::software::Upgrade;
 use crate::testnet::{NodeGroup, Testnet};
 use crate::units::clip;
 
@@ -15,18 +15,13 @@ const RESERVED_FOLDER: &str = ".netsplit";
 pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
     for (n, group) in testnet.nodes.iter().enumerate() {
         let chain = testnet.declaration_of(group);
-        let of_chain = chain.as_ref().map_or(&[][..], |chain| &chain.sidecars);
         let path = format!("spec.nodes[{n}]");
         let own = &group.software;
         program_and_image(report, &path, own.program.as_deref(), own.image.as_deref());
         overlay::check(report, &format!("{path}.overlay"), &own.overlay, testnet.chain_of(group));
         identifiers(report, &format!("{path}.env"), own.env.keys());
         files(report, &format!("{path}.files"), &own.files);
-        sidecars(report, &format!("{path}.sidecars"), &own.sidecars, of_chain);
-        for (place, _) in own.sidecars.iter().enumerate().filter(|(_, sidecar)| sidecar.version.is_some()) {
-            let message = "only a Chain has expressions: remove it, or declare the sidecar in the Chain";
-            report.problem(&format!("{path}.sidecars[{place}].version"), message);
-        }
+        sidecars::of_group(report, &path, testnet, group);
         if !own.args.is_empty() && drops_args(testnet, group) {
             report.problem(&format!("{path}.args"), shell::ARGS_DROPPED);
         }
@@ -37,12 +32,6 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
             report.problem(
                 &format!("{path}.patches"),
                 "only the files of a declared chain can be patched: remove it",
-            );
-        }
-        if let Some(n) = own.sidecars.iter().position(|sidecar| !sidecar.init.is_empty()) {
-            report.problem(
-                &format!("{path}.sidecars[{n}].init"),
-                "only the sidecars of a declared chain have `init`: remove it",
             );
         }
         let why = "the built-in chain has no templates";
@@ -65,8 +54,10 @@ pub(super) fn groups(report: &mut Report, testnet: &Testnet) {
 
 /// Returns whether additional `args` would fail to reach the nodes of this group.
 pub(super) fn drops_args(testnet: &Testnet, group: &NodeGroup) -> bool {
+    let Some(chain) = testnet.declaration_of(group) else { return false };
+    let own = testnet.processes_of(group).own;
     group.software.program.is_none()
-        && testnet.declaration_of(group).is_some_and(|chain| shell::drops_arguments(&chain.command))
+        && shell::drops_arguments(own.as_ref().map_or(&chain.command, |own| &own.written.command))
 }
 
 /// Checks the target of an upgrade. `path` is the path of the fault's `to`.
@@ -78,7 +69,7 @@ pub(super) fn upgrade(report: &mut Report, path: &str, to: &Upgrade) {
     refuse_templates(report, &format!("{path}.env"), to.env.values(), why);
 }
 
-fn program_and_image(report: &mut Report, path: &str, program: Option<&str>, image: Option<&str>) {
+pub(super) fn program_and_image(report: &mut Report, path: &str, program: Option<&str>, image: Option<&str>) {
     if program.is_some_and(|program| program.trim().is_empty() || program.contains('\0')) {
         report.problem(
             &format!("{path}.program"),
@@ -142,21 +133,5 @@ pub(super) fn wrong_path<'a>(
         Some("is a folder: give the file another name")
     } else {
         None
-    }
-}
-
-/// Checks the names and images of sidecars. `earlier` lists those that the node gets from its chain.
-pub(super) fn sidecars(report: &mut Report, place: &str, sidecars: &[Sidecar], earlier: &[Sidecar]) {
-    for (n, sidecar) in sidecars.iter().enumerate() {
-        let literal = sidecar.image.as_deref().filter(|image| !image.is_empty() && !image.contains('{'));
-        program_and_image(report, &format!("{place}[{n}]"), None, literal);
-        let path = format!("{place}[{n}].name");
-        let name = &sidecar.name;
-        if !report.was_read(&path) || !label(report, &path, name) {
-            continue;
-        }
-        if name == MAIN_PROCESS || earlier.iter().chain(&sidecars[..n]).any(|other| other.name == *name) {
-            report.problem(&path, format!("the node has a process `{name}` already: choose another name"));
-        }
     }
 }

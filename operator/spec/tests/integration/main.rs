@@ -15,6 +15,7 @@ mod peers;
 mod pods;
 mod problems;
 mod short_forms;
+mod sidecars;
 mod software;
 mod tables;
 mod units;

@@ -38,7 +38,7 @@ fn errors_are_named() {
         (SIDECAR, fault("at: 1s, upgrade: [a], process: ap, to: {}"), "did you mean `app`"),
         (SIDECAR, fault("halt: {height: 9, log: x}, upgrade: [a], process: app, to: {}"), "ends its whole node"),
         ("sidecars: [{name: app, command: sh -c app}]", fault("at: 0, upgrade: [a], process: app, to: {args: [x]}"), "to.args"),
-        ("sidecars: [{name: app, command: x, version: x}]", fine(), "sidecars[0].version: only a Chain"),
+        ("sidecars: [{name: app, command: x, version: x}]", fine(), "sidecars[0].version: only the sidecars of a declared"),
         ("", fault("at: 1s, upgrade: [a]"), "to: is missing"),
         ("", fault("at: 1s, kill: [a]"), "for: is missing"),
         ("", fault("for: 1s, kill: [a]"), "at: is missing"),

@@ -44,7 +44,10 @@ pub fn of_testnet(testnet: &Testnet, chain: &dyn Chain, plan: &TestnetPlan) -> R
             demands.add(&subject.to_string(), recipe, programs, &artifacts.environment);
         };
         let own = &recipes[node.index];
-        let init = if let Start::Launched { init, .. } = &artifacts.start { init.as_slice() } else { &[] };
+        let init = match &artifacts.start {
+            Start::Launched { init, own_init, .. } => init.iter().chain(own_init).collect(),
+            Start::Direct => Vec::new(),
+        };
         add(own, &mut [&artifacts.command].into_iter().chain(init));
         for sidecar in &artifacts.sidecars {
             let recipe = sidecar.image.as_ref().map_or_else(|| own.clone(), |image| own.with_image(image));

@@ -88,7 +88,17 @@ impl Expression {
         text: &str,
         own: &[&str],
     ) -> Result<Self, ArtifactsError> {
-        let place = chain.place_of(path);
+        Self::placed(chain, field, chain.place_of(path), text, own)
+    }
+
+    /// Works like [`Self::new`] for an expression that may be in another document. Its errors begin with `place`.
+    pub fn placed(
+        chain: &Declaration,
+        field: &'static str,
+        place: String,
+        text: &str,
+        own: &[&str],
+    ) -> Result<Self, ArtifactsError> {
         let own = [own, chain.start.as_ref().map(|_| crate::genesis::VARIABLE).as_slice()].concat();
         let compiled = Self::compile(field, text, &own).and_then(|it| it.check_ports(chain).map(|()| it));
         let compiled =

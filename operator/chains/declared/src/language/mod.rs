@@ -171,6 +171,14 @@ impl Expressions {
                 Expression::at(chain, "join.values", &format!("join.values.{name}"), text, &[])?,
             ))
         };
+        let sidecar_version = |(n, sidecar): (usize, &netsplit_spec::Sidecar)| {
+            let path = format!("sidecars[{n}].version");
+            sidecar
+                .version
+                .as_ref()
+                .map(|text| Expression::at(chain, "sidecars.version", &path, text, &[]))
+                .transpose()
+        };
         let background = |(name, call): (&String, &netsplit_spec::BackgroundCall)| {
             let path = format!("background.{name}.call");
             Ok((
@@ -201,7 +209,8 @@ impl Expressions {
             sidecar_versions: chain
                 .sidecars
                 .iter()
-                .map(|sidecar| optional("sidecars.version", &sidecar.version, &[]))
+                .enumerate()
+                .map(sidecar_version)
                 .collect::<Result<_, _>>()?,
             mempool: optional("mempool", &chain.mempool, &[])?,
             voting_power: optional("votingPower", &chain.voting_power, &[])?,

@@ -71,10 +71,10 @@ impl Node {
         let chain = &self.chain.declaration;
         let (port, rpc_path, metrics_path) = if let Some(name) = &call.port {
             let named = chain.named_port(name).map_err(Failure::Unusable)?;
-            (named.port, &named.rpc_path, &named.metrics_path)
+            (named.port, &named.rpc_path, self.chain.plan.nodes[self.index].processes.metrics_path(named))
         } else {
             let metrics = chain.ports.metrics.filter(|_| matches!(call.request, Request::Metric { .. }));
-            (metrics.unwrap_or(chain.ports.api), &chain.rpc_path, &chain.metrics_path)
+            (metrics.unwrap_or(chain.ports.api), &chain.rpc_path, chain.metrics_path.as_deref())
         };
         let (method, path, body) = match &call.request {
             Request::Rpc { method, params } => {
@@ -86,7 +86,7 @@ impl Node {
             }
             Request::Get { path } => (Method::GET, path.as_str(), None),
             Request::Write { method, path, body } => (method.clone(), path.as_str(), Some(body.to_string())),
-            Request::Metric { .. } => (Method::GET, metrics_path.as_deref().unwrap_or("/metrics"), None),
+            Request::Metric { .. } => (Method::GET, metrics_path.unwrap_or("/metrics"), None),
         };
         self.endpoints.0[&port].send(method, path, body).await.map_err(|error| match error {
             HttpError::Unreachable(cause) => Failure::Unreachable(cause),

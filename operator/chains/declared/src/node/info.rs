@@ -25,7 +25,8 @@ pub(super) struct NodeInfo {
 impl NodeInfo {
     async fn read(node: &Node) -> Result<Self, ClientError> {
         let expressions = &node.chain.expressions;
-        let sidecars = &node.chain.declaration.sidecars;
+        let planned = &node.chain.plan.nodes[node.index];
+        let sidecars = &planned.processes.sidecars;
         let mut info = Self { read_at: (!sidecars.is_empty()).then(Instant::now), ..Self::default() };
         if let Some(identity) = &expressions.identity {
             info.identity = node.read(identity, With::default(), values::label).await?.0;
@@ -33,13 +34,14 @@ impl NodeInfo {
             names.retain(|_, name| name != node.name());
             names.insert(info.identity.clone(), node.name().to_owned());
         }
-        if let Some(version) = &expressions.version {
+        let of_entry = planned.processes.own.as_ref().and_then(|own| node.chain.version_of(planned, own));
+        if let Some(version) = of_entry.or(expressions.version.as_ref()) {
             info.version = node.read(version, With::default(), values::label).await?.0;
         }
-        for (sidecar, expression) in sidecars.iter().zip(&expressions.sidecar_versions) {
-            let Some(expression) = expression else { continue };
+        for sidecar in sidecars {
+            let Some(expression) = node.chain.version_of(planned, sidecar) else { continue };
             let (version, _) = node.read(expression, With::default(), values::label).await?;
-            info.sidecar_versions.insert(sidecar.name.clone(), version);
+            info.sidecar_versions.insert(sidecar.written.name.clone(), version);
         }
         Ok(info)
     }

@@ -355,7 +355,9 @@ impl Trial<'_> {
             let mut others = listeners::of(node.pid);
             others.retain(|open| !open.ip().is_loopback());
             // A port with metrics is scraped instead.
-            for port in ports.named.iter().filter(|port| port.metrics_path.is_none()) {
+            let expected =
+                ports.named.iter().filter(|port| planned.processes.running_name(&port.process).is_some());
+            for port in expected.filter(|port| port.metrics_path.is_none()) {
                 if !others.iter().any(|open| open.port() == port.number) {
                     self.found.notes.push(format!(
                         "{} does not listen on its port `{}` ({}), or only on the loopback interface",

@@ -35,7 +35,10 @@ pub async fn run(target: &dyn Target, args: &LogsArgs) -> Result<()> {
         process::ensure_known(name, sidecars)?;
     }
     let open = |node: &str, lines| match only {
-        Some(name) => process::only(target.log(&testnet, node, None), name.to_owned(), lines),
+        Some(name) => {
+            let name = process::logged_name(logged.spec.as_ref(), node, name);
+            process::only(target.log(&testnet, node, None), name.to_owned(), lines)
+        }
         None => target.log(&testnet, node, lines),
     };
     let mut merge = Merge::new(nodes.iter().map(|node| open(node, args.lines)).collect());

@@ -13,19 +13,23 @@ use crate::{
     targets::{LogEntry, Updates},
 };
 
-/// Returns the sorted names of the sidecars that any of these nodes has.
+/// Returns the sorted names of the entries of `sidecars` that any of these nodes runs.
 pub(super) fn sidecars(spec: &Testnet, nodes: &[String]) -> Vec<String> {
     let plan = plan_testnet(spec);
     let mut names = Vec::new();
     // A node that `scale` has removed may have had any of the sidecars.
     let has_removed = nodes.iter().any(|name| plan.node(name).is_none());
     for node in plan.nodes.iter().filter(|node| has_removed || nodes.contains(&node.name)) {
-        let of_chain = plan.declaration_of(node).into_iter().flat_map(|chain| &chain.sidecars);
-        names.extend(of_chain.chain(&node.software.sidecars).map(|sidecar| sidecar.name.clone()));
+        names.extend(node.processes.entries().map(|entry| entry.written.name.clone()));
     }
     names.sort();
     names.dedup();
     names
+}
+
+/// Returns the name under which the process `name` appears in a node's log.
+pub(super) fn logged_name<'a>(spec: Option<&Testnet>, node: &str, name: &'a str) -> &'a str {
+    spec.and_then(|spec| spec.processes_of(spec.group_of(node)?).running_name(name)).unwrap_or(name)
 }
 
 pub(super) fn ensure_known(name: &str, sidecars: &[String]) -> Result<()> {

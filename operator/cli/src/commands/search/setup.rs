@@ -105,6 +105,9 @@ fn of_node(node: &NodeArtifacts) -> Vec<String> {
         lines.extend(sidecar.init.iter().map(|command| line(command)));
         lines.push(format!("{} &  # the process \"{}\"", line(&sidecar.command), sidecar.name));
     }
+    if let Start::Launched { own_init, .. } = &node.start {
+        lines.extend(own_init.iter().map(|command| line(command)));
+    }
     lines.push(line(&node.command));
     lines
 }

@@ -1,0 +1,88 @@
+//! Tests what nodes get from conditional and replaced entries of `sidecars`.
+
+use std::time::Duration;
+
+use netsplit_chain_api::{Chain as _, Launch as _, NodeHost, Pods, Start};
+use netsplit_declared::Declared;
+use netsplit_plan::{TestnetPlan, plan_testnet};
+use netsplit_spec::Document;
+
+/// Plans the validator `a`, and two full nodes `b` with the fields `group`, of a Chain without `command`.
+fn plan(group: &str) -> TestnetPlan {
+    let head = "apiVersion: netsplit.dev/v1alpha1\nmetadata: {name: t}\nkind:";
+    let text = format!(
+        "{head} Chain
+spec:
+  height: get('/')
+  block: {{id: get('/id')}}
+  start: {{within: 200s}}
+  env: {{CUSTOMIZED: '{{{{ node.customized }}}}'}}
+  parameters: {{client: {{type: string, default: geth}}}}
+  ports: {{named: {{el: {{port: 6060, process: execution}}, vc: {{port: 8081, metricsPath: /m, process: signer}}}}}}
+  sidecars:
+    - {{name: execution, if: parameters.client == 'geth', command: geth, image: geth, metricsPath: /debug}}
+    - {{name: execution, if: parameters.client == 'reth', command: reth, image: reth, metricsPath: /}}
+    - {{name: beacon, command: beacon, image: beacon, init: [beacon init], port: 4000}}
+    - {{name: signer, if: node.role == 'validator', command: signer, image: signer}}
+---
+{head} Testnet
+spec: {{chain: {{name: t}}, blockTime: 1s, nodes: [{{name: a}}, {{name: b, role: full, count: 2, {group}}}]}}
+"
+    );
+    let Some(Document::Testnet(testnet)) = netsplit_spec::parse(&text, "t.yaml").unwrap().pop() else {
+        unreachable!()
+    };
+    plan_testnet(&testnet)
+}
+
+#[test]
+fn the_last_active_entry_is_the_own_process_with_its_init_and_port() {
+    let plan = plan("chain: {parameters: {client: reth}}, program: next, args: [-v]");
+    let hosts = vec![NodeHost::local([127, 0, 0, 1].into(), "/n".into()); 3];
+    let nodes = Declared::new(&plan, None).unwrap().build(&plan, &hosts).unwrap();
+    let sidecars = |n: usize| nodes[n].sidecars.iter().map(|it| it.command.join(" ")).collect::<Vec<_>>();
+    assert_eq!([sidecars(0), nodes[0].command.clone()].concat(), ["geth", "beacon", "signer"]);
+    assert_eq!([sidecars(1), nodes[1].command.clone()].concat(), ["reth", "next", "-v"]);
+    let Start::Launched { own_init, own_port, start_within, .. } = &nodes[1].start else { unreachable!() };
+    assert_eq!(*own_init, [["next", "init"]]);
+    assert_eq!((*own_port, *start_within), (Some(4000), Some(Duration::from_secs(200))));
+}
+
+#[test]
+fn only_active_entries_have_images_programs_and_metrics() {
+    let plan = plan("sidecars: [{name: execution, command: besu, image: besu, metricsPath: /besu}]");
+    let chain = Declared::new(&plan, None).unwrap();
+    assert_eq!(Vec::from_iter(chain.images(&plan).unwrap()), ["beacon", "besu", "geth", "signer"]);
+    let programs: Vec<_> = chain.programs(&plan).unwrap().into_iter().map(|program| program.name).collect();
+    assert_eq!(programs, ["beacon", "besu", "geth", "signer"]);
+    let Ok(Pods::OwnImage { groups, .. }) = chain.pods() else { unreachable!() };
+    assert_eq!([&groups["a"].image, &groups["b"].image], ["signer", "beacon"]);
+    let paths =
+        |node| chain.ports(node).named.into_iter().filter_map(|port| port.metrics_path).collect::<Vec<_>>();
+    assert_eq!(paths(0), ["/debug", "/m"]);
+    assert_eq!(paths(1), ["/besu"]);
+}
+
+#[test]
+fn an_error_in_a_replacement_names_its_group() {
+    for (fields, error) in [
+        ("command: '{{ nod }}'", "sidecars[0].command: "),
+        ("command: x, version: gte('/')", "sidecars[0].version: "),
+        ("command: x, version: get('/') | uper", "sidecars[0].version: unknown filter"),
+        ("command: x, image: '{{ node.name }}'", "sidecars[0].image: differs between the nodes"),
+    ] {
+        let plan = plan(&format!("sidecars: [{{name: beacon, {fields}}}]"));
+        let found = Declared::new(&plan, None).and_then(|chain| chain.validate()).unwrap_err().to_string();
+        assert!(found.starts_with(&format!("Testnet/t: group `b`: {error}")), "{found}");
+    }
+}
+
+#[test]
+fn a_replaced_sidecar_customizes_a_node_and_an_added_one_does_not() {
+    for (name, expected) in [("execution", "true"), ("exporter", "false")] {
+        let plan = plan(&format!("sidecars: [{{name: {name}, command: own}}]"));
+        let hosts = vec![NodeHost::local([127, 0, 0, 1].into(), "/n".into()); 3];
+        let nodes = Declared::new(&plan, None).unwrap().build(&plan, &hosts).unwrap();
+        assert_eq!([&nodes[0].environment[0].1, &nodes[1].environment[0].1], ["false", expected], "{name}");
+    }
+}

@@ -1,0 +1,132 @@
+//! Evaluates the `if` of a sidecar.
+//!
+//! The result decides which processes a fault may name, so it is needed while a file is validated. MiniJinja only
+//! parses the text here, because an arbitrary expression may take any amount of memory unless a worker evaluates it.
+//! The part that is supported means the same as in any other expression.
+
+use minijinja::{
+    machinery::{
+        ast::{BinOpKind, Expr, UnaryOpKind},
+        parse_expr,
+    },
+    value::ValueKind,
+};
+
+use crate::{Chain, Declaration, Parameter, ParameterType, ParameterValue, Role, suggest};
+
+/// These limits bound the recursion of the parser and of the evaluation.
+pub(crate) const MAX_LENGTH: usize = 512;
+const MAX_BRACKETS: usize = 16;
+
+const UNSUPPORTED: &str = "can only compare `parameters.NAME`, `node.role` or `node.group` with constants: use \
+                           `==`, `!=`, `in [...]`, `and`, `or` and `not`";
+
+/// The values that a condition can read, which are the same for all nodes of a group.
+pub(crate) struct Facts<'a> {
+    pub chain: &'a Declaration,
+    /// The fields that set parameters, of which the first has the highest precedence.
+    pub settings: Vec<&'a Chain>,
+    pub role: Role,
+    pub group: &'a str,
+}
+
+impl<'a> Facts<'a> {
+    /// Returns values with which the conditions of a Chain can be checked without a testnet.
+    pub fn sample(chain: &'a Declaration) -> Self {
+        Self { chain, settings: Vec::new(), role: Role::Validator, group: "" }
+    }
+
+    /// Evaluates all branches of a condition, so that an error does not depend on the values. The error is a
+    /// message for the user.
+    pub fn satisfy(&self, condition: &str) -> Result<bool, String> {
+        let condition = condition.trim();
+        if condition.starts_with("{{") {
+            return Err("is an expression, not a template: write it without `{{ }}`".to_owned());
+        }
+        if condition.len() > MAX_LENGTH || condition.matches(['(', '[', '{']).count() > MAX_BRACKETS {
+            return Err(format!(
+                "is too long: at most {MAX_LENGTH} characters and {MAX_BRACKETS} pairs of brackets are allowed"
+            ));
+        }
+        let parsed = parse_expr(condition)
+            .map_err(|error| format!("{}: {}", error.kind(), error.detail().unwrap_or_default()))?;
+        self.truth(&parsed)
+    }
+
+    fn truth(&self, expression: &Expr<'_>) -> Result<bool, String> {
+        match expression {
+            Expr::Const(constant) => Ok(constant.value.is_true()),
+            Expr::UnaryOp(unary) if matches!(unary.op, UnaryOpKind::Not) => Ok(!self.truth(&unary.expr)?),
+            Expr::BinOp(binary) => match (&binary.op, &binary.left, &binary.right) {
+                (BinOpKind::ScAnd, left, right) => Ok(self.truth(left)? & self.truth(right)?),
+                (BinOpKind::ScOr, left, right) => Ok(self.truth(left)? | self.truth(right)?),
+                (BinOpKind::Eq, left, right) => self.equals(left, right),
+                (BinOpKind::Ne, left, right) => Ok(!self.equals(left, right)?),
+                (BinOpKind::In, left, Expr::List(list)) if !list.items.is_empty() => {
+                    list.items.iter().try_fold(false, |found, item| Ok(found | self.equals(left, item)?))
+                }
+                _ => Err(UNSUPPORTED.to_owned()),
+            },
+            variable => self.with_variable(variable, |_, value| {
+                Ok(match value {
+                    None | Some(ParameterValue::Unread { .. }) => false,
+                    Some(ParameterValue::Boolean(value)) => *value,
+                    Some(ParameterValue::Integer(number)) => *number != 0,
+                    Some(ParameterValue::String(text)) => !text.is_empty(),
+                })
+            }),
+        }
+    }
+
+    /// Refuses a constant that the variable can never have, because a typo would silently drop a process.
+    fn equals(&self, left: &Expr<'_>, right: &Expr<'_>) -> Result<bool, String> {
+        let ((variable, Expr::Const(constant)) | (Expr::Const(constant), variable)) = (left, right) else {
+            return Err(UNSUPPORTED.to_owned());
+        };
+        let constant = match constant.value.kind() {
+            ValueKind::Bool => Some(ParameterValue::Boolean(constant.value.is_true())),
+            ValueKind::Number => constant.value.as_i64().map(ParameterValue::Integer),
+            _ => constant.value.as_str().map(|text| ParameterValue::String(text.to_owned())),
+        };
+        let constant = constant.ok_or(UNSUPPORTED)?;
+        self.with_variable(variable, |declared, value| {
+            declared.mismatch(&constant).map_or(Ok(value == Some(&constant)), Err)
+        })
+    }
+
+    /// Calls `read` with a variable's declaration and value. Only an invalid testnet leaves it without a value.
+    fn with_variable(
+        &self,
+        variable: &Expr<'_>,
+        read: impl FnOnce(&Parameter, Option<&ParameterValue>) -> Result<bool, String>,
+    ) -> Result<bool, String> {
+        let Expr::GetAttr(field) = variable else { return Err(UNSUPPORTED.to_owned()) };
+        let Expr::Var(owner) = &field.expr else { return Err(UNSUPPORTED.to_owned()) };
+        let text = |text: &str| ParameterValue::String(text.to_owned());
+        let one_of = |values| Parameter {
+            kind: ParameterType::String,
+            about: None,
+            default: None,
+            example: None,
+            values,
+        };
+        match (owner.id, field.name) {
+            ("node", "role") => {
+                read(&one_of(Role::ALL.map(Role::as_str).map(text).into()), Some(&text(self.role.as_str())))
+            }
+            ("node", "group") => read(&one_of(Vec::new()), Some(&text(self.group))),
+            ("parameters", name) => {
+                let declared = self.chain.parameters.get(name).ok_or_else(|| {
+                    let known: Vec<&str> = self.chain.parameters.keys().map(String::as_str).collect();
+                    if known.is_empty() {
+                        return format!("the Chain has no parameter `{name}`: declare it in `parameters`");
+                    }
+                    suggest::unknown("parameter", name, &known)
+                })?;
+                let given = self.settings.iter().find_map(|chain| chain.parameters().get(name));
+                read(declared, given.or(declared.default.as_ref()))
+            }
+            _ => Err(UNSUPPORTED.to_owned()),
+        }
+    }
+}
