@@ -34,9 +34,11 @@ forbid netsplit-plan tokio kube-client tonic netsplit-config netsplit-core
 forbid netsplit-patch tokio kube-client tonic
 forbid netsplit-explore tokio kube-client tonic
 forbid netsplit-signing tokio tonic netsplit-spec netsplit-core
-# Images are fetched with blocking calls, by a crate that knows nothing else of this workspace.
-mapfile -t others < <(sed -n 's/^\(netsplit-[a-z-]*\) = { path.*/\1/p' Cargo.toml | grep -vx netsplit-images)
-forbid netsplit-images tokio "${others[@]}"
+# These know nothing else of this workspace. Images are fetched with blocking calls, and a genesis needs no I/O.
+for package in netsplit-{images,ethereum-genesis}; do
+    mapfile -t others < <(sed -n 's/^\(netsplit-[a-z-]*\) = { path.*/\1/p' Cargo.toml | grep -vx "$package")
+    forbid "$package" tokio "${others[@]}"
+done
 forbid netsplit-links netsplit-core netsplit-config netsplit-net netsplit-store netsplit-bft tonic
 # It is linked statically and runs in any image: system calls and nothing else.
 forbid netsplit-node-shim tokio tonic serde netsplit-proto netsplit-links netsplit-backend
