@@ -2,16 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Patch;
 use crate::declaration::MAX_ITEMS;
 use crate::form::{HasForm as _, Written, list, words};
 use crate::read::declaration::source;
+use crate::{EthereumGenesisStep, Patch};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(rename_all = "camelCase")]
 pub struct Setup {
     /// The steps, which run in the folder that contains the folders of all nodes. A step is a command,
-    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`.
+    /// `{each: COMMAND}`, or a map with one of `run`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32` and
+    /// `ethereumGenesis`.
     #[field(need = "commands: [my-node testnet --out .]", form = list("commands", MAX_ITEMS, SetupCommand::form))]
     pub commands: Vec<SetupCommand>,
     /// A template for the name of a node's folder. The default is the node's name.
@@ -54,7 +55,8 @@ impl SetupCommand {
     }
 }
 
-/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`.
+/// One step of a ceremony. A valid step has exactly one of `run`, `copy`, `write`, `merge`, `patch`, `replace`,
+/// `bech32` and `ethereumGenesis`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Written)]
 #[serde(default)]
 pub struct SetupStep {
@@ -100,6 +102,9 @@ pub struct SetupStep {
     /// Changes the prefix of the Bech32 addresses in a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bech32: Option<Bech32Step>,
+    /// Writes an Ethereum genesis and the validators' keys into the nodes' folders.
+    #[serde(rename = "ethereumGenesis", skip_serializing_if = "Option::is_none")]
+    pub ethereum_genesis: Option<EthereumGenesisStep>,
     /// Repeats the step in the folder of each of these nodes.
     #[serde(rename = "in", skip_serializing_if = "Option::is_none")]
     #[field(name = "in", form = words("set of nodes", &StepFolders::ALL, StepFolders::as_str))]

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod encoding;
+mod ethereum;
 mod job;
 #[cfg(test)]
 mod tests;
@@ -54,6 +55,8 @@ pub enum CeremonyStep {
         text: String,
         by: String,
     },
+    /// Writes an Ethereum genesis into the folder of each node, and keys into those of the validators.
+    EthereumGenesis(Box<netsplit_ethereum_genesis::Settings>),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

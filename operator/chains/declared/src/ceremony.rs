@@ -1,5 +1,7 @@
 //! Renders the steps of a Chain's `setup`.
 
+mod ethereum;
+
 use std::path::{Component, Path, PathBuf};
 
 use netsplit_chain_api::{
@@ -159,8 +161,12 @@ impl Renderer<'_> {
                 prefix_from: path("bech32.prefixFrom", prefix_from)?,
                 key: patches::key_path(&at("bech32.key"), key, templates)?,
             },
+            SetupStep { ethereum_genesis: Some(genesis), .. } => CeremonyStep::EthereumGenesis(
+                ethereum::settings(self, &at("ethereumGenesis"), genesis)?.into(),
+            ),
             _ => {
-                let problem = "needs one of `run`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`";
+                let problem = "needs one of `run`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32` and \
+                               `ethereumGenesis`";
                 return Err(templates.error_at(field, problem));
             }
         }])

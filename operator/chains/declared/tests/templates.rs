@@ -4,6 +4,8 @@
 
 #[path = "templates/configuration.rs"]
 mod configuration;
+#[path = "templates/ethereum_genesis.rs"]
+mod ethereum_genesis;
 #[path = "templates/lifecycle.rs"]
 mod lifecycle;
 #[path = "templates/ports.rs"]

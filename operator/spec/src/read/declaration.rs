@@ -192,10 +192,12 @@ fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep>
         step.bech32.is_some(),
         step.merge.is_some(),
         step.replace.is_some(),
+        step.ethereum_genesis.is_some(),
     ];
     let why = match (step.copy.is_some() || step.write.is_some() || step.merge.is_some(), &step.to) {
         _ if actions.into_iter().filter(|is_given| *is_given).count() != 1 => {
-            "needs exactly one of `run`, `each`, `copy`, `write`, `merge`, `patch`, `replace` and `bech32`"
+            "needs exactly one of `run`, `each`, `copy`, `write`, `merge`, `patch`, `replace`, `bech32` and \
+             `ethereumGenesis`"
         }
         (true, None) => "needs a destination: write for example `to: config/genesis.json`",
         (false, Some(_)) => "only `copy`, `write` and `merge` have a `to`: remove it",
@@ -203,6 +205,9 @@ fn setup_step(report: &mut Report, node: &Node, path: &str) -> Option<SetupStep>
             "only `run` has an `image` or a `hint`: remove it"
         }
         _ if step.run.is_none() && step.otherwise.is_some() => "only `run` has an `otherwise`: remove it",
+        _ if step.ethereum_genesis.is_some() && step.folders.is_some() => {
+            "`ethereumGenesis` writes into the folders of all nodes at once: remove `in`"
+        }
         _ => return Some(step),
     };
     report.problem(path, why);

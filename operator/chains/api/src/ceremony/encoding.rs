@@ -48,6 +48,9 @@ impl CeremonyJob {
                 CeremonyStep::Bech32 { file, prefix_from, key } => {
                     postcard::to_io(&("bech32", file, prefix_from, key), hasher)
                 }
+                CeremonyStep::EthereumGenesis(settings) => {
+                    postcard::to_io(&("ethereumGenesis", settings), hasher)
+                }
             }?;
         }
         for patches in &self.ceremony.patches {

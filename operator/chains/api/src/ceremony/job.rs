@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::{Ceremony, CeremonyCommand, CeremonyStep, addresses};
+use super::{Ceremony, CeremonyCommand, CeremonyStep, addresses, ethereum};
 use crate::{ArtifactFile, ArtifactsError, NodeArtifacts};
 
 const COMMAND_LIMIT: Duration = Duration::from_mins(5);
@@ -101,6 +101,12 @@ impl CeremonyJob {
                     addresses::set_prefix(&root.join(file), prefix)
                         .map_err(cannot(format!("change the addresses in {}", file.display())))?;
                 }
+                CeremonyStep::EthereumGenesis(settings) => {
+                    let folders = self.ceremony.folders.iter().map(|folder| root.join(folder)).collect();
+                    ethereum::write_genesis((**settings).clone(), folders)
+                        .await
+                        .map_err(cannot("make the Ethereum genesis".to_owned()))?;
+                }
                 CeremonyStep::Patch(patch) => {
                     let file = root.join(&patch.path);
                     let contents = fs::read(&file).map_err(|error| patch.error(error))?;
@@ -149,6 +155,7 @@ impl CeremonyJob {
                 CeremonyStep::Copy { .. }
                 | CeremonyStep::Merge { .. }
                 | CeremonyStep::Patch(_)
+                | CeremonyStep::EthereumGenesis(_)
                 | CeremonyStep::Bech32 { .. } => {}
             }
         }
@@ -235,7 +242,7 @@ fn merge(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Writes a file below `folder`. A file that already exists keeps its permissions.
-fn write(folder: &Path, file: &ArtifactFile) -> io::Result<()> {
+pub(super) fn write(folder: &Path, file: &ArtifactFile) -> io::Result<()> {
     let path = folder.join(&file.path);
     fs::create_dir_all(path.parent().unwrap_or(folder))?;
     fs::File::options()

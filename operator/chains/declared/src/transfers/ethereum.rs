@@ -113,6 +113,15 @@ impl Wallet {
         }
     }
 
+    pub fn chain_id(&self) -> u64 {
+        self.settings.chain_id
+    }
+
+    /// Returns the address of each account, with the balance that the genesis must give it.
+    pub fn balances(&self) -> impl Iterator<Item = (Address, u128)> {
+        (0..self.accounts.derived.len()).map(|index| (self.account(index).address(), self.balance))
+    }
+
     pub(super) fn funding(&self) -> Value {
         self.accounts.funding(self.balance, |index| self.account(index).address().to_string())
     }

@@ -17,8 +17,9 @@ fn document(kind: &str, spec: &str) -> String {
 }
 
 /// Reads a testnet with a full node, two validators `a`, and a validator `b` that has the fields `group`.
-fn testnet(chain: &str, parameters: &str, group: &str) -> Result<Testnet, String> {
-    let chain = format!("command: node, height: get('/'), block: {{id: get('/id')}}, {chain}");
+pub(super) fn testnet(chain: &str, parameters: &str, group: &str) -> Result<Testnet, String> {
+    let block = "id: get('/id'), transactions: get('/all'), results: get('/results')";
+    let chain = format!("command: node, height: get('/'), block: {{{block}}}, {chain}");
     let testnet = format!(
         "chain: {{name: t, parameters: {{{parameters}}}}}, blockTime: 1s, \
          nodes: [{{name: f, role: full}}, {{name: a, count: 2}}, {{name: b, {group}}}]"
