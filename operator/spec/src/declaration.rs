@@ -174,6 +174,11 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub lowest_height: Option<String>,
+    /// An expression that says whether the node has the block at `height`, for an API that cannot name its oldest
+    /// block. netsplit then searches for that block, from `lowestHeight` on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = source())]
+    pub has_block: Option<String>,
     /// Expressions that read the block at the height in the variable `height`.
     #[field(need = "block: {get: \"rpc('getblock', height)\", id: it.hash}", or = BlockFields::default())]
     pub block: BlockFields,

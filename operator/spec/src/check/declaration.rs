@@ -63,6 +63,7 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     let skips_blocks = chain.join.as_ref().is_some_and(|join| join.skips_blocks);
     let companions = [
         ("join.skipsBlocks", skips_blocks, "lowestHeight", chain.lowest_height.is_some()),
+        ("hasBlock", chain.has_block.is_some(), "lowestHeight", chain.lowest_height.is_some()),
         ("block.batch", chain.block.batch.is_some(), "block.get", chain.block.get.is_some()),
         ("maxLostBlocks", chain.max_lost_blocks.is_some(), "losesRecentBlocks", chain.loses_recent_blocks),
         ("send", chain.send.is_some(), "block.transactions", chain.block.transactions.is_some()),

@@ -19,7 +19,7 @@ use serde_json::{Map, Value as Json};
 const ANSWERS: &str = "the answers";
 
 /// The functions that send a request to the node.
-pub(super) const CALLS: [&str; 6] = ["rpc", "rpcAt", "get", "post", "put", "metric"];
+pub(super) const CALLS: [&str; 7] = ["rpc", "rpcAt", "get", "exists", "post", "put", "metric"];
 
 pub(super) const MIXED_PARAMETERS: &str = "JSON-RPC takes parameters by position or by name, not both";
 
@@ -45,6 +45,7 @@ impl std::fmt::Display for Call {
 pub(crate) enum Request {
     Rpc { method: String, params: Json },
     Get { path: String },
+    Exists { path: String },
     Write { method: Method, path: String, body: Json },
     Metric { name: String },
 }
@@ -53,7 +54,7 @@ impl std::fmt::Display for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Rpc { method, params } => write!(f, "rpc {method} {params}"),
-            Self::Get { path } => write!(f, "GET {path}"),
+            Self::Get { path } | Self::Exists { path } => write!(f, "GET {path}"),
             Self::Write { method, path, body } => write!(f, "{method} {path} {body}"),
             Self::Metric { name } => write!(f, "metric {name}"),
         }
@@ -67,7 +68,9 @@ impl Request {
             Self::Rpc { method: text, params: json } | Self::Write { path: text, body: json, .. } => {
                 text.len() + super::size::of_json(json)
             }
-            Self::Get { path: text } | Self::Metric { name: text } => text.len(),
+            Self::Get { path: text } | Self::Exists { path: text } | Self::Metric { name: text } => {
+                text.len()
+            }
         }
     }
 }
@@ -195,6 +198,9 @@ pub(super) fn add_to(environment: &mut Environment<'static>) {
     environment.add_function("get", |state: &State<'_, '_>, to: &str, keywords: Kwargs| {
         call(state, port(&keywords)?, || Ok(Request::Get { path: path(to)? }))
     });
+    environment.add_function("exists", |state: &State<'_, '_>, to: &str, keywords: Kwargs| {
+        call(state, port(&keywords)?, || Ok(Request::Exists { path: path(to)? }))
+    });
     for (name, method) in [("post", Method::POST), ("put", Method::PUT)] {
         environment.add_function(
             name,
@@ -222,6 +228,7 @@ mod tests {
     fn each_call_can_choose_a_port() {
         for (text, wanted) in [
             ("get('/a', port='b')", "b: GET /a"),
+            ("exists('/a', port='b')", "b: GET /a"),
             ("post('/a', port='b')", "b: POST /a {}"),
             ("put('/a', {'port': 1}, port='b')", r#"b: PUT /a {"port":1}"#),
             ("post('/a', dict(port='b'))", r#"POST /a {"port":"b"}"#),

@@ -358,9 +358,8 @@ fn guard_of(expr: &Expr<'_>, optional: Optional) -> Option<(&'static str, String
 /// Returns the argument with which a call of the node chooses a port.
 fn port_of<'a, 's>(function: &str, arguments: &'a [CallArg<'s>]) -> Option<&'a Expr<'s>> {
     arguments.iter().find_map(|argument| match (function, argument) {
-        ("rpcAt", CallArg::Pos(port)) | ("get" | "post" | "put" | "metric", CallArg::Kwarg("port", port)) => {
-            Some(port)
-        }
+        ("rpcAt", CallArg::Pos(port))
+        | ("get" | "exists" | "post" | "put" | "metric", CallArg::Kwarg("port", port)) => Some(port),
         _ => None,
     })
 }

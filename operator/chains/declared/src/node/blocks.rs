@@ -70,8 +70,8 @@ impl Node {
         Ok(Heights { newest, last_final: reported.unwrap_or(by_depth) })
     }
 
-    /// Evaluates `lowestHeight`. Returns `None` if the Chain lacks that field, its value is `none`, or the node has
-    /// no final block.
+    /// Evaluates `lowestHeight` and `hasBlock`. Returns `None` if the Chain lacks the former, its value is `none`,
+    /// or the node has no final block.
     pub(super) async fn lowest_height(&self, heights: Heights) -> Result<Option<u64>, ClientError> {
         let expression = self.chain.expressions.lowest_height.as_ref().filter(|_| heights.last_final > 0);
         let Some(expression) = expression else { return Ok(None) };
@@ -86,7 +86,25 @@ impl Node {
                 self.inconsistent(expression.field, format!("it gives {lowest}, which is above `height`"))
             );
         }
-        Ok(Some(lowest.max(1)))
+        self.first_present(lowest.max(1), heights.last_final).await.map(Some)
+    }
+
+    /// Returns the first height from `lowest` on for which `hasBlock` holds, or the one after `last_final`.
+    async fn first_present(&self, mut lowest: u64, last_final: u64) -> Result<u64, ClientError> {
+        let Some(expression) = &self.chain.expressions.has_block else { return Ok(lowest) };
+        let mut present = last_final + 1;
+        // Begin with the oldest block. If the node has it, a gap above it is a loss and must not raise the result.
+        let mut height = lowest;
+        while lowest < present {
+            let with = With { own: &[("height", height.into())], ..With::default() };
+            if self.read(expression, with, values::boolean).await?.0 {
+                present = height;
+            } else {
+                lowest = height + 1;
+            }
+            height = lowest.midpoint(present);
+        }
+        Ok(lowest)
     }
 
     /// Evaluates `block.get`, if the Chain has it.

@@ -84,7 +84,7 @@ impl Node {
                 let body = json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params });
                 (Method::POST, rpc_path.as_deref().unwrap_or("/"), Some(body.to_string()))
             }
-            Request::Get { path } => (Method::GET, path.as_str(), None),
+            Request::Get { path } | Request::Exists { path } => (Method::GET, path.as_str(), None),
             Request::Write { method, path, body } => (method.clone(), path.as_str(), Some(body.to_string())),
             Request::Metric { .. } => (Method::GET, metrics_path.unwrap_or("/metrics"), None),
         };

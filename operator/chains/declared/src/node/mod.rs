@@ -335,7 +335,8 @@ fn interpret(call: &Call, Answer { status, body }: &Answer) -> Result<Value, Fai
     if let (Request::Rpc { .. }, Some(error)) = (request, field("error").filter(|error| !error.is_none())) {
         return Err(refused(&format!("the error {error}")));
     }
-    if !status.is_success() {
+    let is_absent = matches!(request, Request::Exists { .. }) && *status == hyper::StatusCode::NOT_FOUND;
+    if !status.is_success() && !is_absent {
         return Err(refused(&format!("status {status} {}", text())));
     }
     match request {
@@ -361,6 +362,7 @@ fn interpret(call: &Call, Answer { status, body }: &Answer) -> Result<Value, Fai
                 .map(Value::from)
                 .ok_or_else(|| Failure::Unusable(format!("the node has no series `{name}`")))
         }
+        Request::Exists { .. } => Ok((!is_absent).into()),
         Request::Get { .. } | Request::Write { .. } => Ok(json.unwrap_or_else(|| text().trim().into())),
     }
 }
@@ -420,6 +422,16 @@ mod tests {
         let of = |body: &'static str| interpret(&call, &Answer { status, body: body.into() });
         assert!(matches!(of(""), Err(Failure::Unreachable(_))));
         assert!(matches!(of("{}"), Err(Failure::Unusable(_))));
+    }
+
+    #[test]
+    fn only_status_404_says_that_a_path_does_not_exist() {
+        let call = Call { port: None, request: Request::Exists { path: "/a".to_owned() } };
+        let of = |status: u16| {
+            let answer = Answer { status: status.try_into().unwrap(), body: "{}".into() };
+            interpret(&call, &answer).ok().map(|value| value.is_true())
+        };
+        assert_eq!([200, 404, 400, 503].map(of), [Some(true), Some(false), None, None]);
     }
 
     #[test]

@@ -46,6 +46,9 @@ impl Rpc for Mutex<Store> {
                 _ => store.heights[0],
             }));
         };
+        if method == "has" {
+            return Ok(json!(!store.missing.contains(&height)));
+        }
         store.asked.push(height);
         if store.missing.contains(&height) && store.refusals > 0 {
             store.refusals -= 1;
@@ -60,7 +63,10 @@ fn store(lowest: &[u64], missing: Range<u64>) -> Store {
 }
 
 fn start(has_field: bool, store: Store) -> (Arc<Mutex<Store>>, Client) {
-    let field = if has_field { "  lowestHeight: rpc('lowest')\n" } else { "" };
+    start_with(if has_field { "  lowestHeight: rpc('lowest')\n" } else { "" }, store)
+}
+
+fn start_with(field: &str, store: Store) -> (Arc<Mutex<Store>>, Client) {
     let store = Arc::new(Mutex::new(store));
     let spec = SPEC.replace("  block:", &format!("{field}  block:"));
     (Arc::clone(&store), Client::of_final_blocks(node_of(&spec, store)))
@@ -99,6 +105,18 @@ async fn a_stream_tells_a_block_that_was_just_pruned_from_one_that_is_withheld()
             (is_pruned, !is_pruned)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_oldest_block_is_searched_from_the_lowest_height_on() {
+    let found = async |lowest: u64, missing: Range<u64>| {
+        let fields = "  lowestHeight: rpc('lowest')\n  hasBlock: rpc('has', at=height)\n";
+        start_with(fields, store(&[lowest], missing)).1.status().await.unwrap().lowest_height
+    };
+    for oldest in 1..=HEIGHT + 1 {
+        assert_eq!(found(5, 1..oldest).await, Some(oldest.max(5)));
+    }
+    assert_eq!(found(1, 2..HEIGHT).await, Some(1), "a gap is a loss");
 }
 
 #[tokio::test(start_paused = true)]

@@ -54,6 +54,10 @@ pub(super) fn present(value: &Value) -> Result<(), &'static str> {
     if value.is_undefined() || value.is_none() { Err("a block") } else { Ok(()) }
 }
 
+pub(super) fn boolean(value: &Value) -> Result<bool, &'static str> {
+    (value.kind() == ValueKind::Bool).then(|| value.is_true()).ok_or("`true` or `false`")
+}
+
 pub(crate) fn number(value: &Value) -> Result<u64, &'static str> {
     let number = u64::try_from(value.clone()).ok().filter(|number| value.is_number() && *number < 1 << 53);
     number.ok_or(if value.as_str().is_some() { "a whole number: add `| number`" } else { "a whole number" })

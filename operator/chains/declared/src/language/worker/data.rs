@@ -80,6 +80,7 @@ impl BorshSerialize for Request {
         let (call, text, json) = match self {
             Self::Rpc { method, params } => ("rpc", method, params),
             Self::Get { path } => ("get", path, &Json::Null),
+            Self::Exists { path } => ("exists", path, &Json::Null),
             Self::Write { method, path, body } => (method.as_str(), path, body),
             Self::Metric { name } => ("metric", name, &Json::Null),
         };
@@ -95,6 +96,7 @@ impl BorshDeserialize for Request {
         Ok(match call.as_str() {
             "rpc" => Self::Rpc { method: text, params: json },
             "get" => Self::Get { path: text },
+            "exists" => Self::Exists { path: text },
             "metric" => Self::Metric { name: text },
             method => {
                 Self::Write { method: method.parse().map_err(io::Error::other)?, path: text, body: json }
@@ -145,6 +147,7 @@ mod tests {
         for request in [
             Request::Rpc { method: "status".to_owned(), params: json.clone() },
             Request::Get { path: "/a".to_owned() },
+            Request::Exists { path: "/a".to_owned() },
             Request::Write { method: hyper::Method::PUT, path: "/b".to_owned(), body: json },
             Request::Metric { name: "up".to_owned() },
         ] {
