@@ -48,6 +48,18 @@ pub fn lodestar() -> PathBuf {
     built_by_script("lodestar")
 }
 
+/// Returns the variables that name Prysm's beacon node and validator client, with their values. No package registry
+/// has Prysm, so without them this reports the scenario as skipped.
+pub fn prysm() -> Option<[(&'static str, PathBuf); 2]> {
+    let [beacon, validator] = ["NETSPLIT_BEACON_CHAIN", "NETSPLIT_VALIDATOR"]
+        .map(|name| env::var_os(name).filter(|path| !path.is_empty()).map(|path| (name, path.into())));
+    let both = beacon.zip(validator).map(Into::into);
+    if both.is_none() {
+        netsplit_testkit::skipped("without Prysm: set NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR");
+    }
+    both
+}
+
 /// Returns the path of wasmd, and builds it first if it is not cached. Its other builds are in the same
 /// folder.
 pub fn wasmd() -> PathBuf {

@@ -10,7 +10,7 @@ examples=("${@:3}")
 # swap.sh, not `netsplit run`, starts the experiments of swap.yaml.
 [ ${#examples[@]} != 0 ] || mapfile -t examples < <(grep -l '^kind: Experiment' -- *.yaml | grep -vx swap.yaml)
 
-declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1 [slashing]=1)
+declare -A fails=([majority]=1 [selfish]=1 [exposed]=1 [faulty-release]=1 [slashing]=1 [devnet-slashing]=1)
 NETSPLIT_COMETBFT=$(../scripts/cometbft.sh)/cometbft
 ../scripts/setup.sh chains
 if [[ " ${examples[*]} " = *" clique.yaml "* && -z ${NETSPLIT_GETH-} ]]; then
@@ -44,6 +44,10 @@ experiments() { awk '/^kind:/ {is = $2 == "Experiment"} is && sub(/^(metadata: *
 
 code=0
 for example in "${examples[@]}"; do
+    if [[ $example = ethereum-devnet* && -z ${NETSPLIT_BEACON_CHAIN-} ]]; then
+        echo "skipped without Prysm (NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR): $example"
+        continue
+    fi
     names=$(experiments "$example")
     [ -n "$names" ] || { echo "$example has no experiment" >&2; exit 2; }
     # clique.yaml needs an older geth.

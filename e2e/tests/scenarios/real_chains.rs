@@ -25,7 +25,10 @@ fn lab() -> Lab {
 
 /// Returns the arguments of each `netsplit` command in a guide, except the commands for a cluster.
 fn local_commands(guide: &str) -> Vec<String> {
-    let text = read(guide);
+    local_commands_in(&read(guide))
+}
+
+fn local_commands_in(text: &str) -> Vec<String> {
     let commands = text.lines().filter_map(|line| line.strip_prefix("    netsplit "));
     commands.filter(|command| !command.starts_with("--on kubernetes")).map(str::to_owned).collect()
 }

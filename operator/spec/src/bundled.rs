@@ -19,8 +19,9 @@ macro_rules! bundled {
     };
 }
 
-pub static ALL: [Bundled; 10] = bundled!(
+pub static ALL: [Bundled; 11] = bundled!(
     "cosmos",
+    "ethereum-devnet",
     "ethereum",
     "bitcoin",
     "btcd",

@@ -1,11 +1,12 @@
-//! Runs the bundled chain `ethereum` with geth and Lodestar.
+//! Runs the bundled chains `ethereum-devnet` with geth and Prysm, and `ethereum` with geth and Lodestar.
 
 use std::time::Duration;
 
-use netsplit_e2e::{Lab, exit, geth, lodestar, until};
+use netsplit_e2e::{Lab, exit, geth, lodestar, prysm, until};
 use serde_json::Value;
 
-use super::local_commands;
+use super::local_commands_in;
+use crate::chains::read;
 
 const RUN_LIMIT: Duration = Duration::from_mins(8);
 
@@ -16,11 +17,40 @@ fn lab() -> Lab {
     lab
 }
 
+/// Returns the guide's commands for `ethereum-devnet`, and those for `ethereum`.
+fn guide() -> [Vec<String>; 2] {
+    let text = read("docs/guides/ethereum.md");
+    <[&str; 2]>::from(text.split_once("## The older chain").unwrap()).map(local_commands_in)
+}
+
+#[test]
+fn the_commands_for_the_devnet_end_as_the_guide_says() {
+    let Some(prysm) = prysm() else { return };
+    let mut lab = Lab::new();
+    lab.set("NETSPLIT_GETH", &geth());
+    for (variable, path) in prysm {
+        lab.set(variable, &path);
+    }
+    let [commands, _] = guide();
+    assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum-devnet")).count(), 5);
+    for command in commands {
+        let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);
+        println!("{}{}", ended.stderr, ended.stdout);
+        if command == "run ethereum-devnet-slashing.yaml" {
+            assert_eq!(ended.code, Some(exit::FAILED));
+            assert!(ended.stdout.contains("against careless-0 (validator "));
+        } else {
+            assert_eq!(ended.code, Some(exit::PASSED), "{command}");
+        }
+    }
+    lab.assert_nothing_left();
+}
+
 /// The guide runs all three examples unchanged, on one testnet.
 #[test]
 fn the_commands_of_the_ethereum_guide_end_as_it_says() {
     let lab = lab();
-    let commands = local_commands("docs/guides/ethereum.md");
+    let [_, commands] = guide();
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum")).count(), 3);
     for command in commands {
         let ended = lab.start(&command.split_whitespace().collect::<Vec<_>>()).wait(RUN_LIMIT);

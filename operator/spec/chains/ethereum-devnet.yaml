@@ -1,0 +1,147 @@
+# Ethereum's proof of stake from the Electra fork on, with unchanged clients. Each node runs an execution client and a beacon
+# node, and a validator also runs a validator client. All clients use the same ports, so that a group can replace one of them.
+apiVersion: netsplit.dev/v1alpha1
+kind: Chain
+metadata: {name: ethereum-devnet}
+spec:
+  about: today's Ethereum with geth and Prysm; whole seconds a slot
+  install: put geth on the PATH, and Prysm's `beacon-chain` and `validator`, built for the Chain's `preset`
+  parameters:
+    execution: {type: string, default: geth, values: [geth], about: the execution client}
+    consensus: {type: string, default: prysm, values: [prysm], about: the beacon node and the validator client}
+    sync: {type: string, default: genesis, values: [genesis, checkpoint], about: how a full node syncs after a `join`}
+    slasher: {type: boolean, default: false, about: whether the beacon node looks for double votes and reports them}
+    preset: {type: string, default: minimal, values: [minimal, mainnet], about: the preset for which the consensus clients were built}
+    chainId: {type: integer, default: 1337, about: the chain ID}
+    keysPerStake: {type: integer, default: 8, about: the number of validator keys for each unit of stake}
+    fuluEpoch: {type: integer, default: 1, about: the epoch of the Fulu fork}
+    gloasEpoch: {type: integer, default: 0, about: "the epoch of the Gloas fork, or 0 for none"}
+    blobSchedule: {type: string, default: "", about: a JSON list of the forks that change the number of blobs}
+    accounts: {type: string, default: "", about: "further accounts and contracts, as in `alloc` of genesis.json"}
+    config: {type: string, default: "", about: further lines of the consensus layer's config.yaml}
+    startWithin: {type: string, default: "", about: "the time until the genesis; by default, it follows the number of nodes"}
+    generator: {type: string, default: "", about: "a shell script that changes or replaces the genesis, usually as {from: FILE}"}
+    gethImage: {type: string, default: "", about: the image of geth}
+    beaconImage: {type: string, default: "", about: the image of Prysm's beacon node}
+    validatorImage: {type: string, default: "", about: the image of Prysm's validator client}
+    generatorImage: {type: string, default: "", about: the image in which the generator runs}
+  ports:
+    peer: [9000/tcp, 30303/tcp]
+    api: 8545
+    named:
+      beacon: {port: 5052}
+      executionMetrics: {port: 6060, process: execution}
+      beaconMetrics: {port: 5054, process: beacon}
+      validatorMetrics: {port: 5064, process: validator}
+  staked: true
+  quorum: ">=2/3"
+  start: {within: "{{ parameters.startWithin or (14 + 4 * (nodes | length)) ~ 's' }}"}
+  gracePeriod: 20s
+  keys: {execution: secp256k1, beacon: secp256k1, jwt: secp256k1}
+  files:
+    jwt: {template: "{{ node.keys.jwt.secret }}", secret: true}
+    execution.key: {template: "{{ node.keys.execution.secret }}", secret: true}
+    beacon.key: {template: "{{ node.keys.beacon.secret }}", secret: true}
+    geth.toml: |
+      [Eth]
+      SyncMode = "full"
+      [Node.P2P]
+      StaticNodes = [{% for peer in node.neighbours %}
+        "enode://{{ peer.keys.execution.public }}@{{ peer.host | at(30303) }}",{% endfor %}
+      ]
+  setup:
+    commands:
+      - ethereumGenesis:
+          chainId: "{{ parameters.chainId }}"
+          preset: "{{ parameters.preset }}"
+          keysPerStake: "{{ parameters.keysPerStake }}"
+          forks: {fulu: "{{ parameters.fuluEpoch }}", gloas: "{{ parameters.gloasEpoch or 'never' }}"}
+          blobSchedule: "{{ parameters.blobSchedule }}"
+          accounts: "{{ parameters.accounts }}"
+          config: "{{ parameters.config }}"
+      - {if: parameters.generator, write: "{{ parameters.generator }}", to: generator.sh}
+      - if: parameters.generator
+        run: sh -e generator.sh {{ genesisTime }} {% for one in nodes %} {{ one.name }} {% endfor %}
+        image: "{{ parameters.generatorImage }}"
+  # The node has its own network namespace. Listening on all of its addresses lets its processes and scripts use localhost.
+  sidecars:
+    # The execution client comes first, because a beacon node that does not find it waits for 15 s.
+    - name: execution
+      if: parameters.execution == 'geth'
+      image: "{{ parameters.gethImage }}"
+      port: 8551
+      version: rpc('web3_clientVersion')
+      metricsPath: /debug/metrics/prometheus
+      init: [geth --datadir data/geth --cache 64 init genesis/genesis.json]
+      # Without `nolocals`, geth reports success for a transaction that its full pool has refused.
+      command: >-
+        geth --config geth.toml --datadir data/geth --networkid {{ parameters.chainId }} --cache 64 --nodekey execution.key
+        --nodiscover --bootnodes= --discovery.dns= --nat none --ipcdisable --authrpc.jwtsecret jwt --txpool.nolocals
+        --http --http.addr 0.0.0.0 --http.vhosts * --http.api eth,net,web3,admin,txpool --metrics --metrics.addr 0.0.0.0
+    - name: beacon
+      if: parameters.consensus == 'prysm'
+      image: "{{ parameters.beaconImage }}"
+      port: 5052
+      version: get('/eth/v1/node/version', port='beacon').data.version
+      metricsPath: /metrics
+      # A few nodes cover all subnets and data columns only if each one takes all of them.
+      command: >-
+        beacon-chain --accept-terms-of-use --datadir data/beacon --chain-config-file genesis/config.yaml
+        --genesis-state genesis/genesis.ssz --contract-deployment-block 0 --execution-endpoint http://127.0.0.1:8551 --jwt-secret jwt
+        --no-discovery --bootstrap-node= --disable-quic --p2p-local-ip {{ node.bind }} --p2p-tcp-port 9000 --p2p-priv-key beacon.key
+        {% for peer in node.neighbours %} --peer /dns/{{ peer.host }}/tcp/9000/p2p/{{ peer.keys.beacon.peerId }} {% endfor %}
+        --min-sync-peers {{ 1 if node.neighbours else 0 }} --minimum-peers-per-subnet 0 --subscribe-all-subnets --supernode
+        {% if parameters.slasher %} --slasher --slasher-datadir data/slasher {% endif %}
+        --http-host 0.0.0.0 --http-port 5052 --monitoring-host 0.0.0.0 --monitoring-port 5054
+        --disable-ephemeral-log-file --disable-log-colors --suggested-fee-recipient 0x0000000000000000000000000000000000000001
+    - name: validator
+      if: parameters.consensus == 'prysm' and node.role == 'validator'
+      image: "{{ parameters.validatorImage }}"
+      metricsPath: /metrics
+      command: >-
+        validator --accept-terms-of-use --datadir data/validator --chain-config-file genesis/config.yaml
+        --wallet-dir validator-keys/prysm --wallet-password-file validator-keys/password.txt
+        --enable-beacon-rest-api --beacon-rest-api-provider http://127.0.0.1:5052 --monitoring-host 0.0.0.0 --monitoring-port 5064
+        --disable-ephemeral-log-file --disable-log-colors --disable-rewards-penalties-logging
+        --suggested-fee-recipient 0x0000000000000000000000000000000000000001
+  # Only a full node can join, and its own process is the beacon node.
+  join:
+    if: parameters.sync == 'checkpoint'
+    skipsBlocks: true
+    args: ["--checkpoint-sync-url=http://{{ peer.host | at(5052) }}"]
+    patches: [{file: geth.toml, set: {Eth.SyncMode: snap}}]
+  # Heights are the execution layer's block numbers, which have no gaps where a slot is skipped.
+  height: rpc('eth_blockNumber') | number
+  lowestHeight: >-
+    rpc('eth_getBlockByNumber', 'earliest', false).number | number if parameters.sync == 'checkpoint' else none if node.customized else 1
+  # The Beacon API cannot name its oldest block. A block's time gives its slot.
+  hasBlock: >-
+    parameters.sync != 'checkpoint' or exists('/eth/v1/beacon/headers/'
+    ~ ((rpc('eth_getBlockByNumber', height | hex, false).timestamp | number - genesisTime) // blockSeconds), port='beacon')
+  # Unlike the standard call, this one does not fail before the first finality.
+  finality: "(rpc('eth_getHeaderByNumber', 'finalized') or {'number': 0}).number | number"
+  finalityBlocks: 32
+  block:
+    get: rpc('eth_getBlockByNumber', height | hex, false)
+    id: it.hash
+    parent: it.parentHash
+    state: it.stateRoot
+    transactions: it.transactions
+    results: rpc('eth_getBlockReceipts', it.hash) | map(attribute='status')
+    success: "0x1"
+    misbehaviour:
+      evidence: >-
+        get('/eth/v2/beacon/blocks/' ~ ((it.timestamp | number - genesisTime) // blockSeconds), port='beacon').data.message.body.proposer_slashings
+        + get('/eth/v2/beacon/blocks/' ~ ((it.timestamp | number - genesisTime) // blockSeconds), port='beacon').data.message.body.attester_slashings
+      accused: >-
+        item.signed_header_1.message.proposer_index if item.signed_header_1 is defined
+        else item.attestation_1.attesting_indices | select('in', item.attestation_2.attesting_indices)
+      kind: "'two blocks for slot ' ~ item.signed_header_1.message.slot if item.signed_header_1 is defined else 'conflicting attestations'"
+      validatorIds: >-
+        range(parameters.keysPerStake * validators | selectattr('index', 'lt', node.index) | map(attribute='stake') | sum,
+        parameters.keysPerStake * validators | selectattr('index', 'le', node.index) | map(attribute='stake') | sum) | list
+  # Without discovery, Prysm cannot answer /eth/v1/node/identity.
+  identity: node.keys.beacon.peerId
+  peers: get('/eth/v1/node/peers?state=connected', port='beacon').data | map(attribute='peer_id')
+  mempool: rpc('txpool_status').pending | number
+  transfers: {ethereum: {chainId: "{{ parameters.chainId }}"}}
