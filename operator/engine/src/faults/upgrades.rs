@@ -154,9 +154,9 @@ fn judge(fault: &Fault, id: u64, node: &str, nodes: &[NodeStatus], views: &[Node
         NodeState::Failed { reason } => Some(reason),
         _ => None,
     };
-    // A sidecar that hangs at its start may go unnoticed, because the node answers without it.
-    let is_starting =
-        fault.effect.single_process().and_then(|name| runs.process(name)).is_some_and(|it| it.is_starting);
+    // A process that hangs at its start may go unnoticed, because another one answers for the node.
+    let process = fault.effect.single_process().unwrap_or(MAIN_PROCESS);
+    let is_starting = runs.process(process).is_some_and(|it| it.is_starting);
     let Some(runs) = upgraded_part(fault, runs) else {
         return Progress::NotStarted(format!("{node} does not report its processes ({state})"));
     };
@@ -347,6 +347,17 @@ mod tests {
         assert_eq!(seen(runs("old", id), false, "2", 0), (true, 0));
         assert_eq!(seen(runs("old", id), false, "1", 0), (false, 1));
         assert_eq!(seen(runs("old", id), false, "1", 150), (false, 0), "the old process has reported that");
+    }
+
+    #[test]
+    fn the_upgrade_of_a_node_waits_until_its_own_process_listens() {
+        let (released, id) = released();
+        let is_proven = |is_starting| {
+            let own =
+                ProcessStatus { name: MAIN_PROCESS.to_owned(), is_starting, ..ProcessStatus::default() };
+            see(&mut released.clone(), Runs { processes: vec![own], ..runs("new", id) }).proven
+        };
+        assert_eq!([true, false].map(is_proven), [false, true]);
     }
 
     #[test]
