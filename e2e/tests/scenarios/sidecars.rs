@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use netsplit_e2e::{PATIENCE, document, until};
+use netsplit_e2e::{Lab, PATIENCE, document, until};
 use serde_json::{Value, json};
 
 use crate::{everywhere::Place as _, here::Here};
@@ -65,4 +65,27 @@ fn each_group_runs_its_active_entries_and_the_last_one_is_its_own_process() {
     let count = |line| log.matches(line).count();
     assert_eq!(["beacon is initialized", "7000 runs usual", "26601"].map(count), [1, 2, 0], "{log}");
     lab.ok(&["down", "clients"]);
+}
+
+#[test]
+fn a_failed_start_names_the_sidecar_and_gives_the_hint_that_its_log_matches() {
+    let lab = Lab::new();
+    let says = "sh -c 'echo cannot read the genesis; exec {{ parameters.then }}'";
+    let chain = json!({
+        "parameters": { "then": { "type": "string", "default": "false" } },
+        "hints": { "read the genesis": "choose the other preset", "disk is full": "make room" },
+        "sidecars": [{ "name": "beacon", "command": says }, { "name": "signer", "command": "sleep 600" }],
+        "height": "get('/')",
+        "block": { "get": "get('/' ~ height)", "id": "it" },
+    });
+    let testnet = json!({ "chain": { "name": "c" }, "blockTime": "1s", "nodes": [{ "name": "a" }] });
+    let file = lab.write("c.yaml", &(document("Chain", "c", &chain) + &document("Testnet", "t", &testnet)));
+    for (options, cause) in [
+        (&[][..], "process `beacon` exited (1)"),
+        (&["--set", "spec.chain.parameters.then=sleep 600", "--timeout", "4s"], "no block was final"),
+    ] {
+        let said = lab.run(&[&["up", "-f", &file, "--detach"], options].concat()).stderr;
+        assert!(said.contains(cause) && said.contains("hint for a-0: choose the other preset"), "{said}");
+        assert!(!said.contains("make room"), "{said}");
+    }
 }

@@ -36,6 +36,10 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
     pub install: Option<String>,
+    /// Advice for a testnet that fails to start, as a map from a text in a node's log to the sentence to show.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(source), or = BTreeMap::new())]
+    pub hints: BTreeMap<String, String>,
     /// A template for a sentence that the timeline of each run shows, such as a setting that weakens its verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = source())]
@@ -279,6 +283,7 @@ impl Declaration {
     /// Returns a short hash of all fields that affect nodes and verdicts.
     pub fn digest(&self) -> String {
         let mut meaning = Self { about: None, install: None, note: None, folder: None, ..self.clone() };
+        meaning.hints.clear();
         for parameter in meaning.parameters.values_mut() {
             parameter.about = None;
             parameter.example = None;

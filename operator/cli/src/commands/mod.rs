@@ -28,6 +28,7 @@ pub mod scale;
 mod screen;
 pub mod search;
 pub mod start;
+mod start_hints;
 mod start_problems;
 mod start_timeout;
 pub mod status;

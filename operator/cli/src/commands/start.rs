@@ -11,6 +11,7 @@ use netsplit_spec::Testnet;
 
 use super::{
     first_start::FirstStart,
+    start_hints,
     start_problems::StartProblems,
     start_timeout::{StartTimeout, time_to_genesis},
     up,
@@ -155,9 +156,11 @@ async fn follow_start(
             let testnet = launched.handle.current_spec().await.ok();
             let genesis =
                 testnet.as_ref().and_then(Testnet::genesis_difference).map(|text| format!("{text}\n"));
+            let hints = start_hints::find(target, launched, &latest.nodes).await;
             bail!(
-                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{}{why}{diagnosis}",
+                "no block was final on every node after {} s: {last}; `--timeout` sets how long to wait\n{}{}{}{why}{diagnosis}",
                 (deadline.at - began).as_secs(),
+                hints.into_iter().map(|hint| hint + "\n").collect::<String>(),
                 genesis.unwrap_or_default(),
                 testnet.as_ref().map(narrow_links).unwrap_or_default(),
             );
@@ -189,7 +192,9 @@ async fn follow_start(
             // The log only adds a cause, so an error is ignored.
             let log =
                 target.end_of_log(&launched.name, &node.name, LAST_LINE_BYTES).await.unwrap_or_default();
-            bail!(early_exit(node, &String::from_utf8_lossy(&log)));
+            let mut lines = vec![early_exit(node, &String::from_utf8_lossy(&log))];
+            lines.extend(start_hints::find(target, launched, std::slice::from_ref(node)).await);
+            bail!(lines.join("\n"));
         }
         latest = state;
     }
