@@ -40,6 +40,7 @@ pub enum Part {
     Etcd,
     Cosmos,
     Ethereum,
+    Devnet,
     Interposer,
     Images,
     Logs,
@@ -157,6 +158,9 @@ pub async fn all(
     }
     if wanted(Part::Ethereum) {
         rows.extend(crate::ethereum::rows(harness));
+    }
+    if wanted(Part::Devnet) {
+        rows.extend(crate::ethereum::devnet_rows(harness));
     }
     if wanted(Part::Interposer) {
         rows.extend(crate::interposer::rows(harness, plan.loads, plan.load_seconds));
