@@ -48,16 +48,23 @@ pub fn lodestar() -> PathBuf {
     built_by_script("lodestar")
 }
 
-/// Returns the variables that name Prysm's beacon node and validator client, with their values. No package registry
-/// has Prysm, so without them this reports the scenario as skipped.
+/// Returns the variables that name Prysm's beacon node and validator client, with their values.
 pub fn prysm() -> Option<[(&'static str, PathBuf); 2]> {
-    let [beacon, validator] = ["NETSPLIT_BEACON_CHAIN", "NETSPLIT_VALIDATOR"]
-        .map(|name| env::var_os(name).filter(|path| !path.is_empty()).map(|path| (name, path.into())));
-    let both = beacon.zip(validator).map(Into::into);
-    if both.is_none() {
-        netsplit_testkit::skipped("without Prysm: set NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR");
+    Some([given("NETSPLIT_BEACON_CHAIN")?, given("NETSPLIT_VALIDATOR")?])
+}
+
+/// Returns the variable that names reth, with its value.
+pub fn reth() -> Option<(&'static str, PathBuf)> {
+    given("NETSPLIT_RETH")
+}
+
+/// Finds a program that no package registry has. Without the variable, this reports the scenario as skipped.
+fn given(variable: &'static str) -> Option<(&'static str, PathBuf)> {
+    let path = env::var_os(variable).filter(|path| !path.is_empty());
+    if path.is_none() {
+        netsplit_testkit::skipped(&format!("without {variable}"));
     }
-    both
+    Some((variable, path?.into()))
 }
 
 /// Returns the path of wasmd, and builds it first if it is not cached. Its other builds are in the same

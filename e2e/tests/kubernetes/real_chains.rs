@@ -1,5 +1,5 @@
-//! Runs the bundled chains `cosmos` and `ethereum` with real programs in pods, and the quick start, which also
-//! needs the optimized build of netsplit.
+//! Runs the bundled chains `cosmos`, `ethereum-devnet` and `ethereum` with real programs in pods, and the quick
+//! start, which also needs the optimized build of netsplit.
 
 use std::{
     env::consts::ARCH,
@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use netsplit_e2e::{Claim, exit, geth, lodestar, wasmd};
+use netsplit_e2e::{Claim, exit, geth, lodestar, prysm, wasmd};
 
 use crate::{
     everywhere::Place as _,
@@ -59,6 +59,29 @@ fn the_cluster_commands_of_the_cosmos_guide_pass() {
         assert_eq!(ended.code, Some(exit::PASSED), "{command}");
         place.nothing_left();
     }
+}
+
+/// Each client has its own image and user, and no image has a shell.
+#[test]
+fn the_devnet_passes_a_split_with_an_image_for_each_client() {
+    let Some([(_, beacon), (_, validator)]) = prysm() else { return };
+    let Some(place) = Namespaced::new("devnet") else { return };
+    for (name, program, user) in [
+        ("geth", geth(), "0:0"),
+        ("beacon-chain", beacon, "1000:1000"),
+        ("validator", validator, "1001:1001"),
+    ] {
+        let image = format!("registry.example/{name}:v1");
+        place.here.cluster.load_image(&image, &[(program.as_path(), name.to_owned())], user);
+    }
+    let lab = place.lab();
+    let file = lab.write("ethereum-devnet.yaml", include_str!("../../../examples/ethereum-devnet.yaml"));
+    // The default is for one machine, where no pod has to be scheduled and started.
+    let start = "spec.chain.parameters.startWithin=90s";
+    let ended = lab.start(&["run", &file, "--set", start]).wait(2 * RUN_LIMIT);
+    println!("{}{}", ended.stderr, ended.stdout);
+    assert_eq!(ended.code, Some(exit::PASSED));
+    place.nothing_left();
 }
 
 fn installed(program: &str) -> PathBuf {

@@ -4,10 +4,16 @@ apiVersion: netsplit.dev/v1alpha1
 kind: Chain
 metadata: {name: ethereum-devnet}
 spec:
-  about: today's Ethereum with geth and Prysm; whole seconds a slot
-  install: put geth on the PATH, and Prysm's `beacon-chain` and `validator`, built for the Chain's `preset`
+  about: today's Ethereum with geth or reth, and Prysm; whole seconds a slot
+  install: put geth or reth on the PATH, and Prysm's `beacon-chain` and `validator`, built for the Chain's `preset`
+  hints:
+    genesis state has not been initialized: >-
+      Prysm's `beacon-chain` cannot read the genesis, probably because it was built for the other preset.
+      Its releases need the parameter `preset: mainnet`, and a build with `-tags minimal` needs `preset: minimal`.
+    "Could not sign contribution and proof error=--.AggregationBits": >-
+      Prysm's `validator` was built for the other preset. Use the build that belongs to your `beacon-chain`.
   parameters:
-    execution: {type: string, default: geth, values: [geth], about: the execution client}
+    execution: {type: string, default: geth, values: [geth, reth], about: the execution client}
     consensus: {type: string, default: prysm, values: [prysm], about: the beacon node and the validator client}
     sync: {type: string, default: genesis, values: [genesis, checkpoint], about: how a full node syncs after a `join`}
     slasher: {type: boolean, default: false, about: whether the beacon node looks for double votes and reports them}
@@ -22,6 +28,7 @@ spec:
     startWithin: {type: string, default: "", about: "the time until the genesis; by default, it follows the number of nodes"}
     generator: {type: string, default: "", about: "a shell script that changes or replaces the genesis, usually as {from: FILE}"}
     gethImage: {type: string, default: "", about: the image of geth}
+    rethImage: {type: string, default: "", about: the image of reth}
     beaconImage: {type: string, default: "", about: the image of Prysm's beacon node}
     validatorImage: {type: string, default: "", about: the image of Prysm's validator client}
     generatorImage: {type: string, default: "", about: the image in which the generator runs}
@@ -78,6 +85,17 @@ spec:
         geth --config geth.toml --datadir data/geth --networkid {{ parameters.chainId }} --cache 64 --nodekey execution.key
         --nodiscover --bootnodes= --discovery.dns= --nat none --ipcdisable --authrpc.jwtsecret jwt --txpool.nolocals
         --http --http.addr 0.0.0.0 --http.vhosts * --http.api eth,net,web3,admin,txpool --metrics --metrics.addr 0.0.0.0
+    - name: execution
+      if: parameters.execution == 'reth'
+      image: "{{ parameters.rethImage }}"
+      port: 8551
+      version: rpc('web3_clientVersion')
+      metricsPath: /metrics
+      command: >-
+        reth node --chain genesis/genesis.json --datadir data/reth --p2p-secret-key execution.key
+        {% for peer in node.neighbours %} --trusted-peers enode://{{ peer.keys.execution.public }}@{{ peer.host | at(30303) }} {% endfor %}
+        --disable-discovery --nat none --ipcdisable --authrpc.jwtsecret jwt --txpool.nolocals --engine.cross-block-cache-size 64
+        --http --http.addr 0.0.0.0 --http.api eth,net,web3,admin,txpool --metrics 0.0.0.0:6060 --log.file.max-files 0 --color never
     - name: beacon
       if: parameters.consensus == 'prysm'
       image: "{{ parameters.beaconImage }}"
@@ -85,18 +103,24 @@ spec:
       version: get('/eth/v1/node/version', port='beacon').data.version
       metricsPath: /metrics
       # A few nodes cover all subnets and data columns only if each one takes all of them.
+      # By default, Prysm restarts from its justified block, and waits for a peer that is ahead. If all nodes restart, none is.
       command: >-
         beacon-chain --accept-terms-of-use --datadir data/beacon --chain-config-file genesis/config.yaml
         --genesis-state genesis/genesis.ssz --contract-deployment-block 0 --execution-endpoint http://127.0.0.1:8551 --jwt-secret jwt
         --no-discovery --bootstrap-node= --disable-quic --p2p-local-ip {{ node.bind }} --p2p-tcp-port 9000 --p2p-priv-key beacon.key
         {% for peer in node.neighbours %} --peer /dns/{{ peer.host }}/tcp/9000/p2p/{{ peer.keys.beacon.peerId }} {% endfor %}
-        --min-sync-peers {{ 1 if node.neighbours else 0 }} --minimum-peers-per-subnet 0 --subscribe-all-subnets --supernode
+        --minimum-peers-per-subnet 0 --subscribe-all-subnets --supernode
+        --sync-from head --min-sync-peers {{ 0 if node.role == 'validator' else 1 }}
         {% if parameters.slasher %} --slasher --slasher-datadir data/slasher {% endif %}
         --http-host 0.0.0.0 --http-port 5052 --monitoring-host 0.0.0.0 --monitoring-port 5054
         --disable-ephemeral-log-file --disable-log-colors --suggested-fee-recipient 0x0000000000000000000000000000000000000001
     - name: validator
       if: parameters.consensus == 'prysm' and node.role == 'validator'
       image: "{{ parameters.validatorImage }}"
+      # No other call goes to this client, so its port and its version are what shows that it has started.
+      port: 5064
+      version: >-
+        (get('/metrics', port='validatorMetrics') | split('prysm_version{') | last | split('version="') | list)[1] | split('"') | first
       metricsPath: /metrics
       command: >-
         validator --accept-terms-of-use --datadir data/validator --chain-config-file genesis/config.yaml

@@ -1,9 +1,9 @@
-//! Runs the bundled chains `ethereum-devnet` with geth and Prysm, and `ethereum` with geth and Lodestar.
+//! Runs the bundled chains `ethereum-devnet` with geth, reth and Prysm, and `ethereum` with geth and Lodestar.
 
 use std::time::Duration;
 
-use netsplit_e2e::{Lab, exit, geth, lodestar, prysm, until};
-use serde_json::Value;
+use netsplit_e2e::{Lab, document, exit, geth, lodestar, prysm, reth, until};
+use serde_json::{Value, json};
 
 use super::local_commands_in;
 use crate::chains::read;
@@ -23,14 +23,46 @@ fn guide() -> [Vec<String>; 2] {
     <[&str; 2]>::from(text.split_once("## The older chain").unwrap()).map(local_commands_in)
 }
 
-#[test]
-fn the_commands_for_the_devnet_end_as_the_guide_says() {
-    let Some(prysm) = prysm() else { return };
+fn lab_with_prysm() -> Option<Lab> {
+    let prysm = prysm()?;
     let mut lab = Lab::new();
     lab.set("NETSPLIT_GETH", &geth());
     for (variable, path) in prysm {
         lab.set(variable, &path);
     }
+    Some(lab)
+}
+
+#[test]
+fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
+    let Some((variable, reth)) = reth() else { return };
+    let Some(mut lab) = lab_with_prysm() else { return };
+    lab.set(variable, &reth);
+    let testnet = json!({
+        "chain": { "name": "ethereum-devnet" },
+        "blockTime": "2s",
+        "nodes": [{ "name": "a" }, { "name": "b", "chain": { "parameters": { "execution": "reth" } } }],
+        "load": { "transfersPerSecond": 5, "accounts": 40, "mix": { "transfers": 5, "calls": 2, "failures": 1 } },
+    });
+    let experiment = json!({
+        "testnet": "mixed",
+        "faults": [
+            { "at": "0s", "for": "10s", "partition": [["a"], ["b"]] },
+            { "at": "30s", "for": "4s", "restart": ["a", "b"] },
+        ],
+        "expect": [{ "recover": { "within": "4m" } }, "agreement", "validity", "durability"],
+    });
+    let both = document("Testnet", "mixed", &testnet) + &document("Experiment", "mixed", &experiment);
+    let ended = lab.start(&["run", &lab.write("mixed.yaml", &both)]).wait(RUN_LIMIT);
+    println!("{}{}", ended.stderr, ended.stdout);
+    assert_eq!(ended.code, Some(exit::PASSED));
+    assert!(ended.stdout.contains("Geth/v") && ended.stdout.contains("reth/v"));
+    lab.assert_nothing_left();
+}
+
+#[test]
+fn the_commands_for_the_devnet_end_as_the_guide_says() {
+    let Some(lab) = lab_with_prysm() else { return };
     let [commands, _] = guide();
     assert_eq!(commands.iter().filter(|command| command.starts_with("run ethereum-devnet")).count(), 5);
     for command in commands {
