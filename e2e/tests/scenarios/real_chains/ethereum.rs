@@ -50,7 +50,7 @@ fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
             { "at": "0s", "for": "10s", "partition": [["a"], ["b"]] },
             { "at": "30s", "for": "4s", "restart": ["a", "b"] },
         ],
-        "expect": [{ "recover": { "within": "4m" } }, "agreement", "validity", "durability"],
+        "expect": [{ "recover": { "within": "4m" } }, { "agreement": {} }, { "validity": {} }, { "durability": {} }],
     });
     let both = document("Testnet", "mixed", &testnet) + &document("Experiment", "mixed", &experiment);
     let ended = lab.start(&["run", &lab.write("mixed.yaml", &both)]).wait(RUN_LIMIT);
