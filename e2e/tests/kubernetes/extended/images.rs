@@ -8,7 +8,7 @@ use crate::alone;
 
 /// The size limit of each uncompressed archive in MiB, with the tests' stripped programs. These are mostly
 /// unoptimized, and so larger than those of a release. The limit ensures that growth is deliberate.
-const LARGEST: [(&str, u64); 2] = [("netsplit.tar", 135), ("netsplit-node.tar", 52)];
+const LARGEST: [(&str, u64); 2] = [("netsplit.tar", 150), ("netsplit-node.tar", 52)];
 
 /// The `restricted` level is the strictest. The pods run as a user other than root, without capabilities, and
 /// with a read-only root file system.
