@@ -9,7 +9,14 @@ $SIG{PIPE} = 'IGNORE';
 my $must_stop;
 $SIG{TERM} = sub { $must_stop = 1 };
 
-# The image has no modules, so this uses the number of fsync on x86-64.
+# The image has no modules, so these use the numbers of rt_sigprocmask and fsync on x86-64.
+# Perl sets no SA_RESTART, so SIGTERM would fail a disk call that waits for the listener with EINTR.
+sub hold_sigterm {
+    my $sigterm = pack('Q', 1 << 14);
+    syscall(14, $_[0] ? 0 : 1, $sigterm, 0, 8) == 0 or die "cannot mask SIGTERM: $!\n";
+}
+hold_sigterm(1);
+
 sub put {
     my ($mode, $name, $text) = @_;
     open(my $file, $mode, "data/$name") or die "cannot write: $!\n";
@@ -49,7 +56,9 @@ vec(my $waiting, fileno $server, 1) = 1;
 $/ = "\r\n\r\n";
 my $left = 0.1;
 until ($must_stop) {
+    hold_sigterm(0);
     (my $found, $left) = select(my $ready = $waiting, undef, undef, $left);
+    hold_sigterm(1);
     if ($found > 0 && accept(my $client, $server)) {
         my ($wanted) = <$client> =~ m{^GET /block/(\d+)};
         my $body = $wanted ? qq("id-$wanted") : $height;
