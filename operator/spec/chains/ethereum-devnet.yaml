@@ -12,6 +12,7 @@ spec:
       Its releases need the parameter `preset: mainnet`, and a build with `-tags minimal` needs `preset: minimal`.
     "Could not sign contribution and proof error=--.AggregationBits": >-
       Prysm's `validator` was built for the other preset. Use the build that belongs to your `beacon-chain`.
+    invalid decreasing offsets: Prysm needs slots of at least two seconds, so raise `blockTime`.
   parameters:
     execution: {type: string, default: geth, values: [geth, reth], about: the execution client}
     consensus: {type: string, default: prysm, values: [prysm], about: the beacon node and the validator client}
