@@ -47,7 +47,10 @@ pub const FAILED_LINGER: Duration = Duration::from_secs(10);
 
 /// The time after the start during which unresponsive nodes are not reported as a problem.
 const SILENT_START_MS: u64 = 5_000;
-/// How long to wait for the heights of nodes that resume with their data.
+/// How long to wait for the first height of the nodes that resume with their data. Without it, their old blocks count
+/// as new ones.
+const FIRST_HEIGHT_DEADLINE: Duration = Duration::from_secs(45);
+/// How long to wait for the heights of the other nodes after that.
 const HEIGHTS_DEADLINE: Duration = Duration::from_secs(5);
 const HEIGHTS_POLL: Duration = Duration::from_millis(50);
 
@@ -124,7 +127,7 @@ impl Testnet {
     pub async fn start(&self, cache: Option<CeremonyCache>) -> Result<()> {
         let members = self.members();
         members.start_nodes(&self.dir, cache.as_ref(), self.programs()).await?;
-        let newest = if self.has_data { self.newest_height().await } else { 0 };
+        let newest = if self.has_data { self.newest_height().await? } else { 0 };
         self.resumed.set(newest).ok().context("a testnet starts once")?;
         members.follow(&self.dir, newest).await
     }
@@ -239,12 +242,19 @@ impl Testnet {
     }
 
     /// Returns the highest height among the nodes that report one before the deadline.
-    async fn newest_height(&self) -> u64 {
-        let deadline = Instant::now() + HEIGHTS_DEADLINE;
+    async fn newest_height(&self) -> Result<u64> {
+        let latest = Instant::now() + FIRST_HEIGHT_DEADLINE;
+        let mut deadline = Instant::now() + HEIGHTS_DEADLINE;
         loop {
-            let heights = self.session().heights().await;
+            let session = self.session();
+            let heights = session.heights().await;
+            let is_starting =
+                |node: &NodeStatus| matches!(node.state, NodeState::Starting | NodeState::Running);
+            if heights.iter().all(Option::is_none) && session.backend.nodes().await?.iter().any(is_starting) {
+                deadline = latest.min(Instant::now() + HEIGHTS_DEADLINE);
+            }
             if heights.iter().all(Option::is_some) || Instant::now() >= deadline {
-                return heights.into_iter().flatten().max().unwrap_or(0);
+                return Ok(heights.into_iter().flatten().max().unwrap_or(0));
             }
             tokio::time::sleep(HEIGHTS_POLL).await;
         }

@@ -6,8 +6,14 @@ use std::fs;
 
 use netsplit_e2e::{Edit as _, Lab, PATIENCE, exit};
 use nix::sys::signal::Signal;
+use serde_json::json;
 
-use crate::{chains::planted, endings::GRACE, everywhere::node_faults, here::Here};
+use crate::{
+    chains::planted,
+    endings::GRACE,
+    everywhere::{Place as _, crash_points::Crashing, node_faults},
+    here::Here,
+};
 
 /// Writes an experiment that restarts one node of a chain whose grace period is a minute. The start script
 /// runs `on_term` when it gets SIGTERM.
@@ -46,4 +52,19 @@ fn ctrl_c_ends_a_run_within_ten_seconds_despite_a_long_grace_period() {
 #[test]
 fn a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress() {
     node_faults::a_storm_hits_a_start_and_a_shutdown_and_waits_for_progress(&Here::new());
+}
+
+/// Otherwise `start` would take the node's old blocks for new ones, and return before the chain has made any.
+#[test]
+fn a_testnet_resumes_at_its_height_even_if_its_node_starts_slowly() {
+    let place = Here::new();
+    let (lab, perl) = (place.lab(), "sh slow.sh");
+    let slow = json!({ "text": "[ -e data/blocks ] && sleep 8; exec perl \"$@\"" });
+    let testnet = Crashing { place: &place, perl, image: "unused" }
+        .testnet("none")
+        .edited(r#""node.pl":"#, &format!(r#""slow.sh":{slow},"node.pl":"#));
+    lab.ok(&["up", "--detach", &lab.write("points.yaml", &testnet)]);
+    lab.ok(&["stop", "points"]);
+    let printed = lab.ok(&["start", "points"]);
+    assert!(printed.contains("points is up: resumed at height"), "{printed}");
 }
