@@ -45,7 +45,7 @@ impl Genesis {
         self.start = late.first().map_or(StartOutcome::OnTime, |(first, why)| {
             StartOutcome::Late(format!(
                 "{} {} not up at the genesis time ({first}: {why}): if the start is only slow, raise \
-                 `start.within` in the Chain, and create the testnet again",
+                 `start.within` in the Chain or the parameter that sets it, and create the testnet again",
                 listed(late.iter().map(|(node, _)| node.clone())),
                 if late.len() == 1 { "was" } else { "were" },
             ))

@@ -48,7 +48,7 @@ pub(crate) fn check(settings: &Settings) -> Result<(), SettingsError> {
         let problem = if key.is_empty() || !key.chars().all(is_in_key) {
             ": write a key in upper case, such as `EJECTION_BALANCE`"
         } else if key.ends_with("_FORK_EPOCH") {
-            ", which the execution layer must know too: use `forks`"
+            ", which the execution layer must know too: use `forks`, or a parameter such as `fuluEpoch`"
         } else if key == "BLOB_SCHEDULE" {
             ", which the execution layer must know too: use `blobSchedule`"
         } else if derived.contains_key(key) || PRESET_KEYS.contains(&key.as_str()) {
