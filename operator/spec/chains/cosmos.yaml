@@ -249,3 +249,23 @@ spec:
   background:
     queries: {call: "get('/cosmos/bank/v1beta1/balances/' ~ address, port='rest')", every: 20ms}
     simulations: {call: "post('/cosmos/tx/v1beta1/simulate', {'tx_bytes': transaction}, port='rest')", every: 50ms}
+  vary:
+    parameters: {pruning: [tight], retainBlocks: [20], snapshotInterval: [10], database: [pebbledb]}
+    archive: {retainBlocks: 0, snapshotInterval: 10}
+    joiner: {sync: [state, blocks]}
+  checks:
+    # A node keeps the states since its last snapshot, so rare snapshots delay this for too long.
+    pruning:
+      about: old states are still removed
+      if: parameters.pruning in ['tight', 'everything'] and parameters.snapshotInterval in [0, 5, 10, 20]
+      eachBlock: true
+      withinBlocks: 100
+      holds: >-
+        'failed to load state at height' in rpc('abci_query', path='/cosmos.bank.v1beta1.Query/Params', height=height | string).response.log
+    transactions:
+      about: a final transaction is found by its hash
+      eachBlock: true
+      holds: >-
+        not rpc('block', height=height | string).block.data.txs
+        or rpc('tx_search', query="tx.hash='" ~ (rpc('block', height=height | string).block.data.txs | last | unbase64 | sha256) ~ "'").total_count
+        | number > 0

@@ -1,4 +1,4 @@
-# etcd as a chain: each write is a block, whose id is the value that was written. Every node is a member.
+# etcd as a chain: each write is a block, whose id is its revision and its value. Every node is a member.
 #
 # The writes go to 256 keys in turn. One range over these keys at some revision therefore shows the writes that led up to it, which
 # takes etcd much less work than a range for each revision.
@@ -36,7 +36,8 @@ spec:
         'min_mod_revision': first + 1, 'revision': last + 1}).kvs
       height: it.mod_revision | number - 1
       size: 128
-    id: it.value
+    # With the revision, a member that applies a write twice differs from the others, and does not merely repeat an id.
+    id: it.mod_revision ~ '/' ~ it.value
     transactions: "[it.value]"
   identity: post('/v3/maintenance/status', {}).header.member_id
   version: post('/v3/maintenance/status', {}).version

@@ -170,3 +170,5 @@ spec:
   peers: get('/eth/v1/node/peers?state=connected', port='beacon').data | map(attribute='peer_id')
   mempool: rpc('txpool_status').pending | number
   transfers: {ethereum: {chainId: "{{ parameters.chainId }}"}}
+  vary:
+    joiner: {sync: [checkpoint, genesis]}

@@ -64,6 +64,9 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum", "266d827a"),
     ("litecoin", "606cfbac"),
     ("btcd", "5615fa33"),
+    ("cosmos", "0a08e60e"),
+    ("ethereum-devnet", "534103c2"),
+    ("etcd", "fe9aa96a"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -254,7 +254,7 @@ pub struct ValidMetric {
     pub of: Vec<NodeIndex>,
 }
 
-/// A `query` whose names are resolved.
+/// A `query` or a `check` whose names are resolved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValidQuery {
     pub expression: String,
@@ -263,6 +263,18 @@ pub struct ValidQuery {
     #[serde(with = "units::serde_duration")]
     pub within: Duration,
     pub of: Vec<NodeIndex>,
+    /// This is set if the query is one of the Chain's `checks`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub of_chain: Option<OfChain>,
+}
+
+/// What a check of a Chain has in addition to a `query`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OfChain {
+    pub name: String,
+    pub about: Option<String>,
+    /// See [`ChainCheck::each_block`](crate::ChainCheck::each_block).
+    pub each_block: bool,
 }
 
 /// A `script` with its defaults filled in.

@@ -1,6 +1,6 @@
-//! Evaluates the `if` of a sidecar.
+//! Evaluates the `if` of a sidecar or of a Chain's check.
 //!
-//! The result decides which processes a fault may name, so it is needed while a file is validated. MiniJinja only
+//! The result decides what an experiment may name, so it is needed while a file is validated. MiniJinja only
 //! parses the text here, because an arbitrary expression may take any amount of memory unless a worker evaluates it.
 //! The part that is supported means the same as in any other expression.
 
@@ -12,7 +12,9 @@ use minijinja::{
     value::ValueKind,
 };
 
-use crate::{Chain, Declaration, Parameter, ParameterType, ParameterValue, Role, suggest};
+use crate::{
+    Chain, Declaration, NodeGroup, Parameter, ParameterType, ParameterValue, Role, Testnet, suggest,
+};
 
 /// These limits bound the recursion of the parser and of the evaluation.
 pub(crate) const MAX_LENGTH: usize = 512;
@@ -31,6 +33,12 @@ pub(crate) struct Facts<'a> {
 }
 
 impl<'a> Facts<'a> {
+    /// Returns the values of a group that runs this Chain.
+    pub fn of(chain: &'a Declaration, testnet: &'a Testnet, group: &'a NodeGroup) -> Self {
+        let settings = group.chain.iter().chain([testnet.chain_of(group)]).collect();
+        Self { chain, settings, role: group.role, group: &group.name }
+    }
+
     /// Returns values with which the conditions of a Chain can be checked without a testnet.
     pub fn sample(chain: &'a Declaration) -> Self {
         Self { chain, settings: Vec::new(), role: Role::Validator, group: "" }

@@ -236,6 +236,14 @@ pub struct Declaration {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[field(form = named(crate::BackgroundCall::form), or = BTreeMap::new())]
     pub background: BTreeMap<String, crate::BackgroundCall>,
+    /// The parameters that `netsplit explore` may vary between nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vary: Option<crate::Vary>,
+    /// Conditions that hold after any recovery, by name. `netsplit explore` checks them, and so does an experiment
+    /// that lists them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[field(form = named(crate::ChainCheck::form), or = BTreeMap::new())]
+    pub checks: BTreeMap<String, crate::ChainCheck>,
     /// The folder of the Chain's file, against which a program such as `./my-node` is resolved. Users cannot
     /// set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]

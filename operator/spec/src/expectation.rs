@@ -112,6 +112,9 @@ pub enum Expectation {
     /// Every transaction of the load that was reported as final must be in the final chain exactly once at
     /// the end.
     Durability {},
+    /// One of the `checks` of the testnet's Chain must hold.
+    #[field(need = "{name: pruning}")]
+    Check(crate::NamedCheck),
 }
 
 /// Returns the form of a fault's name, which may end with the number of an occurrence, as in `crash/2`.

@@ -25,6 +25,7 @@ mod background;
 pub mod batch;
 pub mod bundled;
 mod capabilities;
+mod chain_checks;
 mod characters;
 mod check;
 pub mod checks;
@@ -73,11 +74,13 @@ mod trigger;
 pub mod units;
 pub mod unsupported;
 mod valid;
+mod vary;
 pub mod wan;
 
 pub use attack::{Attack, Conduct};
 pub use background::{BackgroundCall, BackgroundRequest};
 pub use capabilities::{Capabilities, Feature};
+pub use chain_checks::{ChainCheck, NamedCheck};
 pub use check::{CommandError, MAX_VALIDATORS, Place, Standing, fits, select, split_command};
 pub use consensus::{Consensus, Timeouts};
 pub use crash_point::{CallKind, CrashPhase, CrashPoint};
@@ -113,6 +116,7 @@ pub use units::{
 pub use valid::{
     AwaitedLine, Finality, LiveFault, NodeIndex, Pick, Trigger, ValidExpectation, ValidExperiment, ValidFault,
 };
+pub use vary::Vary;
 
 use std::sync::Arc;
 

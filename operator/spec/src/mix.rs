@@ -63,6 +63,21 @@ impl TransactionKind {
 }
 
 impl Mix {
+    /// Returns a mix of all kinds that the testnet's load can send, in which transfers are the most frequent.
+    pub fn of_all_kinds(testnet: &Testnet) -> Option<Self> {
+        use TransactionKind as Kind;
+        let supported = supported_kinds(testnet).filter(|kinds| !kinds.is_empty())?;
+        let weight = |kind| u32::from(supported.contains(&kind));
+        Some(Self {
+            transfers: 4,
+            calls: weight(Kind::Calls),
+            trades: weight(Kind::Trades),
+            failures: weight(Kind::Failures),
+            accounts: weight(Kind::Accounts),
+            staking: weight(Kind::Staking),
+        })
+    }
+
     /// Returns the kinds whose weight is above 0.
     fn weights(self) -> impl Iterator<Item = (TransactionKind, u64)> {
         let all = [

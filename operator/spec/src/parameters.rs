@@ -1,6 +1,6 @@
 //! The parameters that a Chain declares, and the values that a testnet gives them.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ impl ParameterType {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ParameterValue {
     Boolean(bool),
@@ -63,6 +63,17 @@ pub enum ParameterValue {
     Unread {
         from: String,
     },
+}
+
+impl fmt::Display for ParameterValue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Boolean(value) => value.fmt(f),
+            Self::Integer(value) => value.fmt(f),
+            Self::String(value) => value.fmt(f),
+            Self::Unread { from } => write!(f, "{{from: {from}}}"),
+        }
+    }
 }
 
 impl Declaration {

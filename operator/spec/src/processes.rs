@@ -59,12 +59,7 @@ impl Testnet {
     /// Returns the processes of a group's nodes. A condition with an error does not hold, and validation reports it.
     pub fn processes_of(&self, group: &NodeGroup) -> Processes {
         let chain = self.declaration_of(group);
-        let facts = chain.as_deref().map(|chain| Facts {
-            chain,
-            settings: group.chain.iter().chain([self.chain_of(group)]).collect(),
-            role: group.role,
-            group: &group.name,
-        });
+        let facts = chain.as_deref().map(|chain| Facts::of(chain, self, group));
         let active = |entries: &[Sidecar], is_of_group| -> Vec<ActiveEntry> {
             let holds = |(condition, facts): (&String, &Facts<'_>)| facts.satisfy(condition) == Ok(true);
             let all = entries.iter().enumerate();

@@ -123,7 +123,8 @@ fn an_error_is_named_with_its_line() {
 #[test]
 fn an_id_that_asks_no_node_is_refused() {
     let etcd = bundled::find("etcd").unwrap().text;
-    let error = build(&etcd.replace("id: it.value", "id: height"), "etcd").unwrap_err();
+    let error =
+        build(&etcd.replace("id: it.mod_revision ~ '/' ~ it.value", "id: height"), "etcd").unwrap_err();
     assert!(error.contains("spec.block.id: uses neither `it` nor a call"), "{error}");
 }
 

@@ -3,6 +3,7 @@
 
 mod durability;
 mod logs;
+mod of_chain;
 pub(crate) mod script;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -17,7 +18,7 @@ use netsplit_spec::{
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
-use self::{logs::Logs, script::Output};
+use self::{logs::Logs, of_chain::Walk, script::Output};
 use crate::{
     Session,
     collectors::{Collector, Snapshot},
@@ -43,6 +44,8 @@ pub(crate) struct Checks {
     /// The task of each started check, by the check's index among the expectations.
     working: BTreeMap<usize, Work>,
     outputs: BTreeMap<usize, Arc<Output>>,
+    /// The lowest final height of any node at the start of the run.
+    first_height: u64,
 }
 
 struct Work {
@@ -73,6 +76,7 @@ impl Checks {
             finals: keeps.then(|| Arc::new(session.load.finals.keep())),
             working: BTreeMap::new(),
             outputs: BTreeMap::new(),
+            first_height: session.views().iter().map(|view| view.final_height).min().unwrap_or(0),
         })
     }
 
@@ -86,7 +90,10 @@ impl Checks {
                 task.spawn(sample(inspector, metric, sender));
             }
             (ValidCheck::Query(query), Some(inspector), _) => {
-                task.spawn(ask(inspector, query, sender));
+                let walk =
+                    |node: &usize| Walk::new(*node, Arc::clone(&session.clients[*node]), self.first_height);
+                let walks = query.of.iter().map(walk).collect();
+                task.spawn(ask(inspector, query, walks, sender));
             }
             (ValidCheck::Script(wanted), ..) => {
                 let output = Arc::clone(self.outputs.entry(index).or_default());
@@ -173,10 +180,21 @@ async fn sample(inspector: Arc<dyn Inspector>, metric: ValidMetric, sender: mpsc
     join_all(all).await;
 }
 
-async fn ask(inspector: Arc<dyn Inspector>, query: ValidQuery, sender: mpsc::Sender<Checked>) {
+async fn ask(
+    inspector: Arc<dyn Inspector>,
+    query: ValidQuery,
+    mut walks: Vec<Walk>,
+    sender: mpsc::Sender<Checked>,
+) {
     loop {
         let at_ms = unix_ms();
-        let answers = inspector.evaluate(&query.expression, &query.of).await;
+        let answers = match &query.of_chain {
+            Some(check) => {
+                let answers: Vec<_> = walks.iter_mut().map(|walk| walk.answer(&*inspector, check)).collect();
+                join_all(answers).await
+            }
+            None => inspector.evaluate(&query.expression, &query.of).await,
+        };
         if sender.send(Checked::Round(Round { at_ms, answers })).await.is_err() {
             return;
         }

@@ -78,6 +78,7 @@ impl Check {
             Kind::MetricAlways => metric(When::Always),
             Kind::MetricAtEnd => metric(When::End),
             Kind::Query => ValidCheck::Query(ValidQuery {
+                of_chain: None,
                 expression: "get('/')".to_owned(),
                 is_compared: true,
                 within,

@@ -147,6 +147,9 @@ pub struct Expected {
     /// Whether a `metric` has both a lower and an upper bound.
     #[serde(skip_serializing_if = "is_default")]
     pub is_range: bool,
+    /// The `name` of a `check`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub check: Option<String>,
 }
 
 /// The key of an expectation in an experiment.
@@ -170,6 +173,7 @@ pub enum ExpectationKind {
     Query,
     Script,
     Durability,
+    Check,
     /// A kind that only another release knows.
     #[default]
     #[serde(other)]
@@ -218,7 +222,10 @@ impl Expected {
                 is_range: metric.at_least.is_some() && metric.at_most.is_some(),
                 ..plain(Kind::Metric)
             },
-            ValidExpectation::Check(ValidCheck::Query(query)) => timed(Kind::Query, query.within, None),
+            ValidExpectation::Check(ValidCheck::Query(query)) => match &query.of_chain {
+                Some(own) => Self { check: Some(own.name.clone()), ..timed(Kind::Check, query.within, None) },
+                None => timed(Kind::Query, query.within, None),
+            },
             ValidExpectation::Check(ValidCheck::Script(script)) => timed(Kind::Script, script.within, None),
             ValidExpectation::Check(ValidCheck::Durability) => plain(Kind::Durability),
         }

@@ -1,22 +1,23 @@
-//! Checks `log`, `metric`, `query`, `script` and `durability`. Expressions are checked later by their chain,
+//! Checks `log`, `metric`, `query`, `check`, `script` and `durability`. Expressions are checked later by their chain,
 //! and programs in the place where they will run.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use super::experiment::{LATEST_START, TestnetContext, bounded, faults_of};
+use super::experiment::{LATEST_START, LONGEST_WATCH, TestnetContext, bounded, faults_of};
 use super::repeats::Occurrence;
 use super::trigger::check_height;
 use super::{NodeSelector, fault, shell};
 use crate::capabilities::Feature;
 use crate::checks::{
-    LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, QueryCheck, Script, ScriptCheck, Seen, ValidCheck,
-    ValidLog, ValidMetric, ValidQuery, ValidScript,
+    LogCheck, MAX_DURABLE, MAX_SOURCE, MetricCheck, OfChain, QueryCheck, Script, ScriptCheck, Seen,
+    ValidCheck, ValidLog, ValidMetric, ValidQuery, ValidScript,
 };
 use crate::expectation::Expectation;
 use crate::read::experiment::{Draft, ExpectDraft};
 use crate::report::Report;
 use crate::units::format_duration;
 use crate::valid::NodeIndex;
+use crate::{ChainCheck, NamedCheck, suggest};
 
 const QUERY_WITHIN: Duration = Duration::from_secs(5);
 const SCRIPT_WITHIN: Duration = Duration::from_mins(1);
@@ -40,6 +41,7 @@ impl Place<'_> {
             Expectation::Log(log) => return self.log(report, log),
             Expectation::Metric(metric) => self.metric(report, metric),
             Expectation::Query(query) => self.query(report, query),
+            Expectation::Check(named) => return self.of_chain(report, named),
             Expectation::Script(script) => self.script(report, script),
             Expectation::Durability {} => self.durability(report),
             _ => None,
@@ -195,9 +197,7 @@ impl Place<'_> {
     }
 
     fn query(&self, report: &mut Report, query: &QueryCheck) -> Option<ValidCheck> {
-        if query.within.is_some_and(|within| within < Duration::from_secs(1)) {
-            report.problem(&self.field("within"), "is too short to ask the nodes: the minimum is 1s");
-        }
+        self.time_to_ask(report, query.within);
         let expression =
             self.either(report, ["holds", "equal"], [query.holds.as_ref(), query.equal.as_ref()]);
         let of = self.nodes(report, query.of.as_deref())?;
@@ -210,7 +210,57 @@ impl Place<'_> {
             is_compared,
             within: query.within.unwrap_or(QUERY_WITHIN),
             of,
+            of_chain: None,
         }))
+    }
+
+    fn time_to_ask(&self, report: &mut Report, within: Option<Duration>) {
+        if within.is_some_and(|within| within < Duration::from_secs(1)) {
+            report.problem(&self.field("within"), "is too short to ask the nodes: the minimum is 1s");
+        }
+    }
+
+    /// Returns a query for each different check with this name, because the nodes may run several Chains.
+    fn of_chain(&self, report: &mut Report, named: &NamedCheck) -> Option<Vec<ValidCheck>> {
+        let NamedCheck { name, within, of } = named;
+        self.time_to_ask(report, *within);
+        let nodes = self.nodes(report, of.as_deref()).filter(|_| report.was_read(&self.field("name")))?;
+        let TestnetContext { table, block_time, .. } = *self.context?;
+        let mut checks: Vec<(&ChainCheck, Vec<NodeIndex>)> = Vec::new();
+        for (check, node) in nodes.iter().filter_map(|node| Some((table.check(*node, name)?, *node))) {
+            match checks.iter_mut().find(|(other, _)| *other == check) {
+                Some((_, nodes)) => nodes.push(node),
+                None => checks.push((check, vec![node])),
+            }
+        }
+        if checks.is_empty() {
+            let chains = nodes.iter().filter_map(|node| table.declaration_of(*node));
+            let known: BTreeMap<&str, &ChainCheck> =
+                chains.flat_map(|chain| &chain.checks).map(|(name, check)| (name.as_str(), check)).collect();
+            let problem = match known.get(name.as_str()).and_then(|check| check.condition.as_ref()) {
+                Some(condition) => format!(
+                    "applies only if `{}`, which holds for none of the nodes: remove it",
+                    condition.trim()
+                ),
+                None if known.is_empty() => "the chain of these nodes has no `checks`: remove it".to_owned(),
+                None => suggest::unknown("check", name, &known.into_keys().collect::<Vec<_>>()),
+            };
+            report.problem(&self.field("name"), problem);
+            return None;
+        }
+        let query = |(check, of): (&ChainCheck, Vec<NodeIndex>)| {
+            let blocks = block_time.saturating_mul(check.within_blocks.unwrap_or_default());
+            let of_chain =
+                OfChain { name: name.clone(), about: check.about.clone(), each_block: check.each_block };
+            ValidCheck::Query(ValidQuery {
+                expression: check.holds.trim().to_owned(),
+                is_compared: false,
+                within: within.unwrap_or(QUERY_WITHIN.saturating_add(blocks).min(LONGEST_WATCH)),
+                of,
+                of_chain: Some(of_chain),
+            })
+        };
+        Some(checks.into_iter().map(query).collect())
     }
 
     fn script(&self, report: &mut Report, check: &ScriptCheck) -> Option<ValidCheck> {

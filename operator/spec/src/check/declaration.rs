@@ -32,6 +32,9 @@ pub(crate) fn check(report: &mut Report, chain: &Declaration) {
     }
     software::identifiers(report, "spec.background", chain.background.keys());
     crate::background::check_chain(report, chain);
+    software::identifiers(report, "spec.checks", chain.checks.keys());
+    crate::chain_checks::check_chain(report, chain);
+    crate::vary::check_chain(report, chain);
     super::sidecars::of_chain(report, chain);
     bounded(report, "spec.gracePeriod", chain.grace_period, GRACE_PERIODS);
     if let FinalityRule::Depth(depth) | FinalityRule::Scaled { depth, .. } = chain.finality {

@@ -30,7 +30,7 @@ pub(crate) const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
 const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
 const STALL_BLOCKS: u32 = 4;
-const LONGEST_WATCH: Duration = Duration::from_hours(1);
+pub(super) const LONGEST_WATCH: Duration = Duration::from_hours(1);
 /// The limits of `killAfter`. No grace period is longer.
 const KILL_AFTER: (Duration, Duration) = (Duration::from_millis(1), Duration::from_mins(10));
 

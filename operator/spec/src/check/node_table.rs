@@ -1,6 +1,10 @@
 //! Looks up nodes by name, group, role or region.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use super::Standing;
 use crate::allowance::Allowance;
@@ -46,6 +50,8 @@ struct GroupSoftware {
     /// The processes that additional arguments would not reach.
     drops_args: Vec<String>,
     chain: Option<Arc<Declaration>>,
+    /// The names of the Chain's checks that apply to the group.
+    checks: BTreeSet<String>,
 }
 
 /// The words that can come before the `:` of a selector. A name cannot contain `:`, so it is never confused
@@ -79,6 +85,12 @@ impl NodeTable {
     /// Returns the Chain that a node runs, if it is declared and known.
     pub fn declaration_of(&self, node: NodeIndex) -> Option<&Declaration> {
         self.software_of(node).chain.as_deref()
+    }
+
+    /// Returns the check of a node's Chain, if it applies to that node.
+    pub fn check(&self, node: NodeIndex, name: &str) -> Option<&crate::ChainCheck> {
+        let GroupSoftware { chain, checks, .. } = self.software_of(node);
+        chain.as_ref()?.checks.get(checks.get(name)?)
     }
 
     /// Builds the table of a valid testnet, without a limit on work.
@@ -119,7 +131,8 @@ impl NodeTable {
                 .map(|sidecar| sidecar.name.clone())
                 .chain(super::software::drops_args(testnet, group).then(|| crate::MAIN_PROCESS.to_owned()))
                 .collect();
-            software.push(GroupSoftware { end: roles.len(), processes, env, drops_args, chain });
+            let checks = testnet.checks_of(group);
+            software.push(GroupSoftware { end: roles.len(), processes, env, drops_args, chain, checks });
         }
         Self {
             finality: finality(testnet, &roles),

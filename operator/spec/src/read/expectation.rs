@@ -22,7 +22,7 @@ fn read(report: &mut Report, node: &Node, path: &str) -> Option<Expectation> {
     {
         let word = kind.word;
         let Some(example) = kind.example else { return without_fields(report, kind, node, path) };
-        let what = if example == TIME { "a time" } else { "a limit" };
+        let what = if example == TIME { "a time" } else { missing(kind) };
         report.problem(path, format!("`{word}` needs {what}: write `{word}: {example}`"));
         return None;
     }
@@ -40,7 +40,7 @@ fn read(report: &mut Report, node: &Node, path: &str) -> Option<Expectation> {
     let path = outer.path(kind.word);
     match (outer.get(kind.word), kind.example) {
         (None, Some(example)) if example != TIME => {
-            report.problem(&path, format!("needs a limit: write for example `{example}`"));
+            report.problem(&path, format!("needs {}: write for example `{example}`", missing(kind)));
             None
         }
         (None, _) => without_fields(report, kind, node, &path),
@@ -52,6 +52,10 @@ fn read(report: &mut Report, node: &Node, path: &str) -> Option<Expectation> {
         }
         (Some(inner), _) => kind.read(report, inner, &path),
     }
+}
+
+fn missing(kind: &Kind<Expectation>) -> &'static str {
+    if kind.word == "check" { "a name" } else { "a limit" }
 }
 
 fn without_fields(

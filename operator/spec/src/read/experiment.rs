@@ -127,6 +127,7 @@ impl From<&Expectation> for ExpectDraft {
             Expectation::Metric(_) => check("metric", None),
             Expectation::Query(query) => check("query", query.within),
             Expectation::Script(script) => check("script", script.within),
+            Expectation::Check(named) => check("check", named.within),
             Expectation::Durability {} => check("durability", None),
             Expectation::Stall { within, after } => {
                 Self { within: Some(*within), after: after.clone(), ..Self::new("stall") }

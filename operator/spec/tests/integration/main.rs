@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "test helpers are not inside a test function")]
 
+mod chain_checks;
 mod checks;
 mod crash_points;
 mod crds;

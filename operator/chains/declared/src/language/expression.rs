@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use borsh::{BorshDeserialize, BorshSerialize};
 use minijinja::machinery;
 use netsplit_chain_api::ArtifactsError;
-use netsplit_spec::Declaration;
+use netsplit_spec::{ChainCheck, Declaration};
 
 use super::{
     EXPRESSIONS, QUERY,
@@ -109,10 +109,23 @@ impl Expression {
     /// Compiles an experiment's `query`. The error is a message for the user.
     pub fn of_query(text: &str) -> Result<Self, String> {
         let expression = Self::compile(QUERY, text, &[])?;
-        if !expression.analysis.has_call() {
-            return Err(format!("does not query a node: use one of the calls {}", CALLS.join(", ")));
-        }
+        expression.require_call()?;
         Ok(expression)
+    }
+
+    /// Compiles one of a Chain's `checks`, which follows the rules of a `query`.
+    pub fn of_check(chain: &Declaration, name: &str, check: &ChainCheck) -> Result<Self, ArtifactsError> {
+        let own: &[&str] = if check.each_block { &["height"] } else { &[] };
+        let expression = Self::at(chain, QUERY, &format!("checks.{name}.holds"), &check.holds, own)?;
+        expression.require_call().map_err(|problem| expression.error(problem))?;
+        Ok(expression)
+    }
+
+    fn require_call(&self) -> Result<(), String> {
+        if self.has_call() {
+            return Ok(());
+        }
+        Err(format!("does not query a node: use one of the calls {}", CALLS.join(", ")))
     }
 
     pub(super) fn compile(field: &'static str, text: &str, own: &[&str]) -> Result<Self, String> {

@@ -153,6 +153,7 @@ pub(crate) struct Expressions {
     pub senders: Option<Expression>,
     pub join_values: BTreeMap<String, Expression>,
     pub background: BTreeMap<String, Expression>,
+    pub checks: BTreeMap<String, Expression>,
 }
 
 impl Expressions {
@@ -225,6 +226,11 @@ impl Expressions {
                 .map(join_value)
                 .collect::<Result<_, ArtifactsError>>()?,
             background: chain.background.iter().map(background).collect::<Result<_, ArtifactsError>>()?,
+            checks: chain
+                .checks
+                .iter()
+                .map(|(name, check)| Ok((name.clone(), Expression::of_check(chain, name, check)?)))
+                .collect::<Result<_, ArtifactsError>>()?,
         })
     }
 
@@ -265,6 +271,7 @@ impl Expressions {
             sidecar_versions,
             join_values,
             background,
+            checks,
         } = self;
         let optional = [
             final_height,
@@ -291,7 +298,7 @@ impl Expressions {
         ];
         let required =
             [height, id].into_iter().chain(batch.iter().flat_map(|batch| [&batch.get, &batch.height]));
-        let named = join_values.values().chain(background.values());
+        let named = join_values.values().chain(background.values()).chain(checks.values());
         for expression in required.chain(named).chain(optional.into_iter().chain(sidecar_versions).flatten())
         {
             expression.validate().map_err(|problem| expression.error(problem))?;

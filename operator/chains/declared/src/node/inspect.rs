@@ -1,5 +1,4 @@
-//! Implements an experiment's `metric` and `query` checks, which scrape metrics and evaluate expressions that
-//! are not part of the Chain.
+//! Implements an experiment's `metric`, `query` and `check`, which scrape metrics and evaluate expressions.
 
 use std::sync::Arc;
 
@@ -48,12 +47,12 @@ impl Node {
         }
     }
 
-    async fn answer(&self, expression: &Expression) -> Answer {
+    async fn answer(&self, expression: &Expression, with: With<'_>) -> Answer {
         let unless_empty = |value: &Value| match has_content(value) {
             Some(false) => Ok(None),
             _ => answer(value).map(Some),
         };
-        match self.read(expression, With::default(), unless_empty).await {
+        match self.read(expression, with, unless_empty).await {
             Ok((Some(answer), _)) => answer,
             Ok((None, evaluated)) => {
                 let why = format!("it gives {}, not {WANTED}", values::shown(&evaluated.value));
@@ -85,9 +84,19 @@ impl Inspector for Nodes {
 
     async fn evaluate(&self, expression: &str, nodes: &[usize]) -> Vec<Answer> {
         match Expression::of_query(expression) {
-            Ok(expression) => join_all(nodes.iter().map(|node| self.0[*node].answer(&expression))).await,
+            Ok(expression) => {
+                join_all(nodes.iter().map(|node| self.0[*node].answer(&expression, With::default()))).await
+            }
             Err(why) => vec![Answer::Unusable(why); nodes.len()],
         }
+    }
+
+    async fn evaluate_check(&self, name: &str, node: usize, height: u64) -> Answer {
+        let node = &self.0[node];
+        let Some(expression) = node.chain.expressions.checks.get(name) else {
+            return Answer::Unusable(format!("the Chain of {} has no check `{name}`", node.name()));
+        };
+        node.answer(expression, With { own: &[("height", height.into())], ..With::default() }).await
     }
 
     async fn scrape(&self, node: usize, port: Option<&str>) -> Result<String, ClientError> {

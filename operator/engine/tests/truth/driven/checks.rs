@@ -55,6 +55,10 @@ impl Inspector for Nodes {
         nodes.iter().map(|node| check(&self.0).answer(*node, now_ms())).collect()
     }
 
+    async fn evaluate_check(&self, _: &str, node: usize, _: u64) -> Answer {
+        check(&self.0).answer(node, now_ms())
+    }
+
     async fn scrape(&self, index: usize, _: Option<&str>) -> Result<String, ClientError> {
         let node = self.0.model().chain.nodes[index];
         if !node.is_up() || node.is_paused {

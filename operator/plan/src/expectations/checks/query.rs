@@ -1,6 +1,10 @@
 //! `query`: within a time limit, an expression is true on all nodes at once, or has the same value on all.
 
-use netsplit_spec::{NodeIndex, checks::ValidQuery, format_duration};
+use netsplit_spec::{
+    NodeIndex,
+    checks::{OfChain, ValidQuery},
+    format_duration,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, Step, counted, quoted};
@@ -16,6 +20,10 @@ pub(super) struct Query {
 }
 
 pub(super) fn text(wanted: &ValidQuery) -> String {
+    if let Some(OfChain { name, about, .. }) = &wanted.of_chain {
+        let about = about.as_ref().map(|about| format!(": {about}")).unwrap_or_default();
+        return format!("check `{name}`{about}");
+    }
     let what = if wanted.is_compared { "is equal" } else { "holds" };
     format!("query {} {what} within {}", quoted(&wanted.expression), format_duration(wanted.within))
 }

@@ -1,0 +1,141 @@
+//! Evaluates one of a Chain's `checks` on one node.
+
+use std::sync::Arc;
+
+use netsplit_chain_api::{ChainClient, Inspector};
+use netsplit_plan::experiment::Answer;
+use netsplit_spec::checks::OfChain;
+
+/// The progress of a check on one node. With `eachBlock`, it moves up through the blocks for which the check is true.
+pub(super) struct Walk {
+    node: usize,
+    client: Arc<dyn ChainClient>,
+    /// The lowest height at which the check has not been true yet.
+    next: u64,
+    /// The node's final height in the first round. Later blocks are left out, because the check may trail the chain.
+    last: Option<u64>,
+    /// Whether the check has been false at `next`. It then stays false if the node prunes that block.
+    was_false: bool,
+}
+
+impl Walk {
+    pub fn new(node: usize, client: Arc<dyn ChainClient>, first: u64) -> Self {
+        Self { node, client, next: first.max(1), last: None, was_false: false }
+    }
+
+    /// Returns the node's answer in one round.
+    pub async fn answer(&mut self, inspector: &dyn Inspector, check: &OfChain) -> Answer {
+        if !check.each_block {
+            return inspector.evaluate_check(&check.name, self.node, 0).await;
+        }
+        let last = match self.last {
+            Some(last) => last,
+            None => match self.client.status().await {
+                // With at least one block to check, the check cannot pass without a call.
+                Ok(state) => *self.last.insert(state.final_height.max(self.next)),
+                Err(error) => return Answer::Unanswered(error.with_causes()),
+            },
+        };
+        while self.next <= last {
+            match inspector.evaluate_check(&check.name, self.node, self.next).await {
+                Answer::Truth(true) => (self.next, self.was_false) = (self.next + 1, false),
+                Answer::Truth(false) => {
+                    self.was_false = true;
+                    return Answer::Truth(false);
+                }
+                other => match self.lowest_above_next().await {
+                    Some(_) if self.was_false => return Answer::Truth(false),
+                    Some(lowest) => self.next = lowest,
+                    None => return other,
+                },
+            }
+        }
+        Answer::Truth(true)
+    }
+
+    /// Returns the height of the node's oldest block, if it has pruned or skipped the next one.
+    async fn lowest_above_next(&self) -> Option<u64> {
+        self.client.status().await.ok()?.lowest_height.filter(|lowest| *lowest > self.next)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use netsplit_chain_api::{BlockStream, BlocksQuery, ClientError, NodeState};
+    use parking_lot::Mutex;
+
+    use super::*;
+
+    /// A node with a character for each block from height 1: the check is true (`t`) or false (`f`) for it, the call
+    /// fails (`e`), or the block is pruned (`-`).
+    struct Node(Mutex<&'static str>);
+
+    #[async_trait::async_trait]
+    impl ChainClient for Node {
+        fn node(&self) -> &'static str {
+            "a"
+        }
+
+        async fn status(&self) -> Result<NodeState, ClientError> {
+            let blocks = *self.0.lock();
+            let lowest_height = Some(blocks.matches('-').count() as u64 + 1);
+            Ok(NodeState { final_height: blocks.len() as u64, lowest_height, ..NodeState::default() })
+        }
+
+        async fn blocks(&self, _: BlocksQuery) -> Result<BlockStream, ClientError> {
+            unreachable!()
+        }
+    }
+
+    #[async_trait::async_trait]
+    impl Inspector for Node {
+        fn check(&self, _: &str) -> Result<(), String> {
+            unreachable!()
+        }
+
+        async fn evaluate(&self, _: &str, _: &[usize]) -> Vec<Answer> {
+            unreachable!()
+        }
+
+        async fn evaluate_check(&self, _: &str, _: usize, height: u64) -> Answer {
+            match self.0.lock().as_bytes().get(height as usize - 1) {
+                Some(truth @ (b't' | b'f')) => Answer::Truth(*truth == b't'),
+                _ => Answer::Unusable(String::new()),
+            }
+        }
+
+        async fn scrape(&self, _: usize, _: Option<&str>) -> Result<String, ClientError> {
+            unreachable!()
+        }
+    }
+
+    #[tokio::test]
+    async fn each_block_of_the_run_that_the_node_has_must_pass() {
+        let cases: [(&[&str], Option<bool>); 9] = [
+            (&["fttt"], Some(true)),
+            (&["ttft"], Some(false)),
+            (&["tttf"], Some(false)),
+            (&["tttf", "ttttf"], Some(true)),
+            (&["--tt"], Some(true)),
+            (&["--ft"], Some(false)),
+            (&["tftt", "--tt"], Some(false)),
+            (&["ttet"], None),
+            (&["t"], None),
+        ];
+        let check = OfChain { name: String::new(), about: None, each_block: true };
+        for (rounds, expected) in cases {
+            let node = Arc::new(Node(Mutex::new("")));
+            let mut walk = Walk::new(0, node.clone(), 2);
+            let mut answer = None;
+            for blocks in rounds {
+                *node.0.lock() = blocks;
+                answer = Some(walk.answer(&*node, &check).await);
+            }
+            assert_eq!(
+                answer,
+                Some(expected.map_or(Answer::Unusable(String::new()), Answer::Truth)),
+                "{rounds:?}"
+            );
+        }
+    }
+}

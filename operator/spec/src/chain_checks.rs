@@ -1,0 +1,84 @@
+//! The checks that a Chain brings for its own nodes, and the expectation that names one of them.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use crate::checks::bounded_source;
+use crate::condition::{self, Facts};
+use crate::form::{Written, between, selectors, text};
+use crate::read::declaration::source;
+use crate::report::Report;
+use crate::units::{self, clip};
+use crate::{Declaration, NodeGroup, Testnet};
+
+const MOST_BLOCKS: u32 = 10_000;
+
+/// A condition that a correct node meets after any recovery.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+#[serde(rename_all = "camelCase")]
+pub struct ChainCheck {
+    /// What a correct node does, as a phrase for the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = text("a phrase", 200))]
+    pub about: Option<String>,
+    /// A condition on `parameters.NAME`, `node.role` and `node.group` that says whether the check applies to a node.
+    #[serde(default, rename = "if", skip_serializing_if = "Option::is_none")]
+    #[field(name = "if", form = source().with("maxLength", condition::MAX_LENGTH))]
+    pub condition: Option<String>,
+    /// An expression that calls the node, and must become true.
+    #[field(need = "holds: EXPRESSION", form = bounded_source(), or = String::new())]
+    pub holds: String,
+    /// If true, `holds` must become true for each block of the run, whose height is in the variable `height`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub each_block: bool,
+    /// The number of block times that a node gets in addition to 5s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = between(1, MOST_BLOCKS))]
+    pub within_blocks: Option<u32>,
+}
+
+/// An experiment's request for one of the `checks` of its testnet's Chain.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Written)]
+pub struct NamedCheck {
+    /// The name of the check in the Chain's `checks`.
+    #[field(need = "name: pruning", form = text("the name of a check", 63), or = String::new())]
+    pub name: String,
+    /// The time that the nodes have to satisfy the check, from 1s to 1h. By default, the Chain decides.
+    #[serde(default, with = "units::serde_duration_option", skip_serializing_if = "Option::is_none")]
+    pub within: Option<Duration>,
+    /// The nodes or groups to check, as far as the check applies to them. The default is all nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[field(form = selectors())]
+    pub of: Option<Vec<String>>,
+}
+
+impl Testnet {
+    /// Returns the names of the checks that apply to a group. A condition with an error does not hold, and
+    /// validation reports it.
+    pub(crate) fn checks_of(&self, group: &NodeGroup) -> BTreeSet<String> {
+        let Some(chain) = self.declaration_of(group) else { return BTreeSet::new() };
+        let facts = Facts::of(&chain, self, group);
+        let applies =
+            |check: &ChainCheck| check.condition.as_ref().is_none_or(|it| facts.satisfy(it) == Ok(true));
+        chain.checks.iter().filter(|(_, check)| applies(check)).map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Returns the names of the checks of all of the testnet's Chains.
+    pub fn check_names(&self) -> BTreeSet<String> {
+        self.declarations().iter().flat_map(|chain| chain.checks.keys().cloned()).collect()
+    }
+}
+
+pub(crate) fn check_chain(report: &mut Report, chain: &Declaration) {
+    for (name, check) in &chain.checks {
+        let path = format!("spec.checks.{}", clip(name));
+        if let Some(Err(why)) = check.condition.as_ref().map(|it| Facts::sample(chain).satisfy(it)) {
+            report.problem(&format!("{path}.if"), why);
+        }
+        if check.within_blocks.is_some_and(|blocks| !(1..=MOST_BLOCKS).contains(&blocks)) {
+            report.problem(&format!("{path}.withinBlocks"), format!("must be between 1 and {MOST_BLOCKS}"));
+        }
+    }
+}
