@@ -1,4 +1,4 @@
-//! Measures how many experiments `netsplit explore` judges in an hour.
+//! Measures how many experiments `netsplit explore` judges in an hour, and how many crash points it tries.
 
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
@@ -17,6 +17,17 @@ const HOUR_MS: f64 = 3_600_000.0;
 struct Search {
     lasted_ms: f64,
     runs: Runs,
+    crash_points: CrashPoints,
+}
+
+#[derive(Deserialize)]
+struct CrashPoints {
+    counts: PointCounts,
+}
+
+#[derive(Deserialize)]
+struct PointCounts {
+    crashes: f64,
 }
 
 #[derive(Deserialize)]
@@ -24,23 +35,33 @@ struct Runs {
     passed: f64,
 }
 
-pub fn row(harness: &Harness, minutes: u32) -> Row {
+pub fn rows(harness: &Harness, minutes: u32) -> [Row; 2] {
     let name = format!("`explore --jobs {JOBS}`, four validators: judged");
-    progress(&format!("a search of {minutes} min"));
-    Row::once(&name, "runs/h", Goal::AtLeast, 600.0, runs_an_hour(harness, minutes).as_ref().copied())
+    let runs = search(harness, minutes, "netsplit", 4, &["--jobs", JOBS, "--no-vary"]);
+    let runs = runs.map(|search| search.runs.passed * HOUR_MS / search.lasted_ms);
+    let points = search(harness, minutes, "{name: etcd}", 1, &["--kinds", "kill-points,power-off-points"]);
+    let points = points.map(|search| search.crash_points.counts.crashes * HOUR_MS / search.lasted_ms);
+    [
+        Row::once(&name, "runs/h", Goal::AtLeast, 600.0, runs.as_ref().copied()),
+        Row::once(
+            "`explore`, one member of etcd: crash points",
+            "points/h",
+            Goal::AtLeast,
+            600.0,
+            points.as_ref().copied(),
+        ),
+    ]
 }
 
-fn runs_an_hour(harness: &Harness, minutes: u32) -> Result<f64> {
-    let file = harness.write_testnet(
-        "bft: {blockTime: 100ms}",
-        "{name: validator, role: validator, count: 4}",
-        "",
-    )?;
-    let report = format!("{file}.search");
-    let time = format!("{minutes}m");
-    let output =
-        harness.run(&["explore", &file, "--for", &time, "--jobs", JOBS, "--report", &report, "--json"])?;
-    let search: Search =
-        serde_json::from_slice(&output.stdout).context("cannot read the result of the search")?;
-    Ok(search.runs.passed * HOUR_MS / search.lasted_ms)
+fn search(harness: &Harness, minutes: u32, chain: &str, nodes: u32, options: &[&str]) -> Result<Search> {
+    progress(&format!("a search of {minutes} min"));
+    let group = format!("{{name: validator, role: validator, count: {nodes}}}");
+    let file = harness.write_testnet("bft: {blockTime: 100ms}", &group, &format!("chain: {chain}"))?;
+    let (report, time) = (format!("{file}.search-{nodes}"), format!("{minutes}m"));
+    let arguments = [&["explore", &file, "--for", &time, "--report", &report, "--json"], options].concat();
+    // A search that has found a bug has still been measured.
+    let output = harness.output(&arguments)?;
+    let error =
+        || format!("cannot read the result of the search: {}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).with_context(error)
 }

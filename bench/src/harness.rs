@@ -152,15 +152,20 @@ impl Harness {
         self.folder.path().join("state")
     }
 
-    /// Runs `netsplit`, which has to succeed.
-    pub fn run(&self, arguments: &[&str]) -> Result<Output> {
-        let output = Command::new(&self.netsplit)
+    /// Runs `netsplit`, whatever its exit code.
+    pub fn output(&self, arguments: &[&str]) -> Result<Output> {
+        Command::new(&self.netsplit)
             .args(arguments)
             .env("NETSPLIT_STATE_DIR", self.state_folder())
             .envs(self.env.iter().cloned())
             .stdin(Stdio::null())
             .output()
-            .with_context(|| format!("cannot run {}", self.netsplit.display()))?;
+            .with_context(|| format!("cannot run {}", self.netsplit.display()))
+    }
+
+    /// Runs `netsplit`, which has to succeed.
+    pub fn run(&self, arguments: &[&str]) -> Result<Output> {
+        let output = self.output(arguments)?;
         ensure!(
             output.status.success(),
             "`netsplit {}` ended with {}: {}\n{}",

@@ -169,7 +169,7 @@ pub async fn all(
         rows.extend(crate::images::rows(harness, plan.ups));
     }
     if wanted(Part::Explore) {
-        rows.push(crate::explore::row(harness, plan.search_minutes));
+        rows.extend(crate::explore::rows(harness, plan.search_minutes));
     }
     if wanted(Part::Overhead) {
         rows.extend(crate::overhead::rows(harness, plan.ups));

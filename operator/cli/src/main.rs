@@ -196,7 +196,7 @@ async fn dispatch_async(place: &PlaceArgs, command: Command) -> Result<ExitCode>
         Command::CrashPoints(args) => {
             return commands::crash_points::run(target, &args).await.map(of_verdict);
         }
-        Command::Sweep(args) => return commands::sweep::run(target, &args).await.map(of_verdict),
+        Command::Sweep(args) => return Box::pin(commands::sweep::run(target, &args)).await.map(of_verdict),
         Command::Doctor(args) => {
             return commands::doctor::run(target, &args).await.map(of_verdict);
         }

@@ -10,7 +10,7 @@ use netsplit_spec::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Family, Kind};
+use crate::{Family, Kind, Variation};
 
 /// Everything that a search varies. The rest of the testnet stays as the user wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,18 +18,29 @@ pub struct Case {
     pub experiment: Experiment,
     /// The load in transfers per second, which replaces the testnet's own rate.
     pub load: Option<u32>,
+    #[serde(default, skip_serializing_if = "Variation::is_empty")]
+    pub variation: Variation,
 }
 
 impl Case {
+    /// Returns the case that runs an experiment on the testnet as it is written.
+    pub fn of(experiment: Experiment) -> Self {
+        Self { experiment, load: None, variation: Variation::default() }
+    }
+
     /// Returns the testnet that this case runs on.
     pub fn testnet(&self, own: &Testnet) -> Testnet {
         let mut testnet = own.started_for(&self.experiment);
-        if let Some(transfers_per_second) = self.load {
-            let plain =
-                Load { transfers_per_second, accounts: Load::DEFAULT_ACCOUNTS, mix: None, offers: None };
-            testnet.load = Some(Load { transfers_per_second, ..own.load.unwrap_or(plain) });
+        if let Some(rate) = self.load {
+            testnet = with_rate(testnet, rate);
         }
+        self.variation.apply(&mut testnet);
         testnet
+    }
+
+    /// Returns the last fault that begins at a crash point.
+    pub fn crash(&self) -> Option<&Fault> {
+        self.experiment.faults.iter().rfind(|fault| fault.before.is_some())
     }
 
     /// Returns how long a run takes if the chain recovers immediately.
@@ -75,14 +86,16 @@ impl Case {
     /// Returns the kind of the case's only fault, if that is a fault of nodes.
     pub(crate) fn sole_kind(&self) -> Option<Kind> {
         match &self.experiment.faults[..] {
-            [only] => Kind::of(&only.kind),
-            [disk, _] if self.kill_after(disk).is_some() => Kind::of(&disk.kind),
+            [only] => Kind::of(only),
+            [disk, _] if self.kill_after(disk).is_some() => Kind::of(disk),
             _ => None,
         }
     }
 
     pub fn families(&self) -> BTreeSet<Family> {
-        self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).collect()
+        // A power loss at a crash point is also a kill at that point.
+        let of_crash = self.crash().map(|_| Family::Down);
+        self.experiment.faults.iter().map(|fault| Family::of(&fault.kind)).chain(of_crash).collect()
     }
 
     /// Describes the case, with one line for each fault and one for the load.
@@ -91,6 +104,11 @@ impl Case {
         let faults = &self.experiment.faults;
         let line = |n: usize| describe(&faults[n], follows_previous(faults, n));
         (0..faults.len()).map(line).chain(load).collect()
+    }
+
+    /// Works like [`Self::lines`], and adds the settings that the search has given the testnet.
+    pub fn lines_with_settings(&self) -> Vec<String> {
+        [self.lines(), self.variation.lines()].concat()
     }
 
     pub(crate) fn is_valid(&self, own: &Testnet) -> bool {
@@ -106,6 +124,12 @@ impl Case {
         });
         self
     }
+}
+
+/// Returns the testnet with a load of this many transfers per second.
+pub(crate) fn with_rate(testnet: Testnet, transfers_per_second: u32) -> Testnet {
+    let plain = Load { transfers_per_second, accounts: Load::DEFAULT_ACCOUNTS, mix: None, offers: None };
+    Testnet { load: Some(Load { transfers_per_second, ..testnet.load.unwrap_or(plain) }), ..testnet }
 }
 
 /// Returns the fault that restarts the nodes of a full or failing disk. A correct node may halt after an error

@@ -3,13 +3,13 @@
 //! A smaller case replaces a larger one only after it has failed in the same way. Too few tries can therefore
 //! leave a finding larger than necessary, but never with a case that does not fail.
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use netsplit_plan::experiment::Reason;
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-use crate::{Case, Failure, Programs, Trial, smaller::Pass};
+use crate::{Case, Failure, Programs, Signature, Trial, smaller::Pass};
 
 /// The number of judged runs from which a failure rate is calculated.
 pub(crate) const RUNS: u32 = 5;
@@ -83,6 +83,12 @@ pub struct Finding {
     /// Whether one of those programs has changed. Later runs then say nothing about this finding.
     #[serde(default)]
     pub is_outdated: bool,
+    /// The signatures of the generated runs that showed this failure. They differ in their crash points.
+    #[serde(default)]
+    pub signatures: BTreeSet<Signature>,
+    /// Whether `--known` accepts all of them.
+    #[serde(default)]
+    pub is_known: bool,
     /// The duration of the last failing run.
     pub(crate) lasted: Duration,
     /// The time spent on repeating and shrinking this finding.
@@ -103,8 +109,11 @@ pub struct Original {
 
 impl Finding {
     /// Creates a finding. `rate` must include the run that failed.
-    pub(crate) fn new(number: u32, failure: Failure, case: Case, rate: Rate, lasted: Duration) -> Self {
+    pub(crate) fn new(number: u32, failure: Failure, mut case: Case, rate: Rate, lasted: Duration) -> Self {
+        case.experiment.list_crash_points = false;
         Self {
+            signatures: [Signature::of(&failure, &case)].into(),
+            is_known: false,
             number,
             failure,
             stage: Stage::Repeating,
@@ -126,12 +135,24 @@ impl Finding {
     /// Returns whether this finding makes the search fail. A slow recovery does so until its repeats have
     /// cleared it.
     pub fn counts(&self) -> bool {
-        self.stage != Stage::Dismissed
+        self.stage != Stage::Dismissed && !self.is_known
+    }
+
+    /// Returns whether a run on a new testnet has shown the failure again.
+    pub fn has_recurred(&self) -> bool {
+        self.rate.failed > 1 || self.original.is_some()
     }
 
     /// Returns whether the failures of two experiments look the same. Their limits for recovery may differ,
     /// because those follow the chain's pace.
     pub(crate) fn looks_like(&self, other: &Self) -> bool {
+        // Without a crash message or a check, only the crash point tells two bugs apart.
+        let is_specific = self.failure.has_crash_message() || self.failure.is_of_check();
+        let has_same_place =
+            self.signatures.iter().any(|own| other.signatures.iter().any(|it| it.has_place_of(own)));
+        if self.is_known != other.is_known || !(is_specific || has_same_place) {
+            return false;
+        }
         if [self, other].iter().all(|one| one.failure.symptom.reason == Reason::NotRecovered) {
             return self.has_missed_longest_limit() == other.has_missed_longest_limit();
         }
@@ -146,8 +167,9 @@ impl Finding {
 
     /// Records that another experiment has shown this failure. The finding then counts, even if its own
     /// repeats had cleared it.
-    pub(crate) fn see_again(&mut self) {
-        self.seen += 1;
+    pub(crate) fn see_again(&mut self, other: Self) {
+        self.seen += other.seen;
+        self.signatures.extend(other.signatures);
         if self.stage == Stage::Dismissed {
             self.stage = Stage::Done;
         }
@@ -156,6 +178,7 @@ impl Finding {
     /// Describes how far the finding has been shrunk.
     pub fn progress(&self) -> String {
         match (self.stage, &self.original) {
+            _ if self.is_known => "it is known, so it is not repeated and does not count".to_owned(),
             (Stage::Dismissed, _) => "it did not recur, so it does not count".to_owned(),
             _ if self.is_outdated => "found with other programs, so no longer repeated or shrunk".to_owned(),
             _ if self.failure.is_hang() => {
@@ -182,7 +205,7 @@ impl Finding {
     /// Returns the case to run next for this finding.
     pub(crate) fn wanted(&self) -> Option<&Case> {
         match self.stage {
-            _ if self.is_outdated => None,
+            _ if self.is_outdated || self.is_known => None,
             Stage::Repeating | Stage::Confirming => Some(&self.case),
             Stage::Shrinking => self.candidate.as_ref(),
             Stage::Done | Stage::Dismissed => None,

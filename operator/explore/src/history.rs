@@ -10,14 +10,14 @@ use std::{
     time::Duration,
 };
 
-use netsplit_plan::experiment::{MeasuredPace, Reason, Recovery, Verdict};
-use netsplit_spec::{Fault, FaultId, FaultKind};
+use netsplit_plan::experiment::{MeasuredPace, Phase, Problem, Reason, Recovery, Verdict};
+use netsplit_spec::{CrashPhase, Fault, FaultId, FaultKind};
 use serde::{Deserialize, Serialize};
 
 pub use self::heads::{HeadSample, Heads};
 use self::review::Review;
 use crate::{
-    Case, Generator, Job, Kind, Pace, Pairs, Purpose, Style, Trial,
+    Case, Generator, Job, Kind, Pace, Pairs, Purpose, SeenCalls, SettingsTried, Style, Trial,
     coverage::Tried,
     policy::{Backlog, Standing},
     trial::{is_only_late, silence},
@@ -41,12 +41,35 @@ pub struct Measured<'a> {
     pub pace: Option<MeasuredPace>,
     pub faults: Vec<MeasuredFault>,
     pub heads: Heads,
+    /// The disk calls that the run has listed.
+    pub calls: Vec<SeenCalls>,
 }
 
 impl Measured<'_> {
     /// Returns the time that the start and the removal of the testnet took.
     pub(crate) fn setup(&self) -> Duration {
         Duration::from_millis((self.lasted.as_millis() as u64).saturating_sub(self.verdict.lasted_ms))
+    }
+
+    pub(crate) fn has_had_fault(&self) -> bool {
+        self.faults.iter().any(MeasuredFault::is_applied)
+    }
+
+    /// Returns whether a node was crashed at the case's crash point.
+    pub(crate) fn has_crashed(&self, case: &Case) -> bool {
+        applied(case, self).any(|(fault, _)| fault.before.is_some())
+    }
+
+    /// Returns whether the run has ended because the call of its crash point did not come.
+    pub(crate) fn has_missed_point(&self, case: &Case) -> bool {
+        let is_miss = |problem: &Problem| problem.reason == Reason::FaultNotApplied;
+        let is_of_crash =
+            |problem: &Problem| case.crash().is_some_and(|crash| crash.name == problem.facts.fault);
+        let problems = &self.verdict.problems;
+        self.verdict.phase == Phase::Invalid
+            && problems.iter().all(is_miss)
+            && problems.iter().any(is_of_crash)
+            && !self.has_crashed(case)
     }
 }
 
@@ -98,6 +121,8 @@ pub struct History {
     pub storms: VecDeque<Storm>,
     pub unproven: BTreeMap<Kind, Unproven>,
     pub(crate) tried: Tried,
+    #[serde(default)]
+    pub settings: SettingsTried,
     /// The follow-ups that an earlier release has stored here. They are moved to the backlog when they are read.
     #[serde(default, skip_serializing)]
     pub(crate) follow_ups: Vec<Job>,
@@ -128,8 +153,17 @@ impl History {
         backlog: &mut Backlog,
     ) -> Option<Untested> {
         let Purpose::Explore { style, kinds } = &job.purpose else { return None };
+        if let Some(untested) = self.unsupported_setting(job, trial, run) {
+            self.tried.mixed.count(kinds, -i32::from(*style == Style::Mix));
+            return Some(untested);
+        }
         if trial.is_judged() || is_only_late(run.verdict) {
             self.measure(&job.case, *style, run);
+        }
+        // These runs have only the longer limit for recovery, so there is no choice of the search to review.
+        if style.is_of_points() {
+            let untested = silent_node(trial, run).or_else(|| missed_point(&job.case, run));
+            return untested.or_else(|| self.unprovable(generator, job, trial, run, tested, backlog));
         }
         let untested = silent_node(trial, run)
             .or_else(|| wasted_follow_up(job, trial))
@@ -150,14 +184,33 @@ impl History {
         untested
     }
 
+    /// Records the settings of a run, and detects one that may have kept its testnet from starting.
+    fn unsupported_setting(&mut self, job: &Job, trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
+        let variation = &job.case.variation;
+        match trial {
+            _ if trial.is_judged() || run.has_had_fault() => {
+                self.settings.record_start(variation, trial.is_judged())
+            }
+            Trial::Invalid(reason @ (Reason::TestnetNotStarted | Reason::NodeExited)) => {
+                let why = self.settings.record_no_start(variation)?;
+                return Some(Untested { reason: reason.clone(), why, standing: Standing::Unsuitable });
+            }
+            _ => {}
+        }
+        None
+    }
+
     fn measure(&mut self, case: &Case, style: Style, run: &Measured<'_>) {
-        let first_start = run.first_start.map_or(run.setup(), |time| time + FIRST_START_MARGIN);
-        self.pace.add_setup(run.setup(), Duration::from_millis(first_start.as_millis() as u64));
+        // A testnet for crash points may be old, and its first start is a part of its first run.
+        if !style.is_of_points() {
+            let first_start = run.first_start.map_or(run.setup(), |time| time + FIRST_START_MARGIN);
+            self.pace.add_setup(run.setup(), Duration::from_millis(first_start.as_millis() as u64));
+        }
         // A storm's load changes the pace of the blocks.
         if let Some(measured) = run.pace.filter(|_| style == Style::Mix) {
             self.pace.add_blocks(measured);
         }
-        for (fault, recovery) in applied(case, run) {
+        for (fault, recovery) in applied(case, run).filter(|(fault, _)| fault.before.is_none()) {
             if fault.kind.of_nodes().is_some_and(|(what, _)| what.is_kill() || what.is_shutdown()) {
                 self.pace.add_restart(None, recovery);
             } else if let FaultKind::KillOne { process, .. } | FaultKind::RestartOne { process, .. } =
@@ -249,13 +302,32 @@ fn occurrences<'a>(
 
 /// Detects a node that stopped answering after a fault, but that the run could not prove to hang.
 fn silent_node(trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
-    let has_had_fault = run.faults.iter().any(MeasuredFault::is_applied);
-    let problem = silence(run.verdict).filter(|_| has_had_fault && !trial.is_judged())?;
+    let problem = silence(run.verdict).filter(|_| run.has_had_fault() && !trial.is_judged())?;
     Some(Untested {
         reason: Reason::NodeHung,
         why: format!("a node may have deadlocked after a fault, so the search cannot pass: {}", problem.text),
         standing: Standing::Silent,
     })
+}
+
+/// Detects a run whose crash point did not come. That is harmless unless the node may have hung before the call.
+fn missed_point(case: &Case, run: &Measured<'_>) -> Option<Untested> {
+    let point = case.crash()?.before.as_ref().filter(|_| run.has_missed_point(case))?;
+    let is_healthy = match point.phase {
+        CrashPhase::FirstStart => Duration::from_millis(run.verdict.lasted_ms) < point.within(),
+        // The run has ended with the shutdown. The next one shows whether the node is back.
+        CrashPhase::Shutdown => run.has_had_fault(),
+        _ => run.faults.iter().all(|fault| !fault.is_applied() || fault.recovery.progress_ms.is_some()),
+    };
+    let (why, standing) = if is_healthy {
+        ("the node did not make the call", Standing::Unsuitable)
+    } else {
+        (
+            "the node neither made the call nor got to the end of its phase, so it may have hung",
+            Standing::Doubtful,
+        )
+    };
+    Some(Untested { reason: Reason::FaultNotApplied, why: why.to_owned(), standing })
 }
 
 /// Detects a [follow-up](Review::follow_ups) that has shown nothing.

@@ -2,7 +2,7 @@
 
 use std::{fmt, str::FromStr};
 
-use netsplit_spec::FaultKind;
+use netsplit_spec::{Fault, FaultKind};
 use serde::{Deserialize, Serialize};
 
 /// A shape of fault that the generator draws. docs/reference/explore.md describes each.
@@ -30,10 +30,12 @@ pub enum Kind {
     PauseProcess,
     RestartProcess,
     Upgrade,
+    KillPoints,
+    PowerOffPoints,
 }
 
 impl Kind {
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 23] = [
         Self::Halves,
         Self::Minority,
         Self::Bridge,
@@ -55,11 +57,15 @@ impl Kind {
         Self::PauseProcess,
         Self::RestartProcess,
         Self::Upgrade,
+        Self::KillPoints,
+        Self::PowerOffPoints,
     ];
 
     /// Returns the kind of a fault of nodes.
-    pub(crate) fn of(fault: &FaultKind) -> Option<Self> {
-        Some(match fault {
+    pub(crate) fn of(fault: &Fault) -> Option<Self> {
+        Some(match fault.kind {
+            FaultKind::PowerOff { .. } if fault.before.is_some() => Self::PowerOffPoints,
+            _ if fault.before.is_some() => Self::KillPoints,
             FaultKind::Clock { .. } => Self::Clock,
             FaultKind::SlowDisk { .. } => Self::SlowDisk,
             FaultKind::FullDisk { .. } => Self::FullDisk,
@@ -102,7 +108,14 @@ impl Kind {
             Self::PauseProcess => "pause-process",
             Self::RestartProcess => "restart-process",
             Self::Upgrade => "upgrade",
+            Self::KillPoints => "kill-points",
+            Self::PowerOffPoints => "power-off-points",
         }
+    }
+
+    /// Returns whether the fault begins at a crash point. Such a fault is never combined with others.
+    pub fn is_of_points(self) -> bool {
+        matches!(self, Self::KillPoints | Self::PowerOffPoints)
     }
 
     /// Returns whether the fault affects only one process of a node that has sidecars.
@@ -123,8 +136,8 @@ impl Kind {
             Self::OneWay => "cut",
             Self::Loss | Self::Latency => "link",
             Self::SlowDisk | Self::FullDisk | Self::DiskErrors => "disk",
-            Self::PowerOff | Self::TornWrites => "powerOff",
-            Self::Kill | Self::KillProcess => "kill",
+            Self::PowerOff | Self::TornWrites | Self::PowerOffPoints => "powerOff",
+            Self::Kill | Self::KillProcess | Self::KillPoints => "kill",
             Self::Pause | Self::PauseProcess => "pause",
             Self::Restart | Self::RestartProcess => "restart",
             Self::Join | Self::Clock | Self::Upgrade => self.as_str(),

@@ -7,6 +7,9 @@
 //! # Where to change what
 //!
 //! * `generate/` draws the faults.
+//! * `variation/` draws the settings of the nodes.
+//! * `points.rs` chooses the next crash point, and `search/point_runs.rs` when and on which testnet it is tried.
+//! * `known.rs` matches failures against the findings that a team has accepted.
 //! * `smaller.rs` and `finding.rs` shrink a failure.
 //! * `trial.rs`, `finding.rs` and `search.rs` decide whether two failures are the same.
 //! * `history/review.rs` decides when a recovery is too doubtful for its verdict to count.
@@ -27,7 +30,9 @@ mod generate;
 mod hangs;
 mod history;
 mod kind;
+mod known;
 mod pace;
+mod points;
 mod policy;
 mod search;
 mod smaller;
@@ -36,6 +41,7 @@ pub mod sweep;
 #[cfg(test)]
 mod testing;
 mod trial;
+mod variation;
 
 pub use case::Case;
 pub use coverage::Pairs;
@@ -44,6 +50,9 @@ pub use finding::{Finding, Original, Rate, Stage};
 pub use generate::{Drawn, Generator, Refusal, Settings, Style, UpgradePath};
 pub use history::{HeadSample, Heads, History, Measured, MeasuredFault, Storm, Unproven};
 pub use kind::{Family, Kind};
+pub use known::Signature;
 pub use pace::Pace;
+pub use points::{Point, Points, SeenCalls};
 pub use search::{Counts, Event, Job, Limits, Programs, Purpose, Search};
 pub use trial::{Failure, Symptom, Trial};
+pub use variation::{SettingRecord, SettingState, SettingsTried, Variation};

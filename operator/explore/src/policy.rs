@@ -106,7 +106,12 @@ impl Backlog {
 
     /// Adds a new experiment. Users are most likely to interrupt a run in which a node hangs.
     pub fn add_running(&mut self, job: Job) {
-        self.waiting.push(Open { job, hiding: None, is_first_try: true, is_running: true });
+        self.waiting.push(Open {
+            job: Job { life: None, ..job },
+            hiding: None,
+            is_first_try: true,
+            is_running: true,
+        });
     }
 
     pub fn add_unresolved(&mut self, reason: String, count: u32) {
@@ -162,7 +167,7 @@ impl Backlog {
             Standing::Silent | Standing::NotStarted => (false, None, earlier.or(own)),
         };
         if wants_another_try {
-            let mut job = job.clone();
+            let mut job = Job::new(job.case.clone(), job.purpose.clone());
             job.case.load = lower_load.or(job.case.load);
             self.waiting.push(Open { job, hiding, is_first_try: false, is_running: false });
         }
@@ -202,10 +207,10 @@ mod tests {
             (&[Doubtful, Silent], true),
             (&[Silent, Judged], true),
         ];
-        let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
+        let case = Case::of(documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1);
         for (tries, is_undecided) in cases {
             let mut backlog = Backlog::default();
-            backlog.extend([Job { case: case.clone(), purpose: Purpose::FOLLOW_UP }]);
+            backlog.extend([Job::new(case.clone(), Purpose::FOLLOW_UP)]);
             for (n, standing) in tries.iter().enumerate() {
                 backlog = serde_json::from_value(serde_json::to_value(&backlog).unwrap()).unwrap();
                 let job = backlog.begin(Duration::MAX).unwrap();

@@ -3,6 +3,7 @@
 
 mod counts;
 mod job;
+mod point_runs;
 mod programs;
 mod stored;
 
@@ -18,18 +19,21 @@ use netsplit_plan::{
 use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
+use self::point_runs::{LivePointRuns, PointRuns};
 pub use self::{
     counts::Counts,
     job::{Job, Purpose},
     programs::Programs,
 };
 use crate::{
-    Case, Drawn, Failure, Finding, Generator, History, Kind, Measured, Pairs, Rate, Stage, Style, Trial,
+    Case, Drawn, Failure, Finding, Generator, History, Kind, Measured, Pairs, Points, Rate, Signature, Stage,
+    Style, Trial,
     concurrency::Concurrency,
     finding::RUNS,
     generate::Known,
     hangs::Hangs,
     history::Untested,
+    known::first_new,
     policy::{Backlog, Standing},
     storm_load::StormLoad,
 };
@@ -85,6 +89,8 @@ pub struct Search {
     pub pairs: Pairs,
     #[serde(default)]
     pub history: History,
+    #[serde(default)]
+    pub points: Points,
     /// The number of failures that were not listed because the maximum number of findings had been reached.
     pub unlisted: u32,
     /// The number of runs for repeats, shrinking and probes.
@@ -97,6 +103,8 @@ pub struct Search {
     drawn: u32,
     numbered: u32,
     storm_load: StormLoad,
+    #[serde(default)]
+    point_runs: PointRuns,
     #[serde(rename = "doubts")]
     backlog: Backlog,
     #[serde(default)]
@@ -127,6 +135,9 @@ struct Live {
     concurrency: Concurrency,
     /// The programs that were seen last. New findings belong to them.
     programs: Programs,
+    point_runs: LivePointRuns,
+    /// The entries of `--known`.
+    known: Vec<Signature>,
 }
 
 impl Search {
@@ -163,7 +174,27 @@ impl Search {
         self.round.lasted += time;
     }
 
-    /// Returns the findings that have not been dismissed.
+    /// Sets the findings that the team has accepted. This also applies to those that the search already has.
+    pub fn accept(&mut self, known: Vec<Signature>) {
+        for finding in &mut self.findings {
+            finding.is_known =
+                finding.signatures.iter().all(|own| known.iter().any(|entry| entry.accepts(own)));
+        }
+        self.live.known = known;
+    }
+
+    /// Returns the accepted findings, each with whether it has matched a failure.
+    pub fn known_entries(&self) -> impl Iterator<Item = (&Signature, bool)> {
+        let seen = || self.findings.iter().flat_map(|finding| &finding.signatures);
+        self.live.known.iter().map(move |entry| (entry, seen().any(|own| entry.accepts(own))))
+    }
+
+    fn is_known(&self, failure: &Failure, case: &Case) -> bool {
+        let own = Signature::of(failure, case);
+        self.live.known.iter().any(|entry| entry.accepts(&own))
+    }
+
+    /// Returns the findings that are neither dismissed nor known.
     pub fn found(&self) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(|finding| finding.counts())
     }
@@ -181,8 +212,12 @@ impl Search {
         if self.found().any(|one| explains(&one.failure) && !one.is_outdated) {
             counts.remove(&Reason::NodeHung.to_string());
         }
-        if self.hangs.undecided() > 0 {
-            *counts.entry(Reason::NodeHung.to_string()).or_default() += self.hangs.undecided();
+        let others = [
+            (Reason::NodeHung, self.hangs.undecided()),
+            (Reason::TestnetNotStarted, self.history.settings.unexplained()),
+        ];
+        for (reason, count) in others.into_iter().filter(|(_, count)| *count > 0) {
+            *counts.entry(reason.to_string()).or_default() += count;
         }
         counts
     }
@@ -209,15 +244,25 @@ impl Search {
     pub fn next(&mut self, generator: Option<&Generator>, limits: Limits) -> Option<Job> {
         self.live.concurrency.most = limits.jobs;
         let left = limits.time.saturating_sub(self.round.lasted);
-        let most = if self.backlog.needs_exclusive_run(left) { 1 } else { self.live.concurrency.testnets() };
+        let is_exclusive = self.backlog.needs_exclusive_run(left);
+        let most = if is_exclusive { 1 } else { self.live.concurrency.testnets() };
+        let life = self.live.point_runs.idle.take().filter(|_| !is_exclusive);
         if self.live.running.len() >= most {
             return None;
         }
-        let job =
-            self.backlog.begin(left).or_else(|| self.for_finding(limits, left)).or_else(|| match generator {
+        let continued = generator
+            .zip(life)
+            .and_then(|(generator, life)| self.continue_life(generator, life, limits, left));
+        // Crash points tend to show many failures, and the first ones must not use up the time for all of them.
+        let may_shrink = self.points.all().is_empty() || self.round.on_findings * 2 <= self.round.lasted;
+        let job = continued
+            .or_else(|| self.backlog.begin(left))
+            .or_else(|| self.for_finding(limits, left, may_shrink))
+            .or_else(|| match generator {
                 Some(generator) => self.generated(generator, left),
                 None => self.reproduction(left),
-            });
+            })
+            .or_else(|| self.for_finding(limits, left, true));
         self.live.running.extend(job.iter().map(|job| job.purpose.clone()));
         self.round.is_over = self.live.running.is_empty();
         job
@@ -240,7 +285,9 @@ impl Search {
         testnet: &Testnet,
     ) -> (Vec<Event>, Option<String>) {
         let untested = self.history.learn(generator, &job, trial, run, &self.pairs, &mut self.backlog);
-        let Some(Untested { reason, why, standing }) = untested else {
+        let standing = untested.as_ref().map_or_else(|| Standing::of(trial), |untested| untested.standing);
+        self.record_point_run(generator, &job, trial, standing, run);
+        let Some(Untested { reason, why, .. }) = untested else {
             return (self.record(job, trial, run.lasted, testnet), None);
         };
         let is_unsuitable = standing == Standing::Unsuitable;
@@ -267,18 +314,24 @@ impl Search {
             self.live.running.swap_remove(place);
         }
         let mut events = Vec::new();
-        let mut failures = match trial {
-            Trial::Failed(failures) => failures.as_slice(),
-            Trial::Passed | Trial::Invalid(_) => &[],
+        let mut failure = match trial {
+            Trial::Failed(failures) => first_new(failures, |failure| self.is_known(failure, &job.case)),
+            Trial::Passed | Trial::Invalid(_) => None,
         };
+        let is_known = failure.is_some_and(|failure| self.is_known(failure, &job.case));
         let mut rate = Rate { failed: 1, runs: 1, invalid: 0 };
         // `shrink` reproduces its experiment alone anyway.
         let is_alone = self.backlog.is_second_try() || job.purpose == Purpose::Reproduce;
-        let is_on_busy_host = failures.first().is_some_and(|first| first.is_on_busy_host);
+        let is_on_busy_host = failure.is_some_and(|first| first.is_on_busy_host);
         let is_unconfirmed = is_on_busy_host && !is_alone;
         match &job.purpose {
             Purpose::Explore { kinds, .. } if is_unconfirmed => {
                 self.count(&Trial::Invalid(Reason::HostOverloaded), kinds);
+            }
+            Purpose::Explore { .. } if is_known && !failure.is_some_and(Failure::is_of_check) => {
+                self.count(trial, &BTreeSet::new());
+                self.counts.known += 1;
+                self.round.counts.known += 1;
             }
             Purpose::Explore { kinds, .. } => self.count(trial, kinds),
             Purpose::Reproduce => {
@@ -291,7 +344,7 @@ impl Search {
                 let is_about_load = |failure: &Failure| {
                     matches!(failure.symptom.reason, Reason::ThroughputTooLow | Reason::NoTransferFinalized)
                 };
-                failures = if failures.first().is_some_and(is_about_load) { &[] } else { failures };
+                failure = failure.filter(|first| !is_about_load(first));
             }
             Purpose::Finding(number) => {
                 self.further_runs += 1;
@@ -303,9 +356,7 @@ impl Search {
                 };
                 // The user's expectations were written for all of the faults, and need not be met with fewer.
                 let is_inapplicable = |first: &Failure| self.given.is_some() && !first.is_unconditional();
-                if failures.first().is_some_and(|first| is_own(first) || is_inapplicable(first)) {
-                    failures = &[];
-                }
+                failure = failure.filter(|first| !is_own(first) && !is_inapplicable(first));
                 events.extend(self.advance(*number, trial, lasted, testnet));
             }
         }
@@ -317,15 +368,17 @@ impl Search {
                 self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),
             );
         }
-        if is_unconfirmed && !failures.is_empty() {
+        if is_unconfirmed && failure.is_some() {
             // By the time of the second try, a finding may have moved on to another case.
             let purpose =
                 if matches!(job.purpose, Purpose::Explore { .. }) { job.purpose } else { Purpose::FOLLOW_UP };
             let overloaded = Trial::Invalid(Reason::HostOverloaded);
             self.backlog.record(&Job { purpose, ..job }, &overloaded, Standing::Doubtful, None);
             events.push(Event::Unconfirmed);
-        } else if let Some(failure) = failures.first() {
-            events.extend(self.add(Finding::new(0, failure.clone(), job.case, rate, lasted), testnet));
+        } else if let Some(failure) = failure {
+            let mut finding = Finding::new(0, failure.clone(), job.case, rate, lasted);
+            finding.is_known = is_known;
+            events.extend(self.add(finding, testnet));
         }
         self.hangs.update_rate(&mut self.findings);
         events
@@ -341,7 +394,7 @@ impl Search {
 
     /// Returns the next run for a finding. Repeats take priority over shrinking, and after that the finding
     /// that has had the least time comes first.
-    fn for_finding(&self, limits: Limits, left: Duration) -> Option<Job> {
+    fn for_finding(&self, limits: Limits, left: Duration, may_shrink: bool) -> Option<Job> {
         let share = if self.given.is_some() { Duration::MAX } else { limits.time / 2 };
         let is_running = |finding: &Finding| self.live.running.contains(&Purpose::Finding(finding.number));
         let reserved: Duration =
@@ -351,16 +404,16 @@ impl Search {
         let waiting =
             self.findings.iter().filter(|finding| finding.wanted().is_some() && !is_running(finding));
         let finding = waiting
-            .filter(has_time)
+            .filter(|finding| has_time(finding) && (may_shrink || finding.stage == Stage::Repeating))
             .min_by_key(|finding| (finding.stage != Stage::Repeating, finding.spent))?;
-        Some(Job { case: finding.wanted()?.clone(), purpose: Purpose::Finding(finding.number) })
+        Some(Job::new(finding.wanted()?.clone(), Purpose::Finding(finding.number)))
     }
 
     fn reproduction(&self, left: Duration) -> Option<Job> {
         let tried = Rate { failed: 0, runs: self.counts.passed, invalid: self.counts.invalid() };
         let is_wanted = self.counts.failed == 0 && !tried.is_complete() && self.live.running.is_empty();
         let case = self.given.as_ref().filter(|case| is_wanted && self.has_time(case, left))?;
-        Some(Job { case: case.clone(), purpose: Purpose::Reproduce })
+        Some(Job::new(case.clone(), Purpose::Reproduce))
     }
 
     fn generated(&mut self, generator: &Generator, left: Duration) -> Option<Job> {
@@ -374,8 +427,12 @@ impl Search {
         if generator.needs_probes() && !self.live.running.contains(&Purpose::Probe) {
             let probe = self.storm_load.due(self.drawn).map(|load| generator.probe(load, &self.history.pace));
             if let Some(case) = probe.filter(|case| case.planned() <= left / PROBE_SHARE) {
-                return Some(Job { case, purpose: Purpose::Probe });
+                return Some(Job::new(case, Purpose::Probe));
             }
+        }
+        let for_points = self.begin_life(generator, left);
+        if for_points.is_some() || !generator.has_timed_kinds() {
+            return for_points;
         }
         let reliable = self
             .found()
@@ -394,8 +451,7 @@ impl Search {
                 .find(|(_, drawn)| self.has_time(&drawn.case, left) || self.needs_to_pass(drawn))?;
         self.drawn = number;
         self.history.tried.add(&drawn);
-        let job =
-            Job { case: drawn.case, purpose: Purpose::Explore { style: drawn.style, kinds: drawn.kinds } };
+        let job = Job::new(drawn.case, Purpose::Explore { style: drawn.style, kinds: drawn.kinds });
         self.backlog.add_running(job.clone());
         Some(job)
     }
@@ -433,7 +489,7 @@ impl Search {
                     || old.case.families().is_subset(&families))
         };
         if let Some(old) = self.findings.iter_mut().find(explains) {
-            old.see_again();
+            old.see_again(new);
             return Some(Event::SeenAgain(old.number));
         }
         if self.findings.len() >= MOST_FINDINGS {
@@ -469,7 +525,7 @@ impl Search {
                 && old.case.families() == finding.case.families()
         };
         if let Some(old) = self.findings.iter_mut().find(is_same) {
-            old.seen += finding.seen;
+            old.see_again(finding);
             events.push(Event::Merged { finding: number, into: old.number });
             self.findings.remove(place);
         } else if finding.wanted().is_none() {

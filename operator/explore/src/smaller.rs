@@ -26,6 +26,8 @@ pub(crate) enum Pass {
     HalfOfFaults,
     OneFault,
     Repeats,
+    Point,
+    Settings,
     Load,
     Nodes,
     Lengths,
@@ -40,7 +42,9 @@ impl Pass {
             Self::Settle => Some(Self::HalfOfFaults),
             Self::HalfOfFaults => Some(Self::OneFault),
             Self::OneFault => Some(Self::Repeats),
-            Self::Repeats => Some(Self::Load),
+            Self::Repeats => Some(Self::Point),
+            Self::Point => Some(Self::Settings),
+            Self::Settings => Some(Self::Load),
             Self::Load => Some(Self::Nodes),
             Self::Nodes => Some(Self::Lengths),
             Self::Lengths => Some(Self::Starts),
@@ -57,7 +61,8 @@ impl Pass {
                 let half = faults.len() / 2;
                 vec![without(faults, half..faults.len()), without(faults, 0..half)]
             }
-            Self::Settle | Self::HalfOfFaults | Self::Load => Vec::new(),
+            Self::Settle | Self::HalfOfFaults | Self::Settings | Self::Load => Vec::new(),
+            Self::Point => each_changed(faults, plainer_crash),
             Self::OneFault => (0..faults.len()).map(|n| without(faults, n..n + 1)).collect(),
             Self::Repeats => each_changed(faults, fewer_repeats),
             Self::Nodes if is_storm(faults) => all_with_fewer_nodes(faults),
@@ -66,9 +71,17 @@ impl Pass {
             Self::Starts => (0..faults.len()).filter_map(|n| earlier(faults, n, &case)).collect(),
         };
         let with_same_faults = match self {
-            Self::Settle => with_short_settle(&case),
-            Self::Load => case.load.map(|_| Case { load: None, ..case.clone() }),
-            _ => None,
+            Self::Settle => Vec::from_iter(with_short_settle(&case)),
+            Self::Settings => case
+                .variation
+                .smaller()
+                .into_iter()
+                .map(|variation| Case { variation, ..case.clone() })
+                .collect(),
+            Self::Load if case.load.is_some() && !case.variation.needs_load() => {
+                vec![Case { load: None, ..case.clone() }]
+            }
+            _ => Vec::new(),
         };
         let without_kill = case.disk_failures_without_kill();
         let with_faults = move |faults| {
@@ -96,11 +109,12 @@ fn with_short_settle(case: &Case) -> Option<Case> {
                 | Expectation::Agreement {}
                 | Expectation::Validity {}
                 | Expectation::Durability {}
+                | Expectation::Check(_)
         )
     };
     let own = &case.experiment;
     (own.settle() > Experiment::DEFAULT_SETTLE && own.expect.iter().all(holds_in_any_run))
-        .then(|| Case { experiment: Experiment { settle: Some(SETTLE), ..own.clone() }, load: case.load })
+        .then(|| Case { experiment: Experiment { settle: Some(SETTLE), ..own.clone() }, ..case.clone() })
 }
 
 /// Returns the same case with each fault's name and random picks written out, because those depend on the
@@ -171,6 +185,16 @@ fn each_changed(faults: &[Fault], variants: fn(&Fault) -> Vec<Fault>) -> Vec<Vec
     let with = |n: usize, variant: Fault| [&faults[..n], &[variant], &faults[n + 1..]].concat();
     let of_fault = |n: usize| variants(&faults[n]).into_iter().map(move |variant| with(n, variant));
     (0..faults.len()).flat_map(of_fault).collect()
+}
+
+/// Replaces a power loss at a crash point with a kill.
+fn plainer_crash(fault: &Fault) -> Vec<Fault> {
+    match &fault.kind {
+        FaultKind::PowerOff { power_off, .. } if fault.before.is_some() => {
+            vec![Fault { kind: FaultKind::Kill { kill: power_off.clone() }, ..fault.clone() }]
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn fewer_repeats(fault: &Fault) -> Vec<Fault> {

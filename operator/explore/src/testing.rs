@@ -44,5 +44,13 @@ pub fn result(text: &str, outcome: Outcome) -> ExpectationResult {
 }
 
 pub fn measured(verdict: &Verdict, lasted: Duration, faults: Vec<MeasuredFault>) -> Measured<'_> {
-    Measured { verdict, lasted, first_start: None, pace: None, faults, heads: Heads::default() }
+    Measured {
+        verdict,
+        lasted,
+        first_start: None,
+        pace: None,
+        faults,
+        heads: Heads::default(),
+        calls: Vec::new(),
+    }
 }

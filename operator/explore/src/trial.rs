@@ -78,6 +78,17 @@ impl Failure {
         UNCONDITIONAL.contains(&self.symptom.reason) || self.is_hang()
     }
 
+    /// Returns whether a check of the user or of the Chain was missed, which leaves the chain running.
+    pub(crate) fn is_of_check(&self) -> bool {
+        self.symptom.reason.is_user_criterion()
+            || matches!(self.symptom.reason, Reason::QueryFalse | Reason::AnswersDiffer)
+    }
+
+    /// Returns whether a node has exited, and has logged why.
+    pub(crate) fn has_crash_message(&self) -> bool {
+        self.symptom.reason == Reason::NodeExited && crash::message(self.facts.message.as_slice()).is_some()
+    }
+
     /// Returns whether a node hung before the run's first fault.
     pub fn is_hang(&self) -> bool {
         self.symptom.reason == Reason::NodeHung && self.symptom.what.is_empty()

@@ -36,7 +36,7 @@ fn testnet(spec: &str) -> Testnet {
 
 fn given(experiment: &str) -> Search {
     let Document::Experiment(experiment) = documents(BFT, experiment).remove(1) else { panic!() };
-    Search::shrinking(Case { experiment, load: None })
+    Search::shrinking(Case::of(experiment))
 }
 
 fn generator(spec: &str, seed: u64) -> Generator {

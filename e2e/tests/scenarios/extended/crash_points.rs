@@ -1,11 +1,16 @@
 //! Crashes before a disk call, on this machine.
 
-use netsplit_e2e::{Lab, document, exit};
-use serde_json::json;
+use std::time::Duration;
+
+use netsplit_e2e::{Edit as _, Lab, document, exit};
+use serde_json::{Value, json};
 
 use crate::{
     chains::{passes, read},
-    everywhere::crash_points::{self, Crashing},
+    everywhere::{
+        Place as _,
+        crash_points::{self, Crashing},
+    },
     here::Here,
 };
 
@@ -66,4 +71,70 @@ fn etcd_hangs_after_a_crash_in_its_first_start() {
         .write("new.yaml", &(document("Testnet", "new", &testnet) + &document("Experiment", "new", &spec)));
     let (code, outcome) = lab.experiment(&file);
     assert!(code == exit::FAILED && outcome.words().contains("m-0 hung"), "{}", outcome.words());
+}
+
+/// Runs a search for crash points on the testnet in `points.yaml`, and returns its exit code and its result.
+fn explore(lab: &Lab, options: &str) -> (Option<i32>, Value) {
+    let command =
+        format!("explore points.yaml --kinds kill-points,power-off-points --json --report out {options}");
+    let ended = lab.start(&command.split(' ').collect::<Vec<_>>()).wait(Duration::from_mins(8));
+    lab.assert_nothing_left();
+    (ended.code, serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:#?}")))
+}
+
+#[test]
+fn a_search_finds_a_window_of_one_call_and_passes_once_that_is_known() {
+    let place = Here::new();
+    let lab = place.lab();
+    lab.write("points.yaml", &on(&place).testnet("remove-first"));
+    let (code, search) = explore(lab, "--for 2m");
+    let finding = &search["findings"][0];
+    assert_eq!(
+        (code, &finding["faults"][0]["before"]["path"]),
+        (Some(exit::FAILED), &json!("data/checkpoint"))
+    );
+    assert!(finding["rate"]["failed"].as_u64() > Some(1) && !lab.work().join("out/findings/1/data").exists());
+    let (code, outcome) = lab.experiment("out/findings/1/experiment.yaml");
+    assert!(
+        code == exit::FAILED && outcome.words().contains("the checkpoint is missing"),
+        "{}",
+        outcome.words()
+    );
+
+    let written = std::fs::read_to_string(lab.work().join("out/findings/known.yaml")).unwrap();
+    let any = "- {reason: NodeExited, message: 'exited*', phase: '*', folder: data}\n- {reason: Fork}\n";
+    lab.write("known.yaml", &(written + any));
+    let (code, resumed) = explore(lab, "--for 20s --known known.yaml");
+    assert_eq!(
+        (code, &resumed["unmatched"]),
+        (Some(exit::PASSED), &json!([{ "reason": "Fork" }])),
+        "{resumed:#}"
+    );
+    let crashes = |search: &Value| search["crashPoints"]["counts"]["crashes"].as_u64().unwrap();
+    assert!(crashes(&resumed) > crashes(&search) && resumed["known"][0]["number"] == 1, "{resumed:#}");
+}
+
+#[test]
+fn a_check_of_the_chain_covers_each_block_of_the_run_but_only_if_it_is_listed() {
+    let place = Here::new();
+    let checks = json!({
+        "early": { "eachBlock": true, "holds": "get('/block/' ~ height) != 'id-50'" },
+        "all": { "eachBlock": true, "holds": "get('/block/' ~ height) == 'id-' ~ height" },
+    });
+    let testnet =
+        on(&place).testnet("none").edited(r#""command":"#, &format!(r#""checks":{checks},"command":"#));
+    for (name, expected) in [("all", exit::PASSED), ("early", exit::FAILED)] {
+        let fault = json!({ "height": 60, "for": "1s", "kill": ["v-0"] });
+        let expect =
+            json!([{ "recover": { "within": "1m" } }, { "check": { "name": name, "within": "2s" } }]);
+        let spec = json!({ "testnet": "points", "faults": [fault], "expect": expect });
+        let file =
+            place.lab().write("check.yaml", &(testnet.clone() + &document("Experiment", "check", &spec)));
+        let (code, outcome) = place.lab().experiment(&file);
+        assert!(
+            code == expected && outcome.words().contains(&format!("check `{name}`")),
+            "{}",
+            outcome.words()
+        );
+    }
 }

@@ -60,6 +60,8 @@ Exit codes:
 Examples:
   netsplit explore quickstart.yaml --for 30m --report out
   netsplit explore quickstart.yaml --kinds kill,halves --lengths 2s..10s --recover 30s
+  netsplit explore cosmos.yaml --for 3h --known known.yaml
+  netsplit explore etcd.yaml --kinds kill-points,power-off-points --no-vary
   netsplit explore quickstart.yaml --dry-run";
 
 pub const SHRINK: &str = "\

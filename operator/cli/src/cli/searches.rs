@@ -25,10 +25,22 @@ pub struct ExploreArgs {
     pub seed: Option<u64>,
     /// Inject only these kinds of faults, separated by commas: `halves`, `minority`, `bridge`, `one-way`,
     /// `flap`, `loss`, `latency`, `kill`, `pause`, `restart`, `join`, `clock`, `slow-disk`, `full-disk`,
-    /// `disk-errors`, `power-off`, `torn-writes`, `kill-process`, `pause-process`, `restart-process` or
-    /// `upgrade` [default: all kinds that the testnet supports, except `torn-writes`]
+    /// `disk-errors`, `power-off`, `torn-writes`, `kill-process`, `pause-process`, `restart-process`, `upgrade`,
+    /// `kill-points` or `power-off-points`. Without one of the last two, the search varies nothing and leaves out the
+    /// Chain's checks [default: all kinds that the testnet supports, except `torn-writes`]
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub kinds: Vec<Kind>,
+    /// Keep the testnet as it is written. By default, the nodes get different values of the parameters in the Chain's
+    /// `vary`, a full node joins, and the mixed load and the background calls are on
+    #[arg(long)]
+    pub no_vary: bool,
+    /// Leave out these checks of the Chain, separated by commas
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub skip_checks: Vec<String>,
+    /// A file with the findings that you have accepted. They are listed, but do not fail the search. Begin with a copy
+    /// of a report's `findings/known.yaml`
+    #[arg(long, value_name = "FILE")]
+    pub known: Option<PathBuf>,
     /// The shortest and the longest duration of a fault, such as `2s..10s`. By default, they follow the
     /// chain's measured block time and time to finality
     #[arg(long, value_name = "SHORTEST..LONGEST")]

@@ -177,7 +177,28 @@ impl<'a> Run<'a> {
     }
 
     /// Starts the testnet, runs the experiment, writes the report, and takes the testnet down.
-    pub async fn on_new(mut self, testnet: &Testnet) -> Result<Finished> {
+    pub async fn on_new(self, testnet: &Testnet) -> Result<Finished> {
+        let (target, keep, mut launched) = (self.target, self.options.keep, None);
+        let finished = self.on_new_keeping(testnet, &mut launched).await;
+        match launched {
+            Some(Launched { name, .. }) if keep => {
+                say(&format!(
+                    "{name} stays up: `{} down -t {name}` deletes it with its data",
+                    target.command()
+                ));
+            }
+            Some(launched) => take_down(launched).await,
+            None => {}
+        }
+        finished
+    }
+
+    /// Works like [`Self::on_new`], but leaves the testnet in `kept`, even after an error.
+    pub async fn on_new_keeping(
+        mut self,
+        testnet: &Testnet,
+        kept: &mut Option<Launched>,
+    ) -> Result<Finished> {
         // Report errors in the file before anything starts.
         netsplit_spec::validate(&self.asked.experiment, testnet)
             .map_err(|problems| Usage(problems.to_string()))?;
@@ -187,25 +208,24 @@ impl<'a> Run<'a> {
         self.use_testnet(testnet.clone());
         let plural = if nodes.len() == 1 { "" } else { "s" };
         self.print_progress(&format!("starting {} ({} node{plural})", testnet.name, nodes.len()));
-        let mut launched = match self.launch(testnet).await {
-            Ok(launched) => launched,
+        let launched = match self.launch(testnet).await {
+            Ok(launched) => kept.insert(launched),
             // Do not read any logs, because a testnet with that name may belong to another user.
             Err(error) => return self.conclude(Ended::before_launch(error), &[]).await,
         };
         self.name.clone_from(&launched.name);
-        let ended = self.start_and_follow(&mut launched, testnet).await;
-        let finished = self.conclude(ended, &nodes).await;
-        if self.options.keep {
-            say(&format!(
-                "{} stays up: `{} down -t {0}` deletes it with its data",
-                launched.name,
-                self.target.command()
-            ));
-        } else if let Err(error) = launched.handle.end().await {
-            // A failed cleanup does not change the verdict.
-            say(&format!("error: cannot take down {}: {error:#}", launched.name));
-        }
-        finished
+        let ended = self.start_and_follow(launched, testnet).await;
+        self.conclude(ended, &nodes).await
+    }
+
+    /// Runs the experiment on a testnet that an earlier run has [kept](Self::on_new_keeping), and writes the report.
+    pub async fn on_kept(mut self, launched: &Launched, testnet: &Testnet) -> Result<Finished> {
+        let nodes = netsplit_spec::node_names(testnet);
+        self.prepare(&nodes)?;
+        self.use_testnet(testnet.clone());
+        self.name.clone_from(&launched.name);
+        let ended = self.follow(&*launched.handle, false).await;
+        self.conclude(ended, &nodes).await
     }
 
     /// Runs the experiment on a user's testnet, and writes the report.
@@ -446,6 +466,13 @@ impl<'a> Run<'a> {
             });
         }
         logs
+    }
+}
+
+/// Removes the testnet of a run. A failed cleanup does not change the verdict.
+pub(super) async fn take_down(launched: Launched) {
+    if let Err(error) = launched.handle.end().await {
+        say(&format!("error: cannot take down {}: {error:#}", launched.name));
     }
 }
 

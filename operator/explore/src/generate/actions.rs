@@ -51,7 +51,7 @@ impl Actions<'_> {
                 let latency = Duration::from_millis(tenth * random.random_range(1..=10));
                 link(Links { latency: Some(latency), ..Links::default() }, random.random_bool(0.3))
             }
-            Kind::Kill => FaultKind::Kill { kill: self.victims(aim, random) },
+            Kind::Kill | Kind::KillPoints => FaultKind::Kill { kill: self.victims(aim, random) },
             Kind::Pause => FaultKind::Pause { pause: self.victims(aim, random) },
             Kind::Restart => FaultKind::Restart { restart: self.victims(aim, random) },
             Kind::Join => FaultKind::Join { join: one_of(&limits.followers, aim, random) },
@@ -78,7 +78,7 @@ impl Actions<'_> {
                 let errors = DiskErrors::ALL[random.random_range(0..DiskErrors::ALL.len())];
                 FaultKind::FailingDisk { disk: one_of(&limits.with_disk, aim, random), errors }
             }
-            Kind::PowerOff | Kind::TornWrites => {
+            Kind::PowerOff | Kind::TornWrites | Kind::PowerOffPoints => {
                 FaultKind::PowerOff { power_off: self.victims(aim, random), torn: kind == Kind::TornWrites }
             }
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_spec::{Fault, Feature, NodeGroup, Role, Testnet};
+use netsplit_spec::{Fault, FaultKind, Feature, NodeGroup, Role, Testnet};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -43,6 +43,7 @@ pub enum Refusal {
 
 /// The kinds of faults that suit a testnet, and the nodes that they can target.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact about the chain")]
 pub(super) struct Limits {
     /// The kinds of faults to draw from. This list is never empty.
     pub kinds: Vec<Kind>,
@@ -60,6 +61,10 @@ pub(super) struct Limits {
     pub most_crashed: usize,
     pub knows_leader: bool,
     pub is_declared: bool,
+    pub can_restart: bool,
+    pub can_join: bool,
+    /// Whether the nodes must be up before a genesis, which rules out a crash in their first start.
+    pub has_genesis_time: bool,
     pub longest_latency: Duration,
 }
 
@@ -81,6 +86,7 @@ impl Limits {
         let has_attackers = testnet.nodes.iter().any(|group| group.conduct.byzantine.is_some());
         // Such nodes get their blocks back only from a peer that has kept them.
         let needs_survivor = testnet.declarations().iter().any(|chain| chain.loses_recent_blocks);
+        let allows = |fault: FaultKind| chain.allows_fault_of(&fault, None).is_ok();
         let mut limits = Self {
             kinds: Vec::new(),
             nodes: netsplit_spec::node_names(testnet),
@@ -92,10 +98,17 @@ impl Limits {
             most_crashed: honest(&Role::ALL).len().saturating_sub(needs_survivor.into()).max(1),
             knows_leader: chain.has(Feature::Validators) && depth == 0 && !has_attackers,
             is_declared: !chain.has(Feature::Admin),
+            can_restart: allows(FaultKind::Restart { restart: Vec::new() }),
+            can_join: allows(FaultKind::Join { join: Vec::new() }),
+            has_genesis_time: testnet.declarations().iter().any(|chain| chain.start.is_some()),
             longest_latency: if depth == 0 { Duration::from_millis(400) } else { block_time / 4 },
         };
         // Many correct programs refuse to start after a torn write, until an operator has repaired their log.
-        let is_default = |kind: &Kind| settings.kinds.is_empty() && *kind != Kind::TornWrites;
+        let is_default = |kind: &Kind| {
+            settings.kinds.is_empty()
+                && *kind != Kind::TornWrites
+                && (settings.is_systematic || !kind.is_of_points())
+        };
         for kind in Kind::ALL.into_iter().filter(|kind| is_default(kind) || settings.kinds.contains(kind)) {
             match limits.obstacle(kind, timing.window) {
                 None => {}

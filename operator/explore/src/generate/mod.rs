@@ -4,6 +4,7 @@ mod actions;
 mod choice;
 mod faults;
 mod limits;
+mod points;
 mod storm;
 #[cfg(test)]
 mod tests;
@@ -12,15 +13,17 @@ mod upgrades;
 
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
-use netsplit_spec::{Expectation, Experiment, Fault, Feature, Interpose, Milestone, Origin, Testnet};
+use netsplit_spec::{
+    Expectation, Experiment, Fault, Feature, Interpose, Milestone, NamedCheck, Origin, Testnet,
+};
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
 use self::{actions::Actions, faults::Schedule, limits::Limits, timing::Timing};
 pub use self::{limits::Refusal, upgrades::UpgradePath};
-pub(crate) use self::{limits::time_to_measure, timing::TIME_TO_NOTICE};
-use crate::{Case, History, Kind, Pace};
+pub(crate) use self::{limits::time_to_measure, points::Setting, timing::TIME_TO_NOTICE};
+use crate::{Case, History, Kind, Pace, Variation, variation::Layout};
 
 /// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
 /// check.
@@ -57,6 +60,15 @@ pub struct Settings {
     /// The upgrades to draw from. They do not identify a stored search, because earlier releases drew none.
     #[serde(skip)]
     pub upgrades: Vec<UpgradePath>,
+    /// Whether the search uses crash points and the Chain's checks. Those of earlier releases did not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_systematic: bool,
+    /// Whether the search may add to the testnet's settings.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub varies: bool,
+    /// The names of the Chain's checks that are switched off.
+    #[serde(skip)]
+    pub skipped_checks: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +78,25 @@ pub enum Style {
     Mix,
     /// One short fault that repeats many times under a high load.
     Storm,
+    /// A restart and a join, which list the nodes' crash points.
+    Survey,
+    /// One crash at a crash point.
+    Point,
+}
+
+impl Style {
+    pub(crate) fn is_of_points(self) -> bool {
+        matches!(self, Self::Survey | Self::Point)
+    }
+}
+
+/// The independent sequences of random numbers.
+#[derive(Clone, Copy)]
+enum Stream {
+    Faults,
+    Settings,
+    Points,
+    PointSettings,
 }
 
 /// One generated experiment.
@@ -98,13 +129,30 @@ pub struct Generator {
     testnet: Testnet,
     settings: Settings,
     limits: Limits,
+    layout: Layout,
 }
 
 impl Generator {
     /// Creates a generator, or returns an error if the settings do not suit the testnet.
     pub fn new(testnet: &Testnet, settings: Settings) -> Result<Self, Refusal> {
-        let limits = Limits::of(testnet, &settings)?;
-        Ok(Self { testnet: testnet.clone(), settings, limits })
+        let (testnet, layout) = Layout::of(testnet, &settings);
+        let limits = Limits::of(&testnet, &settings)?;
+        Ok(Self { testnet, settings, limits, layout })
+    }
+
+    /// Returns the testnet on which the cases run. If the search varies it, it may have more groups than the user's.
+    pub fn testnet(&self) -> &Testnet {
+        &self.testnet
+    }
+
+    /// Returns the names of the Chain's checks that each run must pass, as far as they apply to its nodes.
+    pub fn chain_checks(&self) -> impl Iterator<Item = String> {
+        let Settings { is_systematic, skipped_checks, checks, .. } = &self.settings;
+        let is_listed = |name: &String| {
+            checks.iter().any(|it| matches!(it, Expectation::Check(own) if own.name == *name))
+        };
+        let names = self.testnet.check_names().into_iter();
+        names.filter(move |name| *is_systematic && !skipped_checks.contains(name) && !is_listed(name))
     }
 
     /// Returns the checks of a user's experiment that must pass regardless of its faults.
@@ -112,7 +160,7 @@ impl Generator {
         experiment.expect.iter().filter(|expectation| match expectation {
             Expectation::Log(log) => log.never.is_some(),
             Expectation::Script(script) => script.runs_at_end(),
-            Expectation::Metric(_) | Expectation::Query(_) => true,
+            Expectation::Metric(_) | Expectation::Query(_) | Expectation::Check(_) => true,
             _ => false,
         })
     }
@@ -124,8 +172,7 @@ impl Generator {
 
     /// Returns the testnet with the `interpose` that all kinds need together. A run gets only what it needs.
     pub fn testnet_for_all_kinds(&self) -> Testnet {
-        let chain = self.testnet.capabilities();
-        let needs = self.kinds().iter().map(|kind| chain.interpose_for(kind.fault_key()));
+        let needs = self.kinds().iter().map(|kind| self.interpose_for(*kind));
         Testnet { interpose: needs.fold(self.testnet.interpose, Interpose::with), ..self.testnet.clone() }
     }
 
@@ -139,7 +186,17 @@ impl Generator {
 
     /// Returns whether this kind needs the nodes' system calls to be intercepted.
     pub fn intercepts(&self, kind: Kind) -> bool {
-        self.testnet.capabilities().interpose_for(kind.fault_key()).is_on()
+        self.interpose_for(kind).is_on()
+    }
+
+    fn interpose_for(&self, kind: Kind) -> Interpose {
+        let of_point = Interpose { disk: kind.is_of_points(), ..Interpose::default() };
+        self.testnet.capabilities().interpose_for(kind.fault_key()).with(of_point)
+    }
+
+    /// Returns whether any kind is drawn for mixed runs and storms.
+    pub(crate) fn has_timed_kinds(&self) -> bool {
+        !self.kinds().iter().all(|kind| kind.is_of_points())
     }
 
     /// Returns whether the machine or the node's program can rule out the proof of this kind.
@@ -185,14 +242,50 @@ impl Generator {
         self.limits.is_declared
     }
 
-    /// Returns the experiments of a search that measures nothing. `borne` is the load of its storms.
+    /// Returns the experiments of a search that measures nothing, and so knows no crash points. `borne` is the load of
+    /// its storms.
     pub fn preview(&self, borne: Option<u32>) -> impl Iterator<Item = Drawn> {
         let mut history = History::default();
         (1..=u32::MAX).map(move |number| {
+            if !self.has_timed_kinds() {
+                let case = self.survey(number, &self.setting(0, &history, borne), &history.pace);
+                return Drawn {
+                    case,
+                    style: Style::Survey,
+                    kinds: BTreeSet::new(),
+                    left_out: BTreeSet::new(),
+                };
+            }
             let drawn = self.draw(number, &history, &Known { borne_load: borne, ..Known::default() });
             history.tried.add(&drawn);
             drawn
         })
+    }
+
+    /// Returns the first experiments of the [preview](Self::preview), and one testnet for all of them. That has the
+    /// settings and the load of the first.
+    pub fn suite(&self, count: usize) -> (Testnet, Vec<Experiment>) {
+        let count = if self.has_timed_kinds() { count } else { 1 };
+        let cases: Vec<Case> = self.preview(None).take(count).map(|drawn| drawn.case).collect();
+        let Some(first) = cases.first() else { return (self.testnet.clone(), Vec::new()) };
+        let fitted = |case: &Case| {
+            let case = Case { variation: first.variation.clone(), ..case.clone() };
+            case.with_fitting_expectations(&self.testnet).experiment
+        };
+        let testnet = Testnet { interpose: self.testnet.interpose, ..first.testnet(&self.testnet) };
+        (testnet, cases.iter().map(fitted).collect())
+    }
+
+    /// Returns whether the runs get any setting or node that the user has not written.
+    pub fn varies(&self) -> bool {
+        !self.setting(0, &History::default(), None).variation.is_empty()
+    }
+
+    /// Returns the testnet with one of its variations, so that the caller can see whether the Chain accepts it.
+    pub fn varied_example(&self) -> Testnet {
+        let Setting { load, variation } = self.setting(0, &History::default(), None);
+        Case { experiment: self.experiment(String::new(), Vec::new(), Vec::new()), load, variation }
+            .testnet(&self.testnet)
     }
 
     /// Returns whether a search has to measure the load for storms.
@@ -203,8 +296,9 @@ impl Generator {
     /// Generates the experiment with this number.
     pub(crate) fn draw(&self, number: u32, history: &History, known: &Known) -> Drawn {
         let Known { borne_load, failing, untested, looks_for_hang } = known;
-        let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
-        random.set_stream(number.into());
+        let mut random = self.random(Stream::Faults, number);
+        let variation =
+            |style| self.layout.draw(style, 0, &history.settings, &mut self.random(Stream::Settings, number));
         let mut timing = self.timing(&history.pace);
         if self.compares_nodes() && (number == 1 || *looks_for_hang) {
             timing.baseline = timing.baseline.max(LONG_BASELINE);
@@ -212,12 +306,16 @@ impl Generator {
         if number.is_multiple_of(LONG_SETTLE_EVERY) {
             timing.keep_watching();
         }
-        let mut usable: Vec<Kind> =
-            self.kinds().iter().copied().filter(|kind| !history.has_dropped(*kind)).collect();
+        let mut usable: Vec<Kind> = self
+            .kinds()
+            .iter()
+            .copied()
+            .filter(|kind| !kind.is_of_points() && !history.has_dropped(*kind))
+            .collect();
         if !number.is_multiple_of(FAILING_KINDS_EVERY) && usable.iter().any(|kind| !failing.contains(kind)) {
             usable.retain(|kind| !failing.contains(kind));
         }
-        let light = (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD);
+        let light = self.light_load();
         if let Some(kind) = choice::storm(number, &usable, timing.window.is_some(), &history.tried) {
             let own = self.testnet.load.map(|load| load.transfers_per_second);
             let load = self.settings.storm_load.or(borne_load.filter(|rate| Some(*rate) > own)).or(light);
@@ -226,7 +324,7 @@ impl Generator {
             }
             let faults = storm::draw(Actions { limits: &self.limits, timing: &timing }, kind, &mut random);
             self.allow_for_unseen_blocks(&mut timing, &faults, Duration::ZERO);
-            let case = self.case(number, faults, load, &timing);
+            let case = self.case(number, faults, load, variation(Style::Storm), &timing);
             return Drawn { case, style: Style::Storm, kinds: [kind].into(), left_out: BTreeSet::new() };
         }
         let mut chosen = choice::mix(&usable, &history.tried, &mut random);
@@ -254,7 +352,8 @@ impl Generator {
         let halted = schedule.halted_time();
         self.allow_for_unseen_blocks(&mut timing, &faults, halted);
         let left_out = chosen.into_iter().filter(|kind| !kinds.contains(kind)).collect();
-        Drawn { case: self.case(number, faults, light, &timing), style: Style::Mix, kinds, left_out }
+        let case = self.case(number, faults, light, variation(Style::Mix), &timing);
+        Drawn { case, style: Style::Mix, kinds, left_out }
     }
 
     /// Returns an experiment without faults that passes if the chain finalizes a quarter of this load. A
@@ -265,23 +364,37 @@ impl Generator {
         let mut experiment = self.experiment(format!("load-{rate}"), Vec::new(), expect);
         experiment.baseline = Some(timing.baseline);
         experiment.settle = Some(PROBE.max(timing.block_time * 3) + timing.finality * 2);
-        Case { experiment, load: Some(rate) }
+        Case { load: Some(rate), ..Case::of(experiment) }
     }
 
-    fn case(&self, number: u32, faults: Vec<Fault>, load: Option<u32>, timing: &Timing) -> Case {
-        let mut expectations = vec![
-            Expectation::Recover { within: timing.give_up, after: None },
-            Expectation::Recover { within: timing.recover, after: None },
-        ];
+    fn case(
+        &self,
+        number: u32,
+        faults: Vec<Fault>,
+        load: Option<u32>,
+        variation: Variation,
+        timing: &Timing,
+    ) -> Case {
+        let recoveries =
+            [timing.give_up, timing.recover].map(|within| Expectation::Recover { within, after: None });
+        let mut experiment = self.experiment(format!("run-{number}"), faults, recoveries.into());
+        experiment.settle = Some(timing.settle);
+        self.with_standard_expectations(Case { experiment, load, variation })
+    }
+
+    /// Adds what each run expects besides a recovery.
+    fn with_standard_expectations(&self, mut case: Case) -> Case {
+        let expect = &mut case.experiment.expect;
         if self.compares_nodes() {
-            expectations.extend([Expectation::Agreement {}, Expectation::Validity {}]);
+            expect.extend([Expectation::Agreement {}, Expectation::Validity {}]);
         }
         if self.lists_transactions() {
-            expectations.push(Expectation::Durability {});
+            expect.push(Expectation::Durability {});
         }
-        let mut experiment = self.experiment(format!("run-{number}"), faults, expectations);
-        experiment.settle = Some(timing.settle);
-        let mut case = Case { experiment, load }.with_fitting_expectations(&self.testnet);
+        expect.extend(
+            self.chain_checks().map(|name| Expectation::Check(NamedCheck { name, within: None, of: None })),
+        );
+        let mut case = case.with_fitting_expectations(&self.testnet);
         let compares =
             |check: &Expectation| matches!(check, Expectation::Query(query) if query.equal.is_some());
         let checks = self.settings.checks.iter().filter(|check| self.compares_nodes() || !compares(check));
@@ -308,6 +421,17 @@ impl Generator {
 
     fn timing(&self, pace: &Pace) -> Timing {
         Timing::of(&self.testnet, &self.settings, pace)
+    }
+
+    fn random(&self, stream: Stream, number: u32) -> ChaCha8Rng {
+        let mut random = ChaCha8Rng::seed_from_u64(self.settings.seed);
+        random.set_stream((stream as u64) << u32::BITS | u64::from(number));
+        random
+    }
+
+    /// Returns the load for a testnet that has none of its own.
+    fn light_load(&self) -> Option<u32> {
+        (self.takes_load() && self.testnet.load.is_none()).then_some(LIGHT_LOAD)
     }
 
     fn takes_load(&self) -> bool {

@@ -30,7 +30,7 @@ fn all_suitable_kinds_are_drawn_and_only_their_runs_intercept_calls() {
         assert_eq!(testnet.interpose.is_on(), drawn.kinds.iter().any(|kind| own.intercepts(*kind)));
         missing = &missing - &drawn.kinds;
     }
-    assert_eq!(missing, [Kind::Join, Kind::TornWrites].into());
+    assert_eq!(missing, [Kind::Join, Kind::TornWrites, Kind::KillPoints, Kind::PowerOffPoints].into());
 }
 
 #[test]

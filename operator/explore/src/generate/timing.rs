@@ -12,7 +12,7 @@ use crate::Pace;
 /// Times are multiples of this step, to keep them readable.
 const STEP_MS: u64 = 100;
 /// The longest `within` of an expectation.
-const LONGEST_WATCH: Duration = Duration::from_hours(1);
+pub(super) const LONGEST_WATCH: Duration = Duration::from_hours(1);
 /// A run waits for this multiple of the recovery time, to distinguish a slow recovery from no recovery.
 const RECOVERY_WAIT_FACTOR: u32 = 3;
 const LEAST_RECOVERY: Duration = Duration::from_secs(10);

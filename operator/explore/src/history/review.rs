@@ -49,7 +49,7 @@ impl Review<'_> {
     pub fn follow_ups(&self) -> impl Iterator<Item = Job> + use<> {
         let cases =
             (*self.trial == Trial::Passed).then(|| [self.without_needless_kill(), self.with_longer_watch()]);
-        let job = |case: Case| Job { case, purpose: Purpose::FOLLOW_UP };
+        let job = |case: Case| Job::new(case, Purpose::FOLLOW_UP);
         cases.into_iter().flatten().flatten().map(job)
     }
 

@@ -158,18 +158,17 @@ fn a_hang_counts_only_if_the_limit_has_covered_the_first_start() {
 
 #[test]
 fn an_unproven_follow_up_may_hide_a_failure() {
-    let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
+    let case = Case::of(documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1);
     let untested =
-        wasted_follow_up(&Job { case, purpose: Purpose::FOLLOW_UP }, &Trial::Invalid(Reason::FaultNotProven));
+        wasted_follow_up(&Job::new(case, Purpose::FOLLOW_UP), &Trial::Invalid(Reason::FaultNotProven));
     assert_eq!(untested.unwrap().standing, Standing::Doubtful);
 }
 
 #[test]
 fn the_follow_ups_and_silences_of_an_earlier_release_are_kept() {
-    let case = Case { experiment: documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1, load: None };
+    let case = Case::of(documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1);
     let mut stored = serde_json::to_value(Search::default()).unwrap();
-    stored["history"]["follow_ups"] =
-        serde_json::json!([Job { case: case.clone(), purpose: Purpose::FOLLOW_UP }]);
+    stored["history"]["follow_ups"] = serde_json::json!([Job::new(case.clone(), Purpose::FOLLOW_UP)]);
     stored["silences"] = serde_json::json!({"experiments": 2, "is_confirmed": false});
     let read: Search = serde_json::from_value(stored).unwrap();
     let mut again: Search = serde_json::from_value(serde_json::to_value(read).unwrap()).unwrap();
@@ -222,7 +221,7 @@ fn a_fault_that_worked_runs_again_without_a_later_unproven_one_and_its_kill() {
         })
         .collect();
     let purpose = Purpose::Explore { style: Style::Mix, kinds: [Kind::FullDisk].into() };
-    let job = Job { case: Case { experiment, load: None }, purpose };
+    let job = Job::new(Case::of(experiment), purpose);
     let verdict = unless_intercepting(&job.case, &[Reason::FaultNotProven, Reason::ExitExcused]);
     let run = measured(&verdict, Duration::ZERO, faults);
     let (mut history, mut backlog) = (History::default(), Backlog::default());

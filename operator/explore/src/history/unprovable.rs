@@ -3,7 +3,7 @@
 use netsplit_plan::experiment::{Outcome, Reason};
 use netsplit_spec::Fault;
 
-use super::{Measured, MeasuredFault, occurrences};
+use super::{Measured, occurrences};
 use crate::{Case, Job, Kind, Purpose, Style, case::last_heal};
 
 /// The reasons that say nothing against the chain.
@@ -32,19 +32,19 @@ pub(super) fn cause(case: &Case, reason: &Reason, run: &Measured<'_>) -> Option<
         Reason::NodeDisturbed => ["powerOff", "disk", "clock"].into_iter().find_map(with_key),
         _ => None,
     };
-    Kind::of(&fault?.kind)
+    Kind::of(fault?)
 }
 
 /// Returns whether the run has a sign that a node has failed, which the missing proof must not hide.
 pub(super) fn is_suspicious(job: &Job, kind: Kind, reason: &Reason, run: &Measured<'_>) -> bool {
     if *reason == Reason::NodeDisturbed {
         // Before the first fault, only the interception distinguishes this run from the others.
-        return run.faults.iter().any(MeasuredFault::is_applied);
+        return run.has_had_fault();
     }
     let verdict = run.verdict;
     let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
-    let has_worked = occurrences(&job.case, run)
-        .any(|(fault, seen)| seen.is_proven && Kind::of(&fault.kind) == Some(kind));
+    let has_worked =
+        occurrences(&job.case, run).any(|(fault, seen)| seen.is_proven && Kind::of(fault) == Some(kind));
     verdict.problems.iter().any(|problem| !ABOUT_PROOFS.contains(&problem.reason))
         || verdict.expectations.iter().any(|result| matches!(result.outcome, Outcome::Failed | Outcome::Invalid))
         // A storm has no follow-up that would show whether its earlier faults have made a node hang.
@@ -61,7 +61,7 @@ pub(super) fn follow_up(job: &Job, kind: Kind, reason: &Reason, run: &Measured<'
         is_about_one_fault(reason)
             && occurrences(&job.case, run).any(|(own, seen)| own == fault && seen.is_proven)
     };
-    let of_kind = job.case.experiment.faults.iter().filter(|fault| Kind::of(&fault.kind) == Some(kind));
+    let of_kind = job.case.experiment.faults.iter().filter(|fault| Kind::of(fault) == Some(kind));
     // The kill that belongs to a disk fault goes with it, because it would cure the hang.
     let removed: Vec<&Fault> = of_kind
         .filter(|fault| !has_worked(fault))
@@ -71,11 +71,11 @@ pub(super) fn follow_up(job: &Job, kind: Kind, reason: &Reason, run: &Measured<'
     let mut case = job.case.clone();
     case.experiment.faults.retain(|fault| !removed.contains(&fault));
     let is_left = |kind: &Kind| {
-        let has_kind = |fault: &Fault| Kind::of(&fault.kind) == Some(*kind);
+        let has_kind = |fault: &Fault| Kind::of(fault) == Some(*kind);
         !removed.iter().copied().any(has_kind) || case.experiment.faults.iter().any(has_kind)
     };
     let kinds = kinds.iter().copied().filter(is_left).collect();
-    Some(Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds } })
+    Some(Job::new(case, Purpose::Explore { style: Style::Mix, kinds }))
 }
 
 /// Returns whether other faults of the same kind may have worked in a run with this reason.

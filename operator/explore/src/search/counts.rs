@@ -16,6 +16,9 @@ pub struct Counts {
     /// The number of Invalid runs whose experiment did not suit the chain. They do not count against a pass.
     #[serde(default)]
     pub unsuitable: u32,
+    /// The number of failed runs that a known finding has cut short. They do not count towards a pass.
+    #[serde(default)]
+    pub known: u32,
 }
 
 impl Counts {
@@ -28,7 +31,7 @@ impl Counts {
     }
 
     pub(super) fn judged(&self) -> u32 {
-        self.passed + self.failed
+        self.passed + self.failed - self.known
     }
 
     pub(super) fn unexcused(&self) -> u32 {

@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn a_run_of_another_program_does_not_count_for_a_finding() {
         let (testnet, experiment) = documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}");
-        let mut search = Search::shrinking(Case { experiment, load: None });
+        let mut search = Search::shrinking(Case::of(experiment));
         let fork = Trial::Failed(vec![unconditional(Problem::new(Reason::Fork, "fork"))]);
         let mut run = |key: &str, digest: &str| {
             search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();

@@ -4,6 +4,7 @@ use netsplit_plan::experiment::Reason;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Search;
+use crate::Signature;
 
 /// The experiments in which a node went silent.
 #[derive(Debug, Default, Deserialize)]
@@ -26,6 +27,9 @@ impl<'de> Deserialize<'de> for Search {
         search
             .backlog
             .add_unresolved(Reason::NodeHung.to_string(), if is_confirmed { 0 } else { experiments });
+        for finding in search.findings.iter_mut().filter(|finding| finding.signatures.is_empty()) {
+            finding.signatures.insert(Signature::of(&finding.failure, &finding.case));
+        }
         Ok(search)
     }
 }

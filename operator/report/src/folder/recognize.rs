@@ -43,6 +43,7 @@ pub(super) fn is_ours(file: &Path) -> bool {
             head.starts_with("<!DOCTYPE html>")
                 && style.is_some_and(|(_, style)| style.starts_with(STYLE_START))
         }),
+        Some(search::known::FILE) => head_matches(|head| head.starts_with(search::known::FIRST_LINE)),
         Some(STYLES) => head_matches(|head| head.starts_with(STYLE_START)),
         Some(JUNIT) => head_matches(|head| {
             let markup: String = head.split('"').step_by(2).collect();

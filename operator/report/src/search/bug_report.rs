@@ -73,6 +73,9 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
     let (title, expected) = title_and_expectation(&finding.failure);
     let versions: Vec<_> = outcome.software.iter().map(Ran::row).collect();
     let shows_ids = finding.failure.symptom.reason == Reason::Fork;
+    let settings = finding.case.variation.lines();
+    let settings = (!settings.is_empty())
+        .then(|| format!("These settings differ from the defaults: {}.", settings.join("; ")));
     let blocks = [
         format!("{FIRST_LINE}\n# {title}"),
         format!(
@@ -94,7 +97,7 @@ pub(super) fn render(finding: &Finding, setup: &Setup, dir: &Path) -> Result<Str
             .chain(remarks(&outcome))
             .collect::<Vec<_>>()
             .join("\n\n"),
-        escaped(&setup.summary),
+        escaped(&[setup.summary.clone()].into_iter().chain(settings).collect::<Vec<_>>().join(" ")),
         fenced("sh", &setup.commands),
         format!(
             "The addresses and folders are examples. [{EXPERIMENT}]({EXPERIMENT}) has the whole configuration."

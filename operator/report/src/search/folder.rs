@@ -10,10 +10,10 @@ use std::{
 use anyhow::{Context as _, Result};
 use netsplit_explore::{Finding, Search};
 use netsplit_host::{Usage, disk};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use serde_json::Value;
 
-use super::{Setup, View, bug_report, page};
+use super::{Setup, View, bug_report, known, page};
 use crate::{
     JUNIT, STYLES, about,
     folder::{self, Manifest, RunFolder},
@@ -33,6 +33,8 @@ pub(super) const REPORT: &str = "report";
 /// The subfolder of a finding with the report of its first case.
 pub(super) const ORIGINAL: &str = "original";
 pub(super) const EXPERIMENT: &str = "experiment.yaml";
+/// The subfolder of a finding with the folder of the node that failed.
+const DATA: &str = "data";
 const BUG_REPORT: &str = "report.md";
 
 #[derive(Serialize, Deserialize)]
@@ -79,6 +81,12 @@ impl Folder {
         }
         folder::ensure_replaceable(dir, &[JSON, INDEX, JUNIT, STYLES])?;
         Ok(Self { dir: dir.to_owned(), subject, _lock: lock })
+    }
+
+    /// Returns the subject of the search in a folder, if it can be read. [`Self::earlier`] reports why it cannot.
+    pub fn subject_in(dir: &Path) -> Option<Value> {
+        let state: State<IgnoredAny> = serde_json::from_slice(&fs::read(dir.join(STATE)).ok()?).ok()?;
+        Some(state.subject)
     }
 
     pub fn path(&self) -> &Path {
@@ -165,7 +173,24 @@ impl Folder {
         experiment_files(&own)?.write(BUG_REPORT, text.as_bytes())
     }
 
+    /// Copies the folder of a stopped node into that of a finding.
+    pub fn keep_data(&self, number: u32, node: &str, from: &Path) -> Result<()> {
+        let to = self.dir.join(of_finding(number)).join(DATA).join(node);
+        copy_folder(from, &to).with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))
+    }
+
+    /// Returns the folder into which [`Self::keep_data`] has copied, if it exists.
+    pub fn data_of(&self, number: u32) -> Option<PathBuf> {
+        Some(self.dir.join(of_finding(number)).join(DATA)).filter(|data| data.is_dir())
+    }
+
+    pub fn remove_data(&self, number: u32) -> Result<()> {
+        let Some(data) = self.data_of(number) else { return Ok(()) };
+        fs::remove_dir_all(&data).with_context(|| format!("cannot remove {}", data.display()))
+    }
+
     pub fn remove_finding(&self, number: u32) -> Result<()> {
+        self.remove_data(number)?;
         let own = self.dir.join(of_finding(number));
         experiment_files(&own)?.remove()?;
         [REPORT, ORIGINAL].iter().try_for_each(|name| RunFolder::read(&own.join(name))?.remove())?;
@@ -187,7 +212,12 @@ impl Folder {
             (STYLES, html::STYLE.to_owned()),
             (INDEX, page::render(view)),
         ];
-        folder::replace_all(&self.dir, &files)
+        folder::replace_all(&self.dir, &files)?;
+        let findings = self.dir.join(FINDINGS);
+        if !findings.is_dir() {
+            return Ok(());
+        }
+        folder::replace_all(&findings, &[(known::FILE, known::render(view.search)?)])
     }
 
     fn take(&self, slot: usize, finding: &Path, experiment: Manifest) -> Result<()> {
@@ -217,6 +247,27 @@ fn experiment_files(finding: &Path) -> Result<Manifest> {
         known.push(BUG_REPORT);
     }
     Manifest::read(finding, &known)
+}
+
+/// Copies folders, regular files and symbolic links, and leaves out sockets and pipes.
+fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (kind, source, target) = (entry.file_type()?, entry.path(), to.join(entry.file_name()));
+        if kind.is_dir() {
+            copy_folder(&source, &target)?;
+        } else if kind.is_symlink() {
+            std::os::unix::fs::symlink(fs::read_link(source)?, target)?;
+        } else if kind.is_file() {
+            fs::copy(source, target)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn known_file() -> String {
+    format!("{FINDINGS}/{}", known::FILE)
 }
 
 pub(super) fn of_finding(number: u32) -> String {

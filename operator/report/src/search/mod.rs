@@ -1,7 +1,9 @@
 //! The report of `netsplit explore` and `netsplit shrink`, which lists the findings and what was tried.
 
 mod bug_report;
+mod coverage;
 mod folder;
+pub mod known;
 mod learned;
 mod page;
 
@@ -9,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use netsplit_engine::outcome::RunOutcome;
-use netsplit_explore::{Finding, Kind, Programs, Search};
+use netsplit_explore::{Finding, Kind, Programs, Search, Stage};
 use netsplit_plan::experiment::{ExitCode, Outcome, Phase};
 use netsplit_spec::{MAIN_PROCESS, format_duration};
 use serde_json::{Value, json};
@@ -38,7 +40,7 @@ impl View<'_> {
     /// but never rename one.
     pub fn json(&self) -> Value {
         let search = self.search;
-        let dismissed = search.findings.iter().filter(|finding| !finding.counts());
+        let dismissed = search.findings.iter().filter(|finding| finding.stage == Stage::Dismissed);
         json!({
             "version": format!("netsplit {}", netsplit_version::TEXT),
             "phase": self.phase(),
@@ -49,6 +51,8 @@ impl View<'_> {
             "stormLoad": search.borne_load(),
             "findings": search.found().map(finding_json).collect::<Vec<_>>(),
             "dismissed": dismissed.map(finding_json).collect::<Vec<_>>(),
+            "known": self.known().map(finding_json).collect::<Vec<_>>(),
+            "unmatched": known::unmatched(search).collect::<Vec<_>>(),
             "undecided": search.undecided(),
             "missingKinds": search.missing_kinds().collect::<Vec<_>>(),
             "unlisted": search.unlisted,
@@ -57,6 +61,8 @@ impl View<'_> {
             "pace": learned::pace_json(&search.history.pace),
             "storms": search.history.storms,
             "unproven": search.history.unproven,
+            "crashPoints": coverage::points_json(search),
+            "settings": search.history.settings.records,
             "warnings": self.warnings,
         })
     }
@@ -64,19 +70,32 @@ impl View<'_> {
     /// Formats the search for a terminal. `folder` is the folder of the report.
     pub fn summary(&self, folder: &Folder) -> String {
         let mut lines = Vec::new();
-        for finding in &self.search.findings {
+        for finding in self.search.findings.iter().filter(|finding| !finding.is_known) {
             lines.push(format!("finding {}: {}, {}", finding.number, finding.failure.title(), finding.rate));
             let facts = [finding.failure.detail.clone(), history(finding)];
             let files = [folder::bug_report_of(finding.number), folder::experiment_of(finding.number)];
             let files = files.map(|file| folder.path().join(file).display().to_string());
-            let all = finding.case.lines().into_iter().chain(facts).chain(files);
+            let data = folder
+                .data_of(finding.number)
+                .map(|data| format!("the node's folder is in {}", data.display()));
+            let all = finding.case.lines_with_settings().into_iter().chain(facts).chain(files).chain(data);
             lines.extend(all.map(|line| format!("  {line}")));
             lines.push(String::new());
         }
+        lines.extend(self.known().map(|finding| {
+            let seen = counted(finding.seen as usize, "experiment");
+            format!("known: finding {}, {}, seen in {seen}", finding.number, finding.failure.title())
+        }));
+        lines.extend(known::unmatched(self.search).map(|entry| format!("known, but not seen: {entry}")));
         lines.extend(learned::lines(self));
+        lines.extend(coverage::lines(self.search));
         lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.push(format!("{}: {}", self.phase().as_str().to_uppercase(), self.result()));
         lines.join("\n")
+    }
+
+    fn known(&self) -> impl Iterator<Item = &Finding> {
+        self.search.findings.iter().filter(|finding| finding.is_known && finding.stage != Stage::Dismissed)
     }
 
     fn untested_kinds(&self) -> impl Iterator<Item = Kind> {
@@ -109,9 +128,11 @@ impl View<'_> {
         let missing = self.search.missing_kinds().filter(|_| self.phase() == Phase::Invalid);
         let missing = missing.map(|kind| format!("; no run with `{kind}` has passed or failed"));
         let unlisted = Some(self.search.unlisted).filter(|count| *count > 0);
+        let known = Some(self.known().count()).filter(|count| *count > 0);
         format!(
-            "{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
+            "{}{} in {} and {}: {} passed, {} failed, {} invalid{reasons}{}{}",
             counted(self.search.found().count(), "finding"),
+            known.map(|count| format!(" besides {count} known")).unwrap_or_default(),
             counted(counts.runs() as usize, "run"),
             format_duration(Duration::from_secs(self.search.lasted.as_secs())),
             counts.passed,
@@ -123,7 +144,7 @@ impl View<'_> {
     }
 
     /// Returns a JUnit file with one case for each finding and one for the search itself. Without the latter,
-    /// a search that proves nothing would be green. Each untested kind of fault is a skipped case.
+    /// a search that proves nothing would be green. Known findings and untested kinds of faults are skipped cases.
     fn junit(&self) -> Result<String> {
         let of_finding = |finding: &Finding| Plain {
             name: format!("finding {}: {}", finding.number, finding.failure.title()),
@@ -153,7 +174,9 @@ impl View<'_> {
                 detail: format!("not tested: {why}"),
             }
         });
-        let cases: Vec<Plain> = self.search.found().map(of_finding).chain(skipped).chain([whole]).collect();
+        let known = self.known().map(|finding| Plain { outcome: Outcome::NotJudged, ..of_finding(finding) });
+        let cases: Vec<Plain> =
+            self.search.found().map(of_finding).chain(known).chain(skipped).chain([whole]).collect();
         junit::document([junit::plain(self.title, &cases, "", self.search.lasted.as_millis() as u64)])
     }
 }
@@ -196,6 +219,8 @@ fn finding_json(finding: &Finding) -> Value {
         "report": folder::bug_report_of(finding.number),
         "faults": finding.case.experiment.faults,
         "load": finding.case.load,
+        "settings": finding.case.variation,
+        "signatures": finding.signatures,
         "rate": finding.rate,
         "original": original.map(|first| json!({ "faults": first.case.experiment.faults, "rate": first.rate })),
     })

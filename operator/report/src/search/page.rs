@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use netsplit_explore::{Finding, Kind};
 
-use super::{View, folder, history, learned};
+use super::{View, coverage, folder, history, known, learned};
 use crate::{HTML, html::page};
 
 pub(super) fn render(view: &View<'_>) -> String {
@@ -18,9 +18,18 @@ pub(super) fn render(view: &View<'_>) -> String {
         }
     };
     let sections = html! {
-        @for one in &search.findings { (finding(one)) }
+        @for is_known in [false, true] {
+            @for one in search.findings.iter().filter(|one| one.is_known == is_known) { (finding(one)) }
+        }
+        @if known::unmatched(search).next().is_some() {
+            section {
+                h2 { "Known findings that were not seen" }
+                @for entry in known::unmatched(search) { p { (entry) } }
+            }
+        }
+        (coverage::sections(search))
         (learned::section(view))
-        @if !view.kinds.is_empty() { (pairs(view)) }
+        @if view.kinds.iter().any(|kind| !kind.is_of_points()) { (pairs(view)) }
         @if !search.counts.invalid.is_empty() {
             section {
                 h2 { "Runs that prove nothing" }
@@ -48,13 +57,14 @@ fn finding(finding: &Finding) -> Markup {
                 span class=(if finding.counts() { "off" } else { "unsure" }) { (finding.failure.title()) }
             }
             p.reason { (finding.failure.detail) }
-            @let lines = finding.case.lines();
+            @let lines = finding.case.lines_with_settings();
             @if !lines.is_empty() { pre.wide { (lines.join("\n")) } }
             p.note { "It " (finding.rate) "; " (history(finding)) "." }
             p {
                 a href=(folder::bug_report_of(finding.number)) { "bug report" } ", "
                 a href=(folder::experiment_of(finding.number)) { "experiment" } ", "
                 a href={ (own) "/" (folder::REPORT) "/" (HTML) } { "report and logs" }
+                ", " a href=(folder::known_file()) { "entries for --known" }
                 @if finding.original.is_some() {
                     ", " a href={ (own) "/" (folder::ORIGINAL) "/" (HTML) } { "the run that showed it" }
                 }
@@ -66,21 +76,22 @@ fn finding(finding: &Finding) -> Markup {
 /// Renders the pairs of fault kinds as a triangular table, since the order within a pair does not matter.
 fn pairs(view: &View<'_>) -> Markup {
     let runs = |[one, other]: [Kind; 2]| Some(view.search.pairs.runs(one, other)).filter(|runs| *runs > 0);
+    let kinds: Vec<Kind> = view.kinds.iter().copied().filter(|kind| !kind.is_of_points()).collect();
     html! {
         section {
             h2 { "Pairs of faults that were tried" }
             p.note { "Cells count the runs with a verdict that had both faults. Shaded pairs are untried." }
             div.wide {
                 table.matrix.pairs {
-                    @for (place, row) in view.kinds.iter().enumerate() {
+                    @for (place, row) in kinds.iter().enumerate() {
                         tr {
                             th { (row) }
-                            @for column in &view.kinds[..=place] {
+                            @for column in &kinds[..=place] {
                                 @if let Some(runs) = runs([*column, *row]) { td { (runs) } } @else { td.cut { "0" } }
                             }
                         }
                     }
-                    tr { th {} @for kind in view.kinds { th { (kind) } } }
+                    tr { th {} @for kind in &kinds { th { (kind) } } }
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Runs the jobs of a [`Search`], each on a new testnet, and saves the files of its findings.
+//! Runs the jobs of a [`Search`], and saves the files of its findings.
 
 use std::{
     collections::BTreeSet,
@@ -17,7 +17,7 @@ use netsplit_report::{
 };
 use netsplit_spec::{Experiment, Testnet, format_duration};
 
-use super::{measured::measured, setup};
+use super::{kept::Kept, measured::measured, setup};
 use crate::{
     cli::{Place, SearchArgs},
     commands::{
@@ -36,8 +36,8 @@ pub struct Driver<'a> {
     /// The name of the experiments' source in messages.
     pub file: String,
     pub testnet: Testnet,
-    /// The warning about the testnet's unused images, if there is one.
-    pub warning: Option<String>,
+    /// The warnings that apply to every run.
+    pub warnings: Vec<String>,
     /// The generator of random experiments, or `None` when a user's experiment is being shrunk.
     pub generator: Option<&'a Generator>,
     pub seed: Option<u64>,
@@ -45,13 +45,15 @@ pub struct Driver<'a> {
     pub folder: Folder,
 }
 
-/// A job that has finished, and whose testnet has been taken down.
+/// A job that has finished.
 struct Done {
     job: Job,
     /// The slot that the job ran in, which determines the directory of its report.
     slot: usize,
     lasted: Duration,
     finished: Result<Finished>,
+    /// The job's testnet, if it has not been taken down.
+    kept: Option<Kept>,
 }
 
 impl Driver<'_> {
@@ -91,22 +93,29 @@ impl Driver<'_> {
         let mut free: BTreeSet<usize> = (1..=self.limits.jobs).collect();
         let mut clock = Instant::now();
         let mut ended = Ok(());
+        let mut kept: Option<Kept> = None;
         loop {
             while ended.is_ok()
                 && !interrupt.is_signalled()
                 && let Some(job) = search.next(self.generator, self.limits)
             {
-                let slot = free.pop_first().context("the search wants more testnets than it may have")?;
-                running.push(self.run_one(job, slot, interrupt));
+                let own = kept.take_if(|kept| Some(kept.life) == job.life);
+                Kept::end(kept.take(), self.target, &self.folder).await;
+                let slot = own.as_ref().map(|own| own.slot).or(free.first().copied());
+                let slot = slot.context("the search wants more testnets than it may have")?;
+                free.remove(&slot);
+                running.push(self.run_one(job, slot, own, interrupt));
             }
-            let Some(done) = running.next().await else { return ended };
+            Kept::end(kept.take(), self.target, &self.folder).await;
+            let Some(mut done) = running.next().await else { return ended };
+            kept = done.kept.take();
             search.pass(std::mem::replace(&mut clock, Instant::now()).elapsed());
             free.insert(done.slot);
-            ended = ended.and(self.take(search, done, interrupt.is_signalled()));
+            ended = ended.and(self.take(search, done, kept.as_mut(), interrupt.is_signalled()));
         }
     }
 
-    async fn run_one(&self, job: Job, slot: usize, interrupt: &Interrupt) -> Done {
+    async fn run_one(&self, job: Job, slot: usize, mut kept: Option<Kept>, interrupt: &Interrupt) -> Done {
         let since = Instant::now();
         let report = self.folder.running(slot);
         let options = Options {
@@ -117,17 +126,34 @@ impl Driver<'_> {
             output: Output::Quiet,
         };
         let finished = async {
-            let testnet = renamed(job.case.testnet(&self.testnet), &suffix(self.target.kind(), slot));
+            let new = || renamed(job.case.testnet(&self.testnet), &suffix(self.target.kind(), slot));
+            let testnet = kept.as_ref().map_or_else(new, |kept| kept.testnet.clone());
             let experiment = Experiment { testnet: testnet.name.clone(), ..job.case.experiment.clone() };
             let asked = request::generated(experiment, &self.file)?;
-            Run::new(self.target, &asked, options, interrupt).on_new(&testnet).await
+            let run = Run::new(self.target, &asked, options, interrupt);
+            match (&kept, job.life) {
+                (Some(kept), _) => run.on_kept(&kept.launched, &testnet).await,
+                (None, Some(life)) => {
+                    let mut launched = None;
+                    let finished = run.on_new_keeping(&testnet, &mut launched).await;
+                    kept = launched.map(|launched| Kept { life, slot, testnet, launched, wanted: None });
+                    finished
+                }
+                (None, None) => run.on_new(&testnet).await,
+            }
         };
         let finished = finished.await;
-        Done { job, slot, lasted: since.elapsed(), finished }
+        Done { job, slot, lasted: since.elapsed(), finished, kept }
     }
 
-    fn take(&self, search: &mut Search, done: Done, is_interrupted: bool) -> Result<()> {
-        let Done { job, slot, lasted, finished } = done;
+    fn take(
+        &self,
+        search: &mut Search,
+        done: Done,
+        mut kept: Option<&mut Kept>,
+        is_interrupted: bool,
+    ) -> Result<()> {
+        let Done { job, slot, lasted, finished, .. } = done;
         let Finished { outcome, has_report, first_start } = finished?;
         if is_interrupted && outcome.verdict.phase != Phase::Failed {
             return Ok(());
@@ -171,6 +197,13 @@ impl Driver<'_> {
         }
         for event in events {
             eprintln!("        {}", self.apply(search, &event, slot)?);
+            if let (Event::Found(number), Some(kept)) = (event, &mut kept) {
+                kept.want_data_of(search.finding(number));
+            }
+        }
+        let has_changed = |finding: &&Finding| !earlier.contains(finding);
+        for finding in search.findings.iter().filter(has_changed).filter(|finding| finding.has_recurred()) {
+            self.folder.remove_data(finding.number)?;
         }
         // Save after every run, because a CI system may kill the command at any time.
         self.folder.write(&self.view(search))?;
@@ -216,8 +249,10 @@ impl Driver<'_> {
         Ok(match *event {
             Event::Found(number) => {
                 self.folder.add_finding(number, slot)?;
-                let detail = search.finding(number).map(|finding| finding.failure.detail.as_str());
-                format!("finding {number}: {}", detail.unwrap_or_default())
+                let finding = search.finding(number);
+                let detail = finding.map(|finding| finding.failure.detail.as_str());
+                let known = if finding.is_some_and(|finding| finding.is_known) { " (known)" } else { "" };
+                format!("finding {number}{known}: {}", detail.unwrap_or_default())
             }
             Event::Shrunk(number) => {
                 self.folder.shrink_finding(number, slot)?;
@@ -242,7 +277,7 @@ impl Driver<'_> {
 
     fn view<'a>(&'a self, search: &'a Search) -> View<'a> {
         let kinds = self.generator.map(Generator::kinds).unwrap_or_default();
-        View { title: &self.title, search, seed: self.seed, kinds, warnings: self.warning.as_slice() }
+        View { title: &self.title, search, seed: self.seed, kinds, warnings: &self.warnings }
     }
 }
 
@@ -298,14 +333,24 @@ fn label(job: &Job) -> String {
         Purpose::Explore { style: Style::Mix, kinds } => {
             format!("{name}: {}", kinds.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(", "))
         }
+        Purpose::Explore { style: Style::Survey, .. } => format!("{name}: listing the crash points"),
+        Purpose::Explore { style: Style::Point, .. } => {
+            format!("{name}: {}", job.case.lines()[..job.case.experiment.faults.len()].join("; "))
+        }
         Purpose::Reproduce => name.clone(),
         Purpose::Probe => format!("measuring {} for storms", job.case.lines().concat()),
-        Purpose::Finding(number) => match job.case.lines() {
-            lines if lines.is_empty() => format!("finding {number} without a fault"),
-            lines if lines.len() > NAMED => {
-                format!("finding {number} with {} faults", job.case.experiment.faults.len())
-            }
-            lines => format!("finding {number} with {}", lines.join("; ")),
-        },
+        Purpose::Finding(number) => {
+            let faults = match job.case.lines() {
+                lines if lines.is_empty() => "without a fault".to_owned(),
+                lines if lines.len() > NAMED => format!("with {} faults", job.case.experiment.faults.len()),
+                lines => format!("with {}", lines.join("; ")),
+            };
+            let settings = match job.case.variation.count() {
+                0 => String::new(),
+                1 => "; 1 added setting".to_owned(),
+                count => format!("; {count} added settings"),
+            };
+            format!("finding {number} {faults}{settings}")
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use netsplit_engine::outcome::{FaultOutcome, Point, RunOutcome};
-use netsplit_explore::{HeadSample, Heads, Measured, MeasuredFault};
+use netsplit_explore::{HeadSample, Heads, Measured, MeasuredFault, SeenCalls};
 use netsplit_plan::experiment::ExitCause;
 
 pub(super) fn measured(
@@ -32,6 +32,15 @@ pub(super) fn measured(
         nodes: outcome.nodes.iter().map(|node| node.name.clone()).collect(),
         samples: outcome.series.points.iter().map(sample).collect(),
     };
+    let calls = outcome.crash_points.iter().flat_map(|listed| {
+        listed.points.iter().map(|point| SeenCalls {
+            node: listed.node.clone(),
+            phase: point.phase,
+            call: point.call,
+            path: point.path.clone(),
+            calls: point.calls,
+        })
+    });
     Measured {
         verdict: &outcome.verdict,
         lasted,
@@ -39,6 +48,7 @@ pub(super) fn measured(
         pace: outcome.pace,
         faults: faults.collect(),
         heads,
+        calls: calls.collect(),
     }
 }
 

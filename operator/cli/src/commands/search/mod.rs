@@ -1,43 +1,54 @@
 //! `netsplit explore` and `netsplit shrink`: build a [`Search`] from the command line, and run it.
 
 mod driver;
+mod kept;
 mod measured;
 mod setup;
+mod subject;
 
-use anyhow::{Context as _, Result};
-use netsplit_explore::{Case, Generator, Kind, Limits, Search, Settings, Unproven, UpgradePath};
+use anyhow::Result;
+use netsplit_explore::{Case, Generator, Kind, Limits, Search, Unproven};
 use netsplit_plan::experiment::ExitCode;
-use netsplit_report::search::{Earlier, Folder};
-use netsplit_spec::{Document, Experiment, Testnet, format_duration};
+use netsplit_report::search::{Earlier, Folder, known};
+use netsplit_spec::{Testnet, format_duration};
 use serde_json::json;
 
-use self::driver::Driver;
+use self::{driver::Driver, subject::Subject};
 use super::request;
 use crate::{
     checks,
-    cli::{ExploreArgs, Place, ShrinkArgs},
+    cli::{ExploreArgs, ShrinkArgs},
     documents,
     images::{self, Need, choice},
-    overrides,
     problem::Usage,
     targets::Target,
 };
 
-/// The highest rate of a testnet's `load`.
-const MOST_LOAD: u64 = 1_000_000;
-
 pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode> {
     anyhow::ensure!(!args.lasts.0.is_zero(), Usage("--for is 0: write a time such as 10m".to_owned()));
-    let Subject { testnet, settings, generator, experiments } =
-        Subject::read(args)?.with_choice(args, target.kind())?;
+    let known = args.known.as_ref().map(|file| known::read(file, &args.report)).transpose()?;
+    let mut subject = Subject::read(args)?.with_choice(target.kind())?.resuming(args)?;
     // Check the user's experiments here, because their errors can name a line of the file. Errors in a
     // generated experiment cannot.
-    for experiment in experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
-        checks::ensure(experiment, &testnet.started_for(experiment), target.kind())?;
+    for experiment in subject.experiments.iter().filter(|one| Generator::checks_in(one).next().is_some()) {
+        checks::ensure(experiment, &subject.testnet.started_for(experiment), target.kind())?;
     }
-    let unavailable = unavailable_kinds(target, &generator, &testnet).await?;
-    let folder = Folder::open(&args.report, json!({ "testnet": testnet, "settings": settings }))?;
+    let mut warnings = Vec::from_iter(choice::warn(&subject.testnet, target.kind()));
+    if subject.settings.varies
+        && let Err(error) = target.check(&subject.generator.varied_example()).await
+    {
+        target.check(&subject.testnet).await?;
+        let warning = format!("the testnet is not varied, because its Chain refuses that: {error:#}");
+        eprintln!("warning: {warning}");
+        warnings.push(warning);
+        subject = subject.unvaried()?;
+    }
+    let Subject { settings, generator, .. } = &subject;
+    let testnet = generator.testnet().clone();
+    let unavailable = unavailable_kinds(target, generator, &testnet).await?;
+    let folder = Folder::open(&args.report, subject.identity())?;
     let mut search = resumed(&folder)?.unwrap_or_default();
+    search.accept(known.unwrap_or_default());
     if search.is_over() {
         search.go_on();
     }
@@ -61,14 +72,24 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
             count => format!(", and the checks in {} ({count})", documents::name(&args.path)),
         }
     );
+    if let Some(names) = generator.chain_checks().reduce(|all, name| format!("{all}, {name}")) {
+        eprintln!("the Chain's checks, which --skip-checks switches off: {names}");
+    }
+    if generator.varies() {
+        let groups: Vec<&str> = testnet.nodes.iter().map(|group| group.name.as_str()).collect();
+        eprintln!(
+            "the search adds settings of its own, unless you pass --no-vary; its groups are {}",
+            groups.join(", ")
+        );
+    }
     let driver = Driver {
         target,
         args: &args.common,
         title: format!("explore {}", testnet.name),
         file: documents::name(&args.path),
-        warning: choice::warn(&testnet, target.kind()),
+        warnings,
         testnet,
-        generator: Some(&generator),
+        generator: Some(generator),
         seed: Some(settings.seed),
         limits: Limits { time: args.lasts.0, jobs: args.jobs.into() },
         folder,
@@ -128,14 +149,14 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
             );
             return Err(Usage(text).into());
         }
-        _ => Search::shrinking(Case { experiment, load: None }),
+        _ => Search::shrinking(Case::of(experiment)),
     };
     let driver = Driver {
         target,
         args: &args.common,
         title,
         file: request.asked.file,
-        warning: choice::warn(&testnet, target.kind()),
+        warnings: Vec::from_iter(choice::warn(&testnet, target.kind())),
         testnet,
         generator: None,
         seed: None,
@@ -145,16 +166,10 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
     driver.run(search).await
 }
 
-/// Prints the first experiments as a file that `netsplit run` accepts as a suite. Storms have the same load
-/// as the other runs, because no load has been measured for them.
+/// Prints the first experiments as a file that `netsplit run` accepts as a suite.
 pub fn dry_run(args: &ExploreArgs) -> Result<()> {
-    let Subject { testnet, generator, .. } = Subject::read(args)?;
-    let count = args.dry_run.unwrap_or(1) as usize;
-    let cases: Vec<Case> = generator.preview(None).take(count).map(|drawn| drawn.case).collect();
-    let testnet =
-        cases.first().map(|case| Testnet { interpose: testnet.interpose, ..case.testnet(&testnet) });
-    let experiments: Vec<Experiment> = cases.into_iter().map(|case| case.experiment).collect();
-    print!("{}", netsplit_report::yaml_of(testnet.as_ref(), &experiments)?);
+    let (testnet, experiments) = Subject::read(args)?.generator.suite(args.dry_run.unwrap_or(1) as usize);
+    print!("{}", netsplit_report::yaml_of(Some(&testnet), &experiments)?);
     Ok(())
 }
 
@@ -169,70 +184,5 @@ fn resumed(folder: &Folder) -> Result<Option<Search>, Usage> {
              options: remove it, or name another folder with --report",
             folder.path().display()
         ))),
-    }
-}
-
-/// The testnet and the settings that `explore` searches with.
-struct Subject {
-    testnet: Testnet,
-    settings: Settings,
-    generator: Generator,
-    /// The experiments in the file that run on this testnet.
-    experiments: Vec<Experiment>,
-}
-
-impl Subject {
-    /// Decides for the whole search whether it runs in images. Upgrades that the search can do without have no say.
-    fn with_choice(self, args: &ExploreArgs, place: Place) -> Result<Self> {
-        let is_optional = self.generator.can_do_without_unprovable_kinds();
-        let upgrades: Vec<Experiment> = self.generator.upgrade_examples().filter(|_| !is_optional).collect();
-        let checked = self.experiments.iter().filter(|one| Generator::checks_in(one).next().is_some());
-        let experiments: Vec<&Experiment> = checked.chain(&upgrades).collect();
-        let testnet = choice::for_new(self.testnet, &experiments, place)?;
-        // The generator has a copy of the testnet, and the upgrade between two groups depends on the decision.
-        Self::new(args, testnet, self.experiments)
-    }
-
-    fn read(args: &ExploreArgs) -> Result<Self> {
-        let set = args.common.set.overrides();
-        let all = documents::read(&args.path, &set)?;
-        let testnet = documents::testnet(all.clone(), &documents::name(&args.path), args.name.as_deref())?;
-        let own = |document| match document {
-            Document::Experiment(experiment) if experiment.testnet == testnet.name => Some(experiment),
-            _ => None,
-        };
-        let experiments: Vec<Experiment> = all.into_iter().filter_map(own).collect();
-        overrides::ensure_used(&set, &overrides::origins(&testnet))?;
-        Self::new(args, testnet, experiments)
-    }
-
-    fn new(args: &ExploreArgs, testnet: Testnet, experiments: Vec<Experiment>) -> Result<Self> {
-        let mut checks = Vec::new();
-        for check in experiments.iter().flat_map(Generator::checks_in) {
-            if !checks.contains(check) {
-                checks.push(check.clone());
-            }
-        }
-        if args.load.is_some_and(|rate| !(1..=MOST_LOAD).contains(&rate.0)) {
-            return Err(Usage(format!("--load must be from 1/s to {MOST_LOAD}/s")).into());
-        }
-        let mut kinds = args.kinds.clone();
-        kinds.sort();
-        kinds.dedup();
-        let settings = Settings {
-            seed: args.seed.unwrap_or_else(|| testnet.seed()),
-            kinds,
-            shortest: args.lengths.map(|lengths| lengths.shortest.0),
-            longest: args.lengths.map(|lengths| lengths.longest.0),
-            recover: args.recover.map(|recover| recover.0),
-            storm_load: args.load.map(|rate| rate.0 as u32),
-            checks,
-            folder: experiments.iter().find_map(|experiment| experiment.folder.clone()),
-            upgrades: UpgradePath::all(&testnet, &experiments),
-        };
-        let generator =
-            Generator::new(&testnet, settings.clone()).map_err(|refusal| Usage(refusal.to_string()));
-        let generator = generator.with_context(|| format!("cannot explore {}", testnet.name))?;
-        Ok(Self { testnet, settings, generator, experiments })
     }
 }

@@ -86,7 +86,7 @@ impl Seen<'_> {
         let run = Measured { heads, ..crate::testing::measured(&verdict, Duration::ZERO, vec![fault]) };
         let mut tested = Pairs::default();
         tested.count(&[Kind::Kill].into(), self.is_kind_tested.into());
-        let job = Job { case, purpose: Purpose::Explore { style: Style::Mix, kinds: [Kind::Kill].into() } };
+        let job = Job::new(case, Purpose::Explore { style: Style::Mix, kinds: [Kind::Kill].into() });
         let review = Review {
             generator: &generator,
             pace: &Pace::default(),

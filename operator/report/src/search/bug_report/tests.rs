@@ -22,7 +22,7 @@ fn search_after(runs: &[(Trial, &[Hang])]) -> Search {
     );
     let documents = netsplit_spec::parse(&text, "t.yaml").unwrap();
     let [Document::Testnet(testnet), Document::Experiment(experiment)] = &documents[..] else { panic!() };
-    let mut search = Search::shrinking(Case { experiment: experiment.clone(), load: None });
+    let mut search = Search::shrinking(Case::of(experiment.clone()));
     for (trial, hangs) in runs {
         let job = search.next(None, Limits { time: Duration::from_hours(1), jobs: 1 }).unwrap();
         let trial = search.weigh_hangs(trial.clone(), hangs);

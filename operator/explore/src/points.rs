@@ -1,0 +1,187 @@
+//! Records the crash points that a search has seen and tried, and chooses the next one.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+
+use netsplit_spec::{CallKind, CrashPhase, CrashPoint};
+use serde::{Deserialize, Serialize};
+
+use crate::{Case, Kind, Trial};
+
+/// The maximum number of points. A node whose file names follow no known pattern has a new one for each file.
+const MOST_POINTS: usize = 2_000;
+/// A point that has never come is given up after this many runs that waited for it.
+const MOST_MISSES: u32 = 3;
+/// The longest pattern that a fault accepts.
+const LONGEST_PATH: usize = 255;
+
+/// The calls of one kind that a node has made in one run.
+#[derive(Clone, Debug)]
+pub struct SeenCalls {
+    pub node: String,
+    pub phase: CrashPhase,
+    pub call: CallKind,
+    pub path: String,
+    pub calls: u64,
+}
+
+/// One crash point, and what became of its runs. The JSON keys are stable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Point {
+    pub phase: CrashPhase,
+    pub call: CallKind,
+    pub path: String,
+    /// The highest number of calls on one node in one run.
+    pub calls: u64,
+    /// The number of runs that have passed or failed after a crash at this point, by kind.
+    pub crashes: BTreeMap<Kind, u32>,
+    /// The kinds with which a run has failed. They are not tried again.
+    pub failed: BTreeSet<Kind>,
+    /// The number of runs in which the call did not come.
+    pub misses: u32,
+    /// The number of runs that were started for this point.
+    pub attempts: u32,
+    /// The nodes that have made the call with their current settings.
+    pub nodes: BTreeSet<String>,
+}
+
+/// Returns the folder of a point's file, or `.` for the node's own.
+pub(crate) fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or(".", |(folder, _)| folder)
+}
+
+impl Point {
+    pub fn folder(&self) -> &str {
+        folder_of(&self.path)
+    }
+
+    pub fn is_tried(&self) -> bool {
+        !self.crashes.is_empty()
+    }
+
+    /// Returns whether runs have waited for the point, and it has come in none of them.
+    pub fn is_never_reached(&self) -> bool {
+        self.misses > 0 && !self.is_tried()
+    }
+
+    /// Returns the kind for the next run. A kill leaves the same files before and after a sync, so such a point
+    /// begins with a power loss.
+    pub(crate) fn next_kind(&self, kinds: &[Kind]) -> Option<Kind> {
+        let first = if self.call == CallKind::Sync { Kind::PowerOffPoints } else { Kind::KillPoints };
+        let left = kinds.iter().copied().filter(|kind| !self.failed.contains(kind));
+        left.min_by_key(|kind| (self.crashes.get(kind), *kind != first))
+    }
+
+    fn is_open(&self, kinds: &[Kind]) -> bool {
+        let is_given_up = self.misses >= MOST_MISSES + self.crashes.values().sum::<u32>();
+        !self.nodes.is_empty() && !is_given_up && self.next_kind(kinds).is_some()
+    }
+}
+
+/// The points, in the order in which they were first seen.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Points(Vec<Point>);
+
+impl Points {
+    pub fn all(&self) -> &[Point] {
+        &self.0
+    }
+
+    /// Returns whether a point that can be tried has had no run.
+    pub(crate) fn has_new(&self) -> bool {
+        self.0.iter().any(|point| point.attempts == 0 && !point.nodes.is_empty())
+    }
+
+    /// Returns the point for the next run, among the phases that `is_wanted`.
+    ///
+    /// No point gets another run while one has had fewer. Within such a pass, the phases take turns, and so do the
+    /// folders of a phase. In a folder, the calls that began last come first: the early ones mostly open a database,
+    /// which looks the same in each folder.
+    pub(crate) fn next(&self, kinds: &[Kind], is_wanted: impl Fn(CrashPhase) -> bool) -> Option<&Point> {
+        let open = || self.0.iter().enumerate().filter(|(_, it)| is_wanted(it.phase) && it.is_open(kinds));
+        let pass = open().map(|(_, point)| point.attempts).min()?;
+        let mut turns: BTreeMap<(CrashPhase, Option<&str>), u32> = BTreeMap::new();
+        for point in self.0.iter().filter(|point| point.attempts > pass) {
+            for folder in [None, Some(point.folder())] {
+                *turns.entry((point.phase, folder)).or_default() += 1;
+            }
+        }
+        let due = open().filter(|(_, point)| point.attempts == pass);
+        let (_, point) = due.min_by_key(|(order, point)| {
+            let turns = |folder| turns.get(&(point.phase, folder));
+            (turns(None), point.phase, turns(Some(point.folder())), Reverse(*order))
+        })?;
+        Some(point)
+    }
+
+    /// Forgets which nodes make the calls, because their settings have changed.
+    pub(crate) fn forget_nodes(&mut self) {
+        self.0.iter_mut().for_each(|point| point.nodes.clear());
+    }
+
+    /// Adds the calls that a run of this case has listed.
+    pub(crate) fn learn<'a>(&mut self, case: &Case, seen: impl Iterator<Item = &'a SeenCalls>) {
+        // A start that follows a crash in one of these phases is listed as a part of that phase.
+        let crashed = crash_point(case).map(|point| point.phase);
+        let blurred = crashed.filter(|phase| matches!(phase, CrashPhase::FirstStart | CrashPhase::Join));
+        for SeenCalls { node, phase, call, path, calls } in seen {
+            if Some(*phase) == blurred || path.is_empty() || path.len() > LONGEST_PATH {
+                continue;
+            }
+            if self.find(*phase, *call, path).is_none() && self.0.len() < MOST_POINTS {
+                self.0.push(Point {
+                    phase: *phase,
+                    call: *call,
+                    path: path.clone(),
+                    calls: 0,
+                    crashes: BTreeMap::new(),
+                    failed: BTreeSet::new(),
+                    misses: 0,
+                    attempts: 0,
+                    nodes: BTreeSet::new(),
+                });
+            }
+            if let Some(point) = self.find(*phase, *call, path) {
+                point.calls = point.calls.max(*calls);
+                point.nodes.insert(node.clone());
+            }
+        }
+    }
+
+    pub(crate) fn record_attempt(&mut self, case: &Case) {
+        if let Some(point) = self.of(case) {
+            point.attempts += 1;
+        }
+    }
+
+    pub(crate) fn record_miss(&mut self, case: &Case) {
+        if let Some(point) = self.of(case) {
+            point.misses += 1;
+        }
+    }
+
+    /// Records the verdict of a run whose node has crashed at its point.
+    pub(crate) fn record_crash(&mut self, case: &Case, trial: &Trial) {
+        let kind = case.crash().and_then(Kind::of).filter(|_| trial.is_judged());
+        if let Some((point, kind)) = self.of(case).zip(kind) {
+            *point.crashes.entry(kind).or_default() += 1;
+            point.failed.extend((*trial != Trial::Passed).then_some(kind));
+        }
+    }
+
+    fn of(&mut self, case: &Case) -> Option<&mut Point> {
+        let point = crash_point(case)?;
+        self.find(point.phase, point.call, point.pattern())
+    }
+
+    fn find(&mut self, phase: CrashPhase, call: CallKind, path: &str) -> Option<&mut Point> {
+        self.0.iter_mut().find(|point| point.phase == phase && point.call == call && point.path == path)
+    }
+}
+
+fn crash_point(case: &Case) -> Option<&CrashPoint> {
+    case.crash()?.before.as_ref()
+}

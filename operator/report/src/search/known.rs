@@ -1,0 +1,102 @@
+//! Reads and writes the file of `--known`, which lists the findings that a team has accepted.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use anyhow::{Context as _, Result};
+use netsplit_explore::{Search, Signature, Stage};
+use netsplit_host::Usage;
+use netsplit_plan::experiment::Reason;
+
+use super::folder;
+
+pub(crate) const FILE: &str = "known.yaml";
+pub(crate) const FIRST_LINE: &str = "# The findings that `netsplit explore --known` accepts.";
+
+/// Reads the entries for a search whose report goes to the folder `report`.
+pub fn read(file: &Path, report: &Path) -> Result<Vec<Signature>, Usage> {
+    let refusal = |why: String| Usage(format!("cannot use --known {}: {why}", file.display()));
+    let text = fs::read_to_string(file).map_err(|error| refusal(error.to_string()))?;
+    let [given, written] = [file, &report.join(folder::known_file())].map(|path| fs::canonicalize(path).ok());
+    if given.is_some() && given == written {
+        return Err(refusal("the search adds each new finding to this file: use a copy of it".to_owned()));
+    }
+    parse(&text).map_err(refusal)
+}
+
+fn parse(text: &str) -> Result<Vec<Signature>, String> {
+    let entries: Option<Vec<Signature>> = serde_saphyr::from_str(text).map_err(|error| {
+        format!(
+            "{error}\nwrite a list of entries such as `- {{reason: NodeExited, message: \"*no space*\"}}`"
+        )
+    })?;
+    let entries = entries.unwrap_or_default();
+    for (number, entry) in (1..).zip(&entries) {
+        let is_unknown =
+            matches!(serde_json::from_value(entry.reason.as_str().into()), Ok(Reason::Other(_)) | Err(_));
+        let unknown =
+            is_unknown.then(|| format!("`{}` is no reason code: copy it from the report", entry.reason));
+        if let Some(problem) = unknown.or_else(|| entry.problem()) {
+            return Err(format!("entry {number}: {problem}"));
+        }
+    }
+    Ok(entries)
+}
+
+/// Returns a file with the entries that the search was given, followed by those that would accept its other findings.
+pub(super) fn render(search: &Search) -> Result<String> {
+    let mut entries: Vec<&Signature> = search.known_entries().map(|(entry, _)| entry).collect();
+    let seen =
+        search.findings.iter().filter(|one| one.stage != Stage::Dismissed).flat_map(|one| &one.signatures);
+    let new: BTreeSet<&Signature> =
+        seen.filter(|own| !entries.iter().any(|entry| entry.accepts(own))).collect();
+    entries.extend(new);
+    let list = serde_saphyr::to_string(&entries).context("cannot write the findings as YAML")?;
+    Ok(format!("{FIRST_LINE} In a text, `*` stands for anything.\n{list}"))
+}
+
+/// Returns the entries that have matched no failure.
+pub(super) fn unmatched(search: &Search) -> impl Iterator<Item = &Signature> {
+    search.known_entries().filter(|(_, has_matched)| !has_matched).map(|(entry, _)| entry)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{option, prelude::*};
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 64, rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_written_file_is_read_as_it_was(message in option::of("[ -~é]{1,200}"), folder in "[*.a1/#: -]{1,6}") {
+            let entry = Signature {
+                reason: "NodeExited".to_owned(),
+                message,
+                check: None,
+                phase: Some("join".to_owned()),
+                folder: Some(folder),
+            };
+            let mut search = Search::default();
+            search.accept(vec![entry.clone()]);
+            prop_assert_eq!(parse(&render(&search).unwrap()).unwrap(), [entry]);
+        }
+    }
+
+    #[test]
+    fn a_mistake_is_named_and_a_file_may_be_empty() {
+        for text in ["", "# none\n", &render(&Search::default()).unwrap()] {
+            assert_eq!(parse(text), Ok(Vec::new()), "{text}");
+        }
+        for (text, expected) in [
+            ("- {reason: Fork}\n- {reason: Frok}", "entry 2: `Frok` is no reason code"),
+            ("- {reason: Fork, phase: boot, folder: data}", "`boot` is no phase"),
+            ("- {reason: Fork, phase: join}", "both a `phase` and a `folder`"),
+            ("- {reason: Fork, path: data}", "path"),
+            ("reason: Fork", "write a list"),
+        ] {
+            let error = parse(text).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
