@@ -75,6 +75,11 @@ impl Point {
         left.min_by_key(|kind| (self.crashes.get(kind), *kind != first))
     }
 
+    /// Returns the phase and the file's new name, if the call is a rename.
+    fn rename(&self) -> Option<(CrashPhase, &str)> {
+        Some((self.phase, self.path.rsplit('/').next()?)).filter(|_| self.call == CallKind::Rename)
+    }
+
     fn is_open(&self, kinds: &[Kind]) -> bool {
         let is_given_up = self.misses >= MOST_MISSES + self.crashes.values().sum::<u32>();
         !self.nodes.is_empty() && !is_given_up && self.next_kind(kinds).is_some()
@@ -98,13 +103,15 @@ impl Points {
     /// Returns the point for the next run, among the phases that `is_wanted`.
     ///
     /// No point gets another run while one has had fewer. Within such a pass, the phases take turns, and so do the
-    /// folders of a phase. In a folder, the calls that began last come first: the early ones mostly open a database,
-    /// which looks the same in each folder.
+    /// folders of a phase. A folder begins with a rename that no other folder has had, because a rename completes a
+    /// change of several steps. Its most frequent calls follow, which carry its data and are the most likely to come.
     pub(crate) fn next(&self, kinds: &[Kind], is_wanted: impl Fn(CrashPhase) -> bool) -> Option<&Point> {
         let open = || self.0.iter().enumerate().filter(|(_, it)| is_wanted(it.phase) && it.is_open(kinds));
         let pass = open().map(|(_, point)| point.attempts).min()?;
         let mut turns: BTreeMap<(CrashPhase, Option<&str>), u32> = BTreeMap::new();
+        let mut renamed = BTreeSet::new();
         for point in self.0.iter().filter(|point| point.attempts > pass) {
+            renamed.extend(point.rename());
             for folder in [None, Some(point.folder())] {
                 *turns.entry((point.phase, folder)).or_default() += 1;
             }
@@ -112,7 +119,9 @@ impl Points {
         let due = open().filter(|(_, point)| point.attempts == pass);
         let (_, point) = due.min_by_key(|(order, point)| {
             let turns = |folder| turns.get(&(point.phase, folder));
-            (turns(None), point.phase, turns(Some(point.folder())), Reverse(*order))
+            let is_new_rename = point.rename().is_some_and(|rename| !renamed.contains(&rename));
+            let in_folder = Reverse((is_new_rename, point.calls, *order));
+            (turns(None), point.phase, turns(Some(point.folder())), in_folder)
         })?;
         Some(point)
     }
@@ -184,4 +193,34 @@ impl Points {
 
 fn crash_point(case: &Case) -> Option<&CrashPoint> {
     case.crash()?.before.as_ref()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{FOUR, documents};
+
+    #[test]
+    fn a_folder_begins_with_a_new_rename_or_else_with_its_most_frequent_call() {
+        use CallKind::{Remove, Rename, Write};
+        let seen = ["a", "b"].into_iter().flat_map(|folder| {
+            [(Rename, "head", 1), (Write, "log", 90), (Remove, "old", 2)].map(|(call, file, calls)| {
+                SeenCalls {
+                    node: "n-0".to_owned(),
+                    phase: CrashPhase::Start,
+                    call,
+                    path: format!("{folder}/{file}"),
+                    calls,
+                }
+            })
+        });
+        let mut points = Points::default();
+        points.learn(&Case::of(documents("", FOUR, "").1), Vec::from_iter(seen).iter());
+        let order = [(); 6].map(|()| {
+            let Point { phase, call, path, .. } = points.next(&[Kind::KillPoints], |_| true).unwrap().clone();
+            points.find(phase, call, &path).unwrap().attempts += 1;
+            path
+        });
+        assert_eq!(order, ["b/head", "a/log", "b/log", "a/old", "b/old", "a/head"]);
+    }
 }

@@ -47,6 +47,8 @@ const INVALID_RUNS_TO_GIVE_UP: u32 = 10;
 const MOST_SKIPPED: u32 = 3;
 /// A probe of the load may take one in this many parts of the remaining time, because it injects no fault.
 const PROBE_SHARE: u32 = 15;
+/// While a crash point has had no run, findings are shrunk in one of this many parts of the time.
+const SHRINKING_SHARE: u32 = 3;
 
 /// The resources that a search may use.
 #[derive(Clone, Copy, Debug)]
@@ -254,7 +256,8 @@ impl Search {
             .zip(life)
             .and_then(|(generator, life)| self.continue_life(generator, life, limits, left));
         // Crash points tend to show many failures, and the first ones must not use up the time for all of them.
-        let may_shrink = self.points.all().is_empty() || self.round.on_findings * 2 <= self.round.lasted;
+        let may_shrink =
+            !self.points.has_new() || self.round.on_findings * SHRINKING_SHARE <= self.round.lasted;
         let job = continued
             .or_else(|| self.backlog.begin(left))
             .or_else(|| self.for_finding(limits, left, may_shrink))

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netsplit_spec::{CrashPhase, CrashPoint, Expectation, Fault, FaultKind, Milestone};
+use netsplit_spec::{CallKind, CrashPhase, CrashPoint, Expectation, Fault, FaultKind, Milestone};
 use rand::{RngExt as _, seq::IndexedRandom as _};
 
 use super::{Generator, LIGHT_LOAD, Stream, timing::LONGEST_WATCH};
@@ -95,9 +95,9 @@ impl Generator {
             limit = limit * 2 + Duration::from_secs(age.as_secs() / 2);
         }
         let limit = limit.min(LONGEST_WATCH);
-        // One file may hide many steps, so later runs wait for a later call.
-        let count =
-            if point.is_tried() { random.random_range(1..=point.calls.clamp(1, MOST_COUNT)) } else { 1 };
+        // One file may hide many steps. Its first write has a point of its own, so a sync may wait for a later call at once.
+        let may_be_later = point.is_tried() || point.call == CallKind::Sync;
+        let count = if may_be_later { random.random_range(1..=point.calls.clamp(1, MOST_COUNT)) } else { 1 };
         let before = CrashPoint {
             call: point.call,
             path: Some(point.path.clone()),
