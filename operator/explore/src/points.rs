@@ -215,7 +215,7 @@ mod tests {
             })
         });
         let mut points = Points::default();
-        points.learn(&Case::of(documents("", FOUR, "").1), Vec::from_iter(seen).iter());
+        points.learn(&Case::of(documents("", FOUR, "").1), seen.collect::<Vec<_>>().iter());
         let order = [(); 6].map(|()| {
             let Point { phase, call, path, .. } = points.next(&[Kind::KillPoints], |_| true).unwrap().clone();
             points.find(phase, call, &path).unwrap().attempts += 1;

@@ -91,12 +91,12 @@ impl Generator {
         if self.settings.recover.is_none() {
             limit = limit.max(pace.comeback().unwrap_or_default() * COMEBACKS);
         }
-        if renewed.is_some() || matches!(point.phase, CrashPhase::Join | CrashPhase::FirstStart) {
+        if renewed.is_some() || point.phase == CrashPhase::Join {
             limit = limit * 2 + Duration::from_secs(age.as_secs() / 2);
         }
         let limit = limit.min(LONGEST_WATCH);
-        // One file may hide many steps. Its first write has a point of its own, so a sync may wait for a later call at once.
-        let may_be_later = point.is_tried() || point.call == CallKind::Sync;
+        // One file may hide many steps. Its first write has a point of its own, so a frequent sync may wait for a later call at once.
+        let may_be_later = point.is_tried() || (point.call == CallKind::Sync && point.calls > MOST_COUNT);
         let count = if may_be_later { random.random_range(1..=point.calls.clamp(1, MOST_COUNT)) } else { 1 };
         let before = CrashPoint {
             call: point.call,

@@ -89,7 +89,7 @@ mod tests {
             assert_eq!(parse(text), Ok(Vec::new()), "{text}");
         }
         for (text, expected) in [
-            ("- {reason: Fork}\n- {reason: Frok}", "entry 2: `Frok` is no reason code"),
+            ("- {reason: Fork}\n- {reason: Split}", "entry 2: `Split` is no reason code"),
             ("- {reason: Fork, phase: boot, folder: data}", "`boot` is no phase"),
             ("- {reason: Fork, phase: join}", "both a `phase` and a `folder`"),
             ("- {reason: Fork, path: data}", "path"),
