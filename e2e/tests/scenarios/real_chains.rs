@@ -269,3 +269,21 @@ spec:
     lab.ok(&["down"]);
     lab.assert_nothing_left();
 }
+
+/// Each file shows a bug of this release. The override avoids the bug, so the same check must then pass.
+#[test]
+fn the_checks_of_cosmos_fail_only_for_a_damaged_node() {
+    let lab = lab();
+    for (name, check, harmless) in [
+        ("wasmd-stops-pruning.yaml", "pruning", "spec.nodes[late].chain.parameters.sync=blocks"),
+        ("wasmd-loses-its-index.yaml", "transactions", "spec.faults[0].before.path=data/blockstore.db/*.log"),
+    ] {
+        let file = lab.write(name, &read(&format!("docs/reference/findings/{name}")));
+        let (code, outcome) = lab.experiment(&file);
+        let words = outcome.words();
+        assert!(code == exit::FAILED && words.contains(check) && words.contains("false on"), "{words}");
+        let (code, outcome) = lab.start(&["run", &file, "--set", harmless, "--json"]).verdict();
+        assert_eq!(code, exit::PASSED, "{}", outcome.words());
+    }
+    lab.assert_nothing_left();
+}

@@ -1,0 +1,19 @@
+# A node with PebbleDB panics in each shutdown (cosmos/cosmos-sdk#26558).
+#
+#   make wasmd    # prints the program, which has to be on the PATH
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: pebble}
+spec:
+  chain: {name: cosmos, parameters: {binary: wasmd, denom: stake}}
+  blockTime: 500ms
+  nodes:
+    - {name: v, chain: {parameters: {database: pebbledb}}}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: restart}
+spec:
+  testnet: pebble
+  faults: [{at: 1s, for: 1s, restart: [v]}]
+  expect: [{recover: {within: 30s}}]

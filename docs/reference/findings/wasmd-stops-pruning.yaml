@@ -1,0 +1,20 @@
+# A node that takes snapshots removes no old state after it has joined by state sync.
+#
+#   make wasmd    # prints the program, which has to be on the PATH
+apiVersion: netsplit.dev/v1alpha1
+kind: Testnet
+metadata: {name: unpruned}
+spec:
+  chain: {name: cosmos, parameters: {binary: wasmd, denom: stake}}
+  blockTime: 500ms
+  nodes:
+    - {name: v, chain: {parameters: {pruning: tight, snapshotInterval: 10}}}
+    - {name: late, role: full, chain: {parameters: {pruning: tight, snapshotInterval: 10, sync: state}}}
+---
+apiVersion: netsplit.dev/v1alpha1
+kind: Experiment
+metadata: {name: join}
+spec:
+  testnet: unpruned
+  faults: [{height: 25, for: 1s, join: [late]}]
+  expect: [{recover: {within: 1m}}, {check: {name: pruning}}]
