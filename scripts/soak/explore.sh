@@ -4,7 +4,7 @@
 #
 #   planted     seven defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
-#   published   etcd-3.5.2, etcd-3.4.16 and lodestar, whose known bugs must be found
+#   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
 #   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
 #
 # NAME is one of these groups, or one of their searches. The default is all groups but `current`.
@@ -57,18 +57,21 @@ hunt() {
                     --set "spec.nodes[n].args=[--defect=$name]"
             done ;;
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
-        published) for name in etcd-3.5.2 etcd-3.4.16 lodestar; do hunt $name; done ;;
+        published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
         current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
         etcd-debian)
             scripts/setup.sh chains
-            search "$1" 'runs >= 100 and not sizes' 20m 3 examples/etcd.yaml --load 30 ;;
+            search "$1" 'runs >= 100 and not sizes' 20m 3 examples/etcd.yaml --load 30 --known $hunts/etcd-known.yaml ;;
         etcd-3.5.4)
             NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.4)
             search "$1" 'runs and not sizes' 30m 2 $hunts/etcd.yaml --kinds kill --load 2000 ;;
         etcd-3.5.2)
             NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.2)
             search "$1" '{"Fork", "TransactionLost"} & set(reasons)' 30m 2 $hunts/etcd.yaml --kinds kill --load 2000 ;;
+        etcd-3.5.5)
+            NETSPLIT_ETCD=$(scripts/go-node.sh etcd 3.5.5)
+            search "$1" '"Fork" in reasons' 20m 1 $hunts/etcd.yaml ;;
         etcd-3.4.16)
             local prefix=${XDG_CACHE_HOME:-$HOME/.cache}/netsplit/$1
             NETSPLIT_ETCD=$prefix/bin/etcd
