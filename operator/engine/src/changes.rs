@@ -319,6 +319,7 @@ mod tests {
             chain.produce = Some(put.to_owned());
             chain.send = Some(format!("{put} and unique | base64"));
             chain.block.get = Some(format!("post('/v3/kv/range', {range}).kvs[0]"));
+            "it.value".clone_into(&mut chain.block.id);
             chain.block.batch = None;
             chain.lowest_height = None;
             chain.background.clear();

@@ -74,6 +74,8 @@ fn type_in(folder: &Folder, line: &str) -> bool {
         "error: --namespace is for --on kubernetes\n",
         "{line}"
     );
+    // This file lists findings, and is no testnet.
+    take(&mut words, "--known");
     for word in &words {
         match word.rsplit_once('.') {
             Some((_, "yaml")) => drop(folder.ok(["validate", word])),
