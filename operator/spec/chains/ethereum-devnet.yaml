@@ -172,3 +172,16 @@ spec:
   transfers: {ethereum: {chainId: "{{ parameters.chainId }}"}}
   vary:
     joiner: {sync: [checkpoint, genesis]}
+  checks:
+    # A node can follow the chain without voting. Finality returns in a new epoch, so its votes are from after the heal.
+    voting:
+      about: the chain includes a new vote of each validator
+      if: node.role == 'validator'
+      partOfRecovery: true
+      withinBlocks: 96
+      holds: >-
+        true in post('/eth/v1/validator/liveness/'
+        ~ (get('/eth/v1/beacon/headers/head', port='beacon').data.header.message.slot | number // (8 if parameters.preset == 'minimal' else 32)),
+        range(parameters.keysPerStake * validators | selectattr('index', 'lt', node.index) | map(attribute='stake') | sum,
+        parameters.keysPerStake * validators | selectattr('index', 'le', node.index) | map(attribute='stake') | sum) | map('string') | list,
+        port='beacon').data | map(attribute='is_live') | list

@@ -67,6 +67,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("cosmos", "0a08e60e"),
     ("ethereum-devnet", "534103c2"),
     ("etcd", "fe9aa96a"),
+    ("ethereum-devnet", "61fe51fc"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {

@@ -37,6 +37,10 @@ pub struct ChainCheck {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[field(form = between(1, MOST_BLOCKS))]
     pub within_blocks: Option<u32>,
+    /// If true, each experiment that expects `recover` has this check too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[field(or = false)]
+    pub part_of_recovery: bool,
 }
 
 /// An experiment's request for one of the `checks` of its testnet's Chain.
@@ -65,9 +69,11 @@ impl Testnet {
         chain.checks.iter().filter(|(_, check)| applies(check)).map(|(name, _)| name.clone()).collect()
     }
 
-    /// Returns the names of the checks of all of the testnet's Chains.
-    pub fn check_names(&self) -> BTreeSet<String> {
-        self.declarations().iter().flat_map(|chain| chain.checks.keys().cloned()).collect()
+    /// Returns the names of the checks of the testnet's Chains that only run if an experiment lists them.
+    pub fn optional_checks(&self) -> BTreeSet<String> {
+        let chains = self.declarations();
+        let optional = chains.iter().flat_map(|chain| &chain.checks).filter(|(_, it)| !it.part_of_recovery);
+        optional.map(|(name, _)| name.clone()).collect()
     }
 }
 

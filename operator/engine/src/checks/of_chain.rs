@@ -16,17 +16,24 @@ pub(super) struct Walk {
     last: Option<u64>,
     /// Whether the check has been false at `next`. It then stays false if the node prunes that block.
     was_false: bool,
+    /// Whether a check without `eachBlock` has been true. The nodes need not meet it at the same moment.
+    was_true: bool,
 }
 
 impl Walk {
     pub fn new(node: usize, client: Arc<dyn ChainClient>, first: u64) -> Self {
-        Self { node, client, next: first.max(1), last: None, was_false: false }
+        Self { node, client, next: first.max(1), last: None, was_false: false, was_true: false }
     }
 
     /// Returns the node's answer in one round.
     pub async fn answer(&mut self, inspector: &dyn Inspector, check: &OfChain) -> Answer {
+        if self.was_true {
+            return Answer::Truth(true);
+        }
         if !check.each_block {
-            return inspector.evaluate_check(&check.name, self.node, 0).await;
+            let answer = inspector.evaluate_check(&check.name, self.node, 0).await;
+            self.was_true = answer == Answer::Truth(true);
+            return answer;
         }
         let last = match self.last {
             Some(last) => last,
@@ -98,7 +105,7 @@ mod tests {
         }
 
         async fn evaluate_check(&self, _: &str, _: usize, height: u64) -> Answer {
-            match self.0.lock().as_bytes().get(height as usize - 1) {
+            match self.0.lock().as_bytes().get(height.saturating_sub(1) as usize) {
                 Some(truth @ (b't' | b'f')) => Answer::Truth(*truth == b't'),
                 _ => Answer::Unusable(String::new()),
             }
@@ -106,6 +113,17 @@ mod tests {
 
         async fn scrape(&self, _: usize, _: Option<&str>) -> Result<String, ClientError> {
             unreachable!()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_met_a_check_is_not_asked_again() {
+        let check = OfChain { name: String::new(), about: None, each_block: false };
+        let node = Arc::new(Node(Mutex::new("")));
+        let mut walk = Walk::new(0, node.clone(), 1);
+        for (truth, expected) in [("f", false), ("t", true), ("f", true)] {
+            *node.0.lock() = truth;
+            assert_eq!(walk.answer(&*node, &check).await, Answer::Truth(expected));
         }
     }
 

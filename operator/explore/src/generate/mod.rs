@@ -151,7 +151,7 @@ impl Generator {
         let is_listed = |name: &String| {
             checks.iter().any(|it| matches!(it, Expectation::Check(own) if own.name == *name))
         };
-        let names = self.testnet.check_names().into_iter();
+        let names = self.testnet.optional_checks().into_iter();
         names.filter(move |name| *is_systematic && !skipped_checks.contains(name) && !is_listed(name))
     }
 

@@ -220,21 +220,14 @@ impl Place<'_> {
         }
     }
 
-    /// Returns a query for each different check with this name, because the nodes may run several Chains.
     fn of_chain(&self, report: &mut Report, named: &NamedCheck) -> Option<Vec<ValidCheck>> {
         let NamedCheck { name, within, of } = named;
         self.time_to_ask(report, *within);
         let nodes = self.nodes(report, of.as_deref()).filter(|_| report.was_read(&self.field("name")))?;
-        let TestnetContext { table, block_time, .. } = *self.context?;
-        let mut checks: Vec<(&ChainCheck, Vec<NodeIndex>)> = Vec::new();
-        for (check, node) in nodes.iter().filter_map(|node| Some((table.check(*node, name)?, *node))) {
-            match checks.iter_mut().find(|(other, _)| *other == check) {
-                Some((_, nodes)) => nodes.push(node),
-                None => checks.push((check, vec![node])),
-            }
-        }
+        let context = self.context?;
+        let checks = chain_queries(context, name, &nodes, *within);
         if checks.is_empty() {
-            let chains = nodes.iter().filter_map(|node| table.declaration_of(*node));
+            let chains = nodes.iter().filter_map(|node| context.table.declaration_of(*node));
             let known: BTreeMap<&str, &ChainCheck> =
                 chains.flat_map(|chain| &chain.checks).map(|(name, check)| (name.as_str(), check)).collect();
             let problem = match known.get(name.as_str()).and_then(|check| check.condition.as_ref()) {
@@ -248,19 +241,7 @@ impl Place<'_> {
             report.problem(&self.field("name"), problem);
             return None;
         }
-        let query = |(check, of): (&ChainCheck, Vec<NodeIndex>)| {
-            let blocks = block_time.saturating_mul(check.within_blocks.unwrap_or_default());
-            let of_chain =
-                OfChain { name: name.clone(), about: check.about.clone(), each_block: check.each_block };
-            ValidCheck::Query(ValidQuery {
-                expression: check.holds.trim().to_owned(),
-                is_compared: false,
-                within: within.unwrap_or(QUERY_WITHIN.saturating_add(blocks).min(LONGEST_WATCH)),
-                of,
-                of_chain: Some(of_chain),
-            })
-        };
-        Some(checks.into_iter().map(query).collect())
+        Some(checks)
     }
 
     fn script(&self, report: &mut Report, check: &ScriptCheck) -> Option<ValidCheck> {
@@ -340,6 +321,48 @@ impl Place<'_> {
         }
         Some(ValidCheck::Durability)
     }
+}
+
+/// Returns a query for each different check with this name, because the nodes may run several Chains.
+fn chain_queries(
+    context: &TestnetContext<'_>,
+    name: &str,
+    nodes: &[NodeIndex],
+    within: Option<Duration>,
+) -> Vec<ValidCheck> {
+    let mut checks: Vec<(&ChainCheck, Vec<NodeIndex>)> = Vec::new();
+    for (check, node) in nodes.iter().filter_map(|node| Some((context.table.check(*node, name)?, *node))) {
+        match checks.iter_mut().find(|(other, _)| *other == check) {
+            Some((_, nodes)) => nodes.push(node),
+            None => checks.push((check, vec![node])),
+        }
+    }
+    let query = |(check, of): (&ChainCheck, Vec<NodeIndex>)| {
+        let blocks = context.block_time.saturating_mul(check.within_blocks.unwrap_or_default());
+        let of_chain =
+            OfChain { name: name.to_owned(), about: check.about.clone(), each_block: check.each_block };
+        ValidCheck::Query(ValidQuery {
+            expression: check.holds.trim().to_owned(),
+            is_compared: false,
+            within: within.unwrap_or(QUERY_WITHIN.saturating_add(blocks).min(LONGEST_WATCH)),
+            of,
+            of_chain: Some(of_chain),
+        })
+    };
+    checks.into_iter().map(query).collect()
+}
+
+/// Returns the checks that `recover` brings with it. An experiment that lists one decides its nodes and its limit.
+pub(super) fn implied_checks(draft: &Draft, context: &TestnetContext<'_>) -> Vec<ValidCheck> {
+    if draft.expect.iter().all(|expectation| expectation.word != "recover") {
+        return Vec::new();
+    }
+    let is_listed = |name: &String| {
+        draft.expect.iter().any(|it| matches!(&it.check, Some(Expectation::Check(own)) if own.name == *name))
+    };
+    let nodes: Vec<NodeIndex> = (0..context.table.nodes().len()).collect();
+    let implied = context.table.recovery_checks().into_iter().filter(|name| !is_listed(name));
+    implied.flat_map(|name| chain_queries(context, name, &nodes, None)).collect()
 }
 
 /// Checks that each script with `afterPrevious` follows a script that runs before the end of the run.

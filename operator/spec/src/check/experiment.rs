@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::custom_expectations::{Place, order_of_scripts};
+use super::custom_expectations::{Place, implied_checks, order_of_scripts};
 use super::repeats::{self, Occurrence, Resolver};
 use super::{NodeSelector, NodeTable, crash_point, fault, label};
 use crate::attack::Attack;
@@ -103,6 +103,7 @@ pub(crate) fn check(
         return None;
     }
     let experiment = &draft.experiment;
+    expect.extend(implied_checks(draft, context).into_iter().map(ValidExpectation::Check));
     Some(ValidExperiment {
         baseline: experiment.baseline(),
         settle: experiment.settle(),

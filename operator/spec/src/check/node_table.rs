@@ -93,6 +93,17 @@ impl NodeTable {
         chain.as_ref()?.checks.get(checks.get(name)?)
     }
 
+    /// Returns the names of the checks that are a part of the recovery of any node.
+    pub(super) fn recovery_checks(&self) -> BTreeSet<&String> {
+        let mut names = BTreeSet::new();
+        for GroupSoftware { chain, checks, .. } in &self.software {
+            let all = chain.iter().flat_map(|chain| &chain.checks);
+            let wanted = all.filter(|(name, check)| check.part_of_recovery && checks.contains(*name));
+            names.extend(wanted.map(|(name, _)| name));
+        }
+        names
+    }
+
     /// Builds the table of a valid testnet, without a limit on work.
     pub fn of(testnet: &Testnet) -> Self {
         Self::within(testnet, Allowance::unlimited())

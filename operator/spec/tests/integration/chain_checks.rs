@@ -14,7 +14,7 @@ fn read(chain: &str, expect: &str) -> Result<Vec<ValidExpectation>, String> {
          parameters: {{keep: {{type: integer, default: 0}}, id: {{type: string, default: a}}}}, {chain}}}\n\
          {head} Testnet\nspec: {{chain: {{name: c}}, blockTime: 2s, \
          nodes: [{{name: a}}, {{name: b, chain: {{parameters: {{keep: 5}}}}}}]}}\n\
-         {head} Experiment\nspec: {{testnet: c, expect: [{expect}]}}"
+         {head} Experiment\nspec: {{testnet: c, faults: [{{at: 5s, for: 1s, kill: [a]}}], expect: [{expect}]}}"
     );
     let all = netsplit_spec::parse(&text, "c.yaml").map_err(|problems| problems.to_string())?;
     let [.., Document::Testnet(testnet), Document::Experiment(experiment)] = &all[..] else { panic!() };
@@ -27,6 +27,19 @@ fn a_check_applies_to_the_nodes_that_meet_its_condition() {
     let [ValidExpectation::Check(ValidCheck::Query(query))] = &expect[..] else { panic!("{expect:?}") };
     assert_eq!((&query.of[..], query.within), (&[1][..], Duration::from_secs(25)));
     assert_eq!(read(CHECKS, "agreement").unwrap(), [ValidExpectation::Agreement]);
+}
+
+#[test]
+fn recover_implies_a_check_that_is_part_of_recovery_unless_the_experiment_lists_it() {
+    let chain = "checks: {votes: {holds: get('/'), partOfRecovery: true}, other: {holds: get('/')}}";
+    let checked = |expect| {
+        let nodes =
+            |one| if let ValidExpectation::Check(ValidCheck::Query(it)) = one { Some(it.of) } else { None };
+        read(chain, expect).unwrap().into_iter().filter_map(nodes).collect::<Vec<_>>()
+    };
+    assert_eq!(checked("{recover: {within: 9s}}, {recover: {within: 20s}}"), [[0, 1]]);
+    assert_eq!(checked("{recover: {within: 9s}}, {check: {name: votes, of: [b]}}"), [[1]]);
+    assert!(checked("agreement").is_empty());
 }
 
 #[test]

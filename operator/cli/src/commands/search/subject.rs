@@ -97,7 +97,7 @@ fn settings(args: &ExploreArgs, testnet: &Testnet, experiments: &[Experiment]) -
     if args.load.is_some_and(|rate| !(1..=MOST_LOAD).contains(&rate.0)) {
         return Err(Usage(format!("--load must be from 1/s to {MOST_LOAD}/s")));
     }
-    let names = Vec::from_iter(testnet.check_names());
+    let names = Vec::from_iter(testnet.optional_checks());
     if let Some(unknown) = args.skip_checks.iter().find(|name| !names.contains(name)) {
         let hint = if names.is_empty() {
             "remove it".to_owned()
@@ -105,7 +105,9 @@ fn settings(args: &ExploreArgs, testnet: &Testnet, experiments: &[Experiment]) -
             format!("write one of {}", names.join(", "))
         };
         let chain = testnet.chain.as_str();
-        return Err(Usage(format!("--skip-checks: the chain `{chain}` has no check `{unknown}`: {hint}")));
+        return Err(Usage(format!(
+            "--skip-checks: the chain `{chain}` has no optional check `{unknown}`: {hint}"
+        )));
     }
     let mut kinds = args.kinds.clone();
     kinds.sort();
