@@ -60,6 +60,37 @@ fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
     lab.assert_nothing_left();
 }
 
+/// The node follows the chain in both runs, and the other validator finalizes it alone.
+#[test]
+fn a_killed_validator_client_passes_and_one_that_no_longer_votes_fails() {
+    let Some(lab) = lab_with_prysm() else { return };
+    let testnet = json!({
+        "chain": { "name": "ethereum-devnet" },
+        "blockTime": "2s",
+        "nodes": [{ "name": "small", "stake": 1 }, { "name": "large", "stake": 7 }],
+    });
+    let testnet = lab.write("votes.yaml", &document("Testnet", "votes", &testnet));
+    assert_eq!(lab.start(&["up", "-f", &testnet, "--detach"]).wait(RUN_LIMIT).code, Some(exit::PASSED));
+    let run = |name: &str, fault: Value, other: Value| {
+        let expect = [json!({ "recover": { "within": "1m" } }), other];
+        let experiment = json!({ "testnet": "votes", "faults": [fault], "expect": expect });
+        let file = lab.write(&format!("{name}.yaml"), &document("Experiment", name, &experiment));
+        let ended = lab.start(&["run", &file]).wait(RUN_LIMIT);
+        println!("{}{}", ended.stderr, ended.stdout);
+        assert!(ended.stdout.contains("check `voting`"));
+        ended
+    };
+    let kill = json!({ "at": "0s", "for": "50s", "kill": ["small"], "process": "validator" });
+    assert_eq!(run("killed", kill, json!({ "progress": { "within": "25s" } })).code, Some(exit::PASSED));
+
+    let to = json!({ "args": ["--beacon-rest-api-provider=http://127.0.0.1:1"] });
+    let upgrade = json!({ "at": "0s", "upgrade": ["small"], "process": "validator", "to": to });
+    let mute = run("mute", upgrade, json!({ "check": { "name": "voting", "within": "40s" } }));
+    assert!(mute.code == Some(exit::FAILED) && mute.stdout.contains("false on small-0"));
+    lab.ok(&["down"]);
+    lab.assert_nothing_left();
+}
+
 #[test]
 fn the_commands_for_the_devnet_end_as_the_guide_says() {
     let Some(lab) = lab_with_prysm() else { return };

@@ -155,8 +155,9 @@ impl State {
             // An API that is slow to return, or to catch up, also hides the blocks of the next fault.
             let is_not_back = node.is_unread(now_ms) && node.unseen.open_replay().is_some();
             let is_still_behind = has_fault && (is_not_back || node.unseen.may_lag(now_ms));
-            if has_ended || suspension.is_frozen || (suspension.is_suspended && is_silent) || is_still_behind
-            {
+            // A frozen node that answers can hide only the blocks that it had when it stopped.
+            let has_just_frozen = suspension.is_frozen && node.unseen.ran_lately(unread.to_ms);
+            if has_ended || has_just_frozen || (suspension.is_suspended && is_silent) || is_still_behind {
                 node.unseen.extend(unread, bounds);
             }
             let has_lost_sidecar =
@@ -279,6 +280,11 @@ impl Unseen {
         }
     }
 
+    /// Returns whether the other nodes' reports from this node's last moments may still arrive.
+    fn ran_lately(&self, at_ms: u64) -> bool {
+        self.is_running || at_ms <= self.idle.from_ms + UNREAD_MS
+    }
+
     /// Adds the blocks that the node can have made by the end of a time in which it was not read.
     fn extend(&mut self, unread: Span, bounds: Bounds) {
         let from_ms = self.known.at_ms;
@@ -302,8 +308,7 @@ impl Unseen {
             self.known_final.saturating_add(made),
             bounds.depth,
         );
-        // The other nodes' reports from this node's last moments arrive a little later.
-        if self.is_running || unread.to_ms <= self.idle.from_ms + UNREAD_MS {
+        if self.ran_lately(unread.to_ms) {
             replay.raise(bounds.chain_head, bounds.chain_final, bounds.depth);
         }
         self.replay = Some(replay);
@@ -315,10 +320,12 @@ impl Unseen {
             self.latest = Mark { at_ms: now_ms, head };
         }
         if let Some(replay) = &mut self.replay {
+            // Some nodes follow the chain without their own process, such as a validator client, and replay nothing.
+            let has_no_old_step = suspension.is_frozen || seen.final_height > replay.last_step_above;
             match replay.stage {
                 // The last reports of the old process may arrive after its end.
                 Stage::Open if !seen.up => replay.raise(head, seen.final_height, depth),
-                Stage::Open if head > replay.head && seen.final_height > replay.last_step_above => {
+                Stage::Open if head > replay.head && has_no_old_step => {
                     replay.stage = Stage::Ending(now_ms);
                 }
                 Stage::Ending(at_ms) if seen.read_until_ms > Some(at_ms) => replay.stage = Stage::Over,

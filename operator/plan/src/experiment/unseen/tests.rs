@@ -149,3 +149,13 @@ fn an_answer_limits_the_unseen_blocks_while_the_reader_is_behind_unless_the_node
     assert_eq!(highest(None), 32);
     assert_eq!(highest(Some(Replay { head: 40, ..Replay::default() })), 61);
 }
+
+#[test]
+fn a_node_that_gets_new_blocks_without_its_own_process_replays_no_epoch() {
+    let stage = |head| {
+        let mut unseen = ended_at(16, 38);
+        unseen.see(9_000, &answer(16, head), Suspension { is_frozen: true, ..SUSPENDED }, 0);
+        unseen.replay.unwrap().stage
+    };
+    assert_eq!([39, 40].map(stage), [Stage::Open, Stage::Ending(9_000)]);
+}
