@@ -218,7 +218,9 @@ impl Testnet {
             let api = to("api", ports.api, None).await?;
             let http = to("http", ports.http, self.observe.node_port(node.index)).await?;
             let mut of_node = Forwards { api, http, ..Forwards::default() };
-            for port in ports.named {
+            for port in
+                ports.named.into_iter().filter(|it| node.processes.running_name(&it.process).is_some())
+            {
                 let address = to(&port.name, port.number, None).await?;
                 of_node.named.insert(port.name, address);
             }
