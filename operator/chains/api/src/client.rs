@@ -75,6 +75,11 @@ pub trait ChainClient: Send + Sync {
     async fn block_results(&self, _height: u64) -> Result<Option<BlockResults>, ClientError> {
         Ok(None)
     }
+
+    /// Reads the indexes of the failed transactions in a final block, in ascending order.
+    async fn failed_transactions(&self, _height: u64) -> Result<Vec<u32>, ClientError> {
+        Ok(Vec::new())
+    }
 }
 
 /// The result of [`ChainClient::reread`].

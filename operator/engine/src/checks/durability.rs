@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, future::try_join_all, stream};
 use netsplit_chain_api::{
-    BlockStream, BlocksQuery, ChainClient, ClientError, Id, StartAt,
+    BlockSeen, BlockStream, BlocksQuery, ChainClient, ClientError, Id, StartAt,
     load::{Keeping, Kept},
 };
 use netsplit_plan::experiment::{ChainRead, Found, Recount, Wrong};
@@ -47,7 +47,7 @@ pub(super) async fn recount(session: &Session, finals: &Keeping) -> Recount {
     Recount { reported: wanted.transactions.len() as u64, excused, has_overflowed, chains }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Transaction {
     id: Id,
     /// Whether the load has seen it in no block, so that `height` is only a lower bound.
@@ -91,14 +91,7 @@ impl Wanted {
         shown_at: Instant,
     ) -> Result<Found, Found> {
         let last = client.status().await.map_err(unread)?.final_height.max(self.highest);
-        let mut reader = Reader {
-            client,
-            transactions: &self.transactions,
-            counts: vec![0; self.transactions.len()],
-            blocks: open(client, self.lowest).await?,
-            next: self.lowest,
-            whole_from: 0,
-        };
+        let mut reader = self.reader(client, Counted::All).await?;
         reader.read_up_to(last).await?;
         let mut is_overdue = false;
         while !is_overdue && reader.may_find_missing() {
@@ -109,7 +102,35 @@ impl Wanted {
             let highest = states.iter().map(|state| state.final_height).max().unwrap_or(0);
             reader.read_up_to(highest).await?;
         }
-        Ok(reader.found())
+        if let Some(missing) = reader.wrong(|count| count == 0) {
+            return Ok(Found::Missing(missing));
+        }
+        // After a crash, a Cosmos chain may include a transaction too early, so that it fails. The load then sends it
+        // again. The results of a block are large, so they are read only for transactions with several copies.
+        let copied = Self { transactions: reader.with_count(|count| count > 1).copied().collect(), ..*self };
+        if !copied.transactions.is_empty() {
+            let last = reader.next - 1;
+            reader = copied.reader(client, Counted::Successful).await?;
+            reader.read_up_to(last).await?;
+        }
+        let right = if reader.whole_from == 0 { Found::EachOnce } else { Found::Pruned };
+        Ok(reader.wrong(|count| count > 1).map_or(right, Found::Repeated))
+    }
+
+    async fn reader<'a>(
+        &'a self,
+        client: &'a dyn ChainClient,
+        counted: Counted,
+    ) -> Result<Reader<'a>, Found> {
+        Ok(Reader {
+            client,
+            transactions: &self.transactions,
+            counted,
+            counts: vec![0; self.transactions.len()],
+            blocks: open(client, self.lowest).await?,
+            next: self.lowest,
+            whole_from: 0,
+        })
     }
 }
 
@@ -118,9 +139,17 @@ async fn open(client: &dyn ChainClient, height: u64) -> Result<BlockStream, Foun
     client.blocks(query).await.map_err(unread)
 }
 
+/// The copies of a transaction that a [`Reader`] counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Counted {
+    All,
+    Successful,
+}
+
 struct Reader<'a> {
     client: &'a dyn ChainClient,
     transactions: &'a [Transaction],
+    counted: Counted,
     /// How often each of `transactions` has occurred so far.
     counts: Vec<u8>,
     blocks: BlockStream,
@@ -146,12 +175,24 @@ impl Reader<'_> {
                     block.height
                 )));
             }
-            for id in &block.transaction_ids {
-                if let Ok(place) = self.transactions.binary_search_by_key(id, |one| one.id) {
-                    self.counts[place] = self.counts[place].saturating_add(1);
-                }
-            }
+            self.count(&block).await?;
             self.next += 1;
+        }
+        Ok(())
+    }
+
+    async fn count(&mut self, block: &BlockSeen) -> Result<(), Found> {
+        let place_of = |id: &Id| self.transactions.binary_search_by_key(id, |one| one.id).ok();
+        let mut copies: Vec<(u32, usize)> = (0..)
+            .zip(&block.transaction_ids)
+            .filter_map(|(index, id)| Some((index, place_of(id)?)))
+            .collect();
+        if self.counted == Counted::Successful && !copies.is_empty() {
+            let failed = self.client.failed_transactions(block.height).await.map_err(unread)?;
+            copies.retain(|(index, _)| failed.binary_search(index).is_err());
+        }
+        for (_, place) in copies {
+            self.counts[place] = self.counts[place].saturating_add(1);
         }
         Ok(())
     }
@@ -177,18 +218,13 @@ impl Reader<'_> {
         self.with_count(|count| count == 0).any(|one| one.is_only_acknowledged)
     }
 
-    fn found(&self) -> Found {
-        let wrong = |is_wrong: fn(u8) -> bool| {
-            let first = self.with_count(is_wrong).min_by_key(|one| one.height)?;
-            Some(Wrong {
-                count: self.with_count(is_wrong).count() as u64,
-                id: first.id.to_string(),
-                height: (!first.is_only_acknowledged).then_some(first.height),
-            })
-        };
-        let missing = wrong(|count| count == 0).map(Found::Missing);
-        let right = if self.whole_from == 0 { Found::EachOnce } else { Found::Pruned };
-        missing.or_else(|| wrong(|count| count > 1).map(Found::Repeated)).unwrap_or(right)
+    fn wrong(&self, is_wrong: fn(u8) -> bool) -> Option<Wrong> {
+        let first = self.with_count(is_wrong).min_by_key(|one| one.height)?;
+        Some(Wrong {
+            count: self.with_count(is_wrong).count() as u64,
+            id: first.id.to_string(),
+            height: (!first.is_only_acknowledged).then_some(first.height),
+        })
     }
 }
 
@@ -201,11 +237,12 @@ fn unread(error: ClientError) -> Found {
 
 #[cfg(test)]
 mod tests {
-    use netsplit_chain_api::{BlockSeen, NodeState};
+    use netsplit_chain_api::NodeState;
 
     use super::*;
 
-    /// A node whose block `n` has the transaction `n`.
+    /// A node whose block `n` has the transaction `n`, and whose block 15 also has 10, 11 and 12. The first copy of 10
+    /// has failed, and so has the second copy of 11.
     struct Node {
         started: Instant,
         /// The final height after a number of seconds, or `None` if the node does not answer.
@@ -233,11 +270,17 @@ mod tests {
             let block = |height: u8| BlockSeen {
                 height: height.into(),
                 id: Id([height; 32]),
-                transactions: 1,
-                transaction_ids: vec![Id([height; 32])],
+                transaction_ids: [height, 10, 11, 12][..if height == 15 { 4 } else { 1 }]
+                    .iter()
+                    .map(|id| Id([*id; 32]))
+                    .collect(),
                 ..BlockSeen::default()
             };
             Ok(stream::iter(self.lowest..20).map(block).map(Ok).boxed())
+        }
+
+        async fn failed_transactions(&self, height: u64) -> Result<Vec<u32>, ClientError> {
+            Ok([(10, 0), (15, 2)].iter().filter(|(at, _)| *at == height).map(|(_, index)| *index).collect())
         }
     }
 
@@ -269,6 +312,17 @@ mod tests {
                 height,
             });
             let wanted = Wanted { transactions: transactions.into(), lowest: 3, highest: 9 };
+            assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_transaction_is_repeated_only_if_two_copies_have_succeeded() {
+        let node = Node { started: Instant::now(), height: |_| Some(16), lowest: 8 };
+        let repeated = Found::Repeated(Wrong { count: 1, id: "0c".repeat(32), height: Some(12) });
+        for (id, found) in [(10, Found::EachOnce), (11, Found::EachOnce), (12, repeated)] {
+            let only = Transaction { id: Id([id; 32]), is_only_acknowledged: false, height: id.into() };
+            let wanted = Wanted { transactions: vec![only], lowest: 8, highest: 16 };
             assert_eq!(wanted.search(&node, &[], Instant::now()).await, Ok(found));
         }
     }

@@ -189,6 +189,11 @@ impl Node {
 
     /// See [`ChainClient::block_results`](netsplit_chain_api::ChainClient::block_results).
     pub(super) async fn block_results(&self, height: u64) -> Result<Option<BlockResults>, ClientError> {
+        Ok(self.results_at(height).await?.map(|it| summary(height, it.id, &it.transaction_ids, &it.failed)))
+    }
+
+    /// Reads a block's id, its transactions and their results, if it has any.
+    pub(super) async fn results_at(&self, height: u64) -> Result<Option<BlockSeen>, ClientError> {
         let expressions = &self.chain.expressions;
         let (Some(list), Some(_)) = (&expressions.transactions, &expressions.results) else {
             return Ok(None);
@@ -200,7 +205,7 @@ impl Node {
         }
         let (id, _) = self.read(&expressions.id, fetched.with(), values::id).await?;
         let failed = self.failed(ids.len(), fetched.with()).await?;
-        Ok(Some(summary(height, id, &ids, &failed)))
+        Ok(Some(BlockSeen { height, id, transaction_ids: ids, failed, ..BlockSeen::default() }))
     }
 
     /// Returns an error if the node shows its newest final block, but not block 1.

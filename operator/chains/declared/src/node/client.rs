@@ -249,4 +249,8 @@ impl ChainClient for Client {
         let is_empty = self.0.memory.lock().blocks.get(&height).is_some_and(|block| block.count == Some(0));
         if is_empty { Ok(None) } else { self.0.node.block_results(height).await }
     }
+
+    async fn failed_transactions(&self, height: u64) -> Result<Vec<u32>, ClientError> {
+        Ok(self.0.node.results_at(height).await?.map(|results| results.failed).unwrap_or_default())
+    }
 }
