@@ -14,8 +14,6 @@ use crate::{Case, Kind, Trial};
 const MOST_POINTS: usize = 2_000;
 /// A point that has never come is given up after this many runs that waited for it.
 const MOST_MISSES: u32 = 3;
-/// The longest pattern that a fault accepts.
-const LONGEST_PATH: usize = 255;
 
 /// The calls of one kind that a node has made in one run.
 #[derive(Clone, Debug)]
@@ -58,6 +56,10 @@ impl Point {
         folder_of(&self.path)
     }
 
+    pub fn file(&self) -> &str {
+        self.path.rsplit_once('/').map_or(&self.path, |(_, file)| file)
+    }
+
     pub fn is_tried(&self) -> bool {
         !self.crashes.is_empty()
     }
@@ -77,7 +79,7 @@ impl Point {
 
     /// Returns the phase and the file's new name, if the call is a rename.
     fn rename(&self) -> Option<(CrashPhase, &str)> {
-        Some((self.phase, self.path.rsplit('/').next()?)).filter(|_| self.call == CallKind::Rename)
+        (self.call == CallKind::Rename).then(|| (self.phase, self.file()))
     }
 
     fn is_open(&self, kinds: &[Kind]) -> bool {
@@ -137,7 +139,7 @@ impl Points {
         let crashed = crash_point(case).map(|point| point.phase);
         let blurred = crashed.filter(|phase| matches!(phase, CrashPhase::FirstStart | CrashPhase::Join));
         for SeenCalls { node, phase, call, path, calls } in seen {
-            if Some(*phase) == blurred || path.is_empty() || path.len() > LONGEST_PATH {
+            if Some(*phase) == blurred || path.is_empty() || path.len() > CrashPoint::MAX_PATH {
                 continue;
             }
             if self.find(*phase, *call, path).is_none() && self.0.len() < MOST_POINTS {

@@ -9,8 +9,6 @@ use crate::form::{Written, between, text, words};
 use crate::interpose::is_default;
 use crate::units;
 
-/// The longest `path`, in bytes.
-pub(crate) const MAX_PATH: usize = 255;
 pub(crate) const MAX_COUNT: u32 = 1_000_000;
 
 /// The disk call before which the node crashes. The call never happens.
@@ -22,7 +20,7 @@ pub struct CrashPoint {
     /// A shell pattern for the file, from the node's folder, in which `*` also matches `/`. It matches either name
     /// of a rename. The default is any file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[field(form = text("a shell pattern", MAX_PATH).with("minLength", 1))]
+    #[field(form = text("a shell pattern", CrashPoint::MAX_PATH).with("minLength", 1))]
     pub path: Option<String>,
     /// The number of the matching call, up to 1000000. The default is 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,6 +37,9 @@ pub struct CrashPoint {
 }
 
 impl CrashPoint {
+    /// The longest `path`, in bytes.
+    pub const MAX_PATH: usize = 255;
+
     pub fn pattern(&self) -> &str {
         self.path.as_deref().unwrap_or("*")
     }

@@ -81,6 +81,7 @@ pub use attack::{Attack, Conduct};
 pub use background::{BackgroundCall, BackgroundRequest};
 pub use capabilities::{Capabilities, Feature};
 pub use chain_checks::{ChainCheck, NamedCheck};
+pub use check::experiment::LONGEST_WATCH;
 pub use check::{CommandError, MAX_VALIDATORS, Place, Standing, fits, select, split_command};
 pub use consensus::{Consensus, Timeouts};
 pub use crash_point::{CallKind, CrashPhase, CrashPoint};

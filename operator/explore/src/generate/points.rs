@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use netsplit_spec::{CallKind, CrashPhase, CrashPoint, Expectation, Fault, FaultKind, Milestone};
+use netsplit_spec::{
+    CallKind, CrashPhase, CrashPoint, Expectation, Fault, FaultKind, LONGEST_WATCH, Milestone,
+};
 use rand::{RngExt as _, seq::IndexedRandom as _};
 
-use super::{Generator, LIGHT_LOAD, Stream, timing::LONGEST_WATCH};
+use super::{Generator, LIGHT_LOAD, Stream};
 use crate::{Case, History, Kind, Pace, Point, Style, Variation, variation::GroupParameter};
 
 /// The part of the highest sustained load that the testnets get. Some bugs need a write in flight, but a node that

@@ -2,7 +2,7 @@
 
 use std::{ops::RangeInclusive, time::Duration};
 
-use netsplit_spec::{Fault, Testnet, format_duration};
+use netsplit_spec::{Fault, LONGEST_WATCH, Testnet, format_duration};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
@@ -11,8 +11,6 @@ use crate::Pace;
 
 /// Times are multiples of this step, to keep them readable.
 const STEP_MS: u64 = 100;
-/// The longest `within` of an expectation.
-pub(super) const LONGEST_WATCH: Duration = Duration::from_hours(1);
 /// A run waits for this multiple of the recovery time, to distinguish a slow recovery from no recovery.
 const RECOVERY_WAIT_FACTOR: u32 = 3;
 const LEAST_RECOVERY: Duration = Duration::from_secs(10);

@@ -126,6 +126,5 @@ fn describe(point: &Point) -> String {
     };
     let crashes = point.crashes.iter().map(of_kind).reduce(|all, one| format!("{all}, {one}"));
     let untried = if point.is_never_reached() { "never reached" } else { "not tried" };
-    let file = point.path.rsplit('/').next().unwrap_or_default();
-    format!("{} {file}: {}", point.call.as_str(), crashes.as_deref().unwrap_or(untried))
+    format!("{} {}: {}", point.call.as_str(), point.file(), crashes.as_deref().unwrap_or(untried))
 }

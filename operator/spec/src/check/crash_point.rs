@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::experiment::{LATEST_START, TestnetContext, bounded};
 use super::{NodeSelector, fault};
-use crate::crash_point::{CrashPhase, CrashPoint, MAX_COUNT, MAX_PATH};
+use crate::crash_point::{CrashPhase, CrashPoint, MAX_COUNT};
 use crate::experiment::{Fault, FaultKind};
 use crate::report::Report;
 use crate::valid::NodeIndex;
@@ -17,8 +17,11 @@ pub(super) fn check(report: &mut Report, path: &str, fault: &Fault) {
         report.problem(&format!("{path}.before.count"), format!("must be between 1 and {MAX_COUNT}"));
     }
     let pattern = point.pattern();
-    if pattern.len() > MAX_PATH {
-        report.problem(&format!("{path}.before.path"), format!("is longer than {MAX_PATH} bytes: use `*`"));
+    if pattern.len() > CrashPoint::MAX_PATH {
+        report.problem(
+            &format!("{path}.before.path"),
+            format!("is longer than {} bytes: use `*`", CrashPoint::MAX_PATH),
+        );
     } else if pattern != "." && pattern.split('/').any(|part| matches!(part, "" | "." | "..")) {
         let message = "can match no file: write a path from the node's folder such as `data/*.wal`, without `.`, `..` \
                        or a slash at either end";

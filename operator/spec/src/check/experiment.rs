@@ -30,7 +30,8 @@ pub(crate) const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
 const PROOF_TIME: Duration = Duration::from_secs(2);
 /// A stall must be observed for at least this many block times.
 const STALL_BLOCKS: u32 = 4;
-pub(super) const LONGEST_WATCH: Duration = Duration::from_hours(1);
+/// The longest `within` of an expectation.
+pub const LONGEST_WATCH: Duration = Duration::from_hours(1);
 /// The limits of `killAfter`. No grace period is longer.
 const KILL_AFTER: (Duration, Duration) = (Duration::from_millis(1), Duration::from_mins(10));
 
@@ -102,8 +103,8 @@ pub(crate) fn check(
     if context.is_check_only || report.problems.len() > before || !whole || faults.len() < occurrences.len() {
         return None;
     }
-    let experiment = &draft.experiment;
     expect.extend(implied_checks(draft, context).into_iter().map(ValidExpectation::Check));
+    let experiment = &draft.experiment;
     Some(ValidExperiment {
         baseline: experiment.baseline(),
         settle: experiment.settle(),
