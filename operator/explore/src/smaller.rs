@@ -74,7 +74,7 @@ impl Pass {
             Self::Settle => Vec::from_iter(with_short_settle(&case)),
             Self::Settings => case
                 .variation
-                .smaller()
+                .smaller(testnet)
                 .into_iter()
                 .map(|variation| Case { variation, ..case.clone() })
                 .collect(),

@@ -112,7 +112,7 @@ impl Variation {
     }
 
     /// Returns the variations that lack some of the settings, beginning with those that lack the most.
-    pub(crate) fn smaller(&self) -> Vec<Self> {
+    pub(crate) fn smaller(&self, testnet: &Testnet) -> Vec<Self> {
         let without_added = self.added.as_ref().filter(|_| !self.omits_added).map(|added| {
             let mut smaller = Self { omits_added: true, ..self.clone() };
             smaller.parameters.remove(added);
@@ -128,11 +128,21 @@ impl Variation {
         let mut all: Vec<Self> = Vec::new();
         let largest_gains = [self.keeping(|_| false), without_load].into_iter().chain(without_added);
         for smaller in largest_gains.chain(without_group).chain(without_one) {
-            if smaller != *self && !all.contains(&smaller) {
+            if smaller != *self && !all.contains(&smaller) && !self.strands_joiner(&smaller, testnet) {
                 all.push(smaller);
             }
         }
         all
+    }
+
+    /// Returns whether `smaller` keeps a joiner's way to sync, but not a value of the archive on which that may rely.
+    fn strands_joiner(&self, smaller: &Self, testnet: &Testnet) -> bool {
+        let lost = &self.labels() - &smaller.labels();
+        let is_kept = |name: &String| smaller.parameters.values().any(|values| values.contains_key(name));
+        testnet.declarations().iter().filter_map(|chain| chain.vary.as_ref()).any(|vary| {
+            vary.joiner.iter().flatten().any(|(name, _)| is_kept(name))
+                && vary.archive.iter().any(|(name, value)| lost.contains(&parameter_label(name, value)))
+        })
     }
 
     fn keeping(&self, is_kept: impl Fn(&str) -> bool) -> Self {

@@ -1,6 +1,6 @@
 //! Makes the experiments that list crash points, and those that crash a node at one of them.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use netsplit_spec::{
     CallKind, CrashPhase, CrashPoint, Expectation, Fault, FaultKind, LONGEST_WATCH, Milestone,
@@ -43,9 +43,15 @@ impl Generator {
         }
     }
 
-    /// Returns a parameter of the first of these nodes that the search has varied, and may leave at its default.
-    pub(crate) fn dispensable(&self, variation: &Variation, nodes: &[String]) -> Option<GroupParameter> {
-        nodes.iter().find_map(|node| self.layout.dispensable(variation, node))
+    /// Adds to `spared` a parameter of the first of these nodes that the search has varied, and may leave at its default.
+    pub(crate) fn spare(
+        &self,
+        variation: &Variation,
+        nodes: &[String],
+        spared: &mut BTreeSet<GroupParameter>,
+    ) {
+        let more = nodes.iter().find_map(|node| self.layout.dispensable(variation, node, spared));
+        spared.extend(more.into_iter().flatten());
     }
 
     /// Returns an experiment that takes a node through all phases, so that their calls are listed.
@@ -65,7 +71,7 @@ impl Generator {
             let join = named(JOIN, Fault::timed(Duration::ZERO, Fault::SHORTEST, join(joiner)));
             faults.push(Fault { after: Some(RESTART.to_owned()), awaits: Some(Milestone::Progress), ..join });
         }
-        self.listing(format!("survey-{number}"), faults, within, setting)
+        self.listing(format!("survey-{number}"), faults, &[within], setting)
     }
 
     /// Returns an experiment that crashes a node at this point, on a testnet of this age.
@@ -78,7 +84,7 @@ impl Generator {
         pace: &Pace,
     ) -> Case {
         let random = &mut self.random(Stream::Points, number);
-        let timing = self.timing(pace);
+        let mut timing = self.timing(pace);
         // A call that did not come may be one that a node makes only once, and a join gives it a new life.
         let may_renew =
             point.misses % 2 == 1 && matches!(point.phase, CrashPhase::Running | CrashPhase::Start);
@@ -89,14 +95,13 @@ impl Generator {
         let nodes: Vec<&String> = point.nodes.iter().filter(is_fit).collect();
         let node = Vec::from_iter(renewed.or(nodes.choose(random).copied()).cloned());
 
-        let mut limit = timing.give_up;
         if self.settings.recover.is_none() {
-            limit = limit.max(pace.comeback().unwrap_or_default() * COMEBACKS);
+            let after_crash = pace.comeback().unwrap_or_default() * COMEBACKS;
+            timing.extend_limits(after_crash.saturating_sub(timing.recover));
         }
         if renewed.is_some() || point.phase == CrashPhase::Join {
-            limit = limit * 2 + Duration::from_secs(age.as_secs() / 2);
+            timing.extend_limits(timing.give_up + age / 2);
         }
-        let limit = limit.min(LONGEST_WATCH);
         // One file may hide many steps. Its first write has a point of its own, so a frequent sync may wait for a later call at once.
         let may_be_later = point.is_tried() || (point.call == CallKind::Sync && point.calls > MOST_COUNT);
         let count = if may_be_later { random.random_range(1..=point.calls.clamp(1, MOST_COUNT)) } else { 1 };
@@ -104,7 +109,11 @@ impl Generator {
             call: point.call,
             path: Some(point.path.clone()),
             count: Some(count as u32).filter(|count| *count > 1),
-            within: Some(if point.phase == CrashPhase::Running { self.survey_time(pace) } else { limit }),
+            within: Some(if point.phase == CrashPhase::Running {
+                self.survey_time(pace)
+            } else {
+                timing.give_up
+            }),
             phase: point.phase,
         };
         let action = match kind {
@@ -122,7 +131,8 @@ impl Generator {
             crash.at = timing.baseline;
         }
         faults.push(crash);
-        let mut case = self.listing(format!("point-{number}"), faults, limit, setting);
+        let mut case =
+            self.listing(format!("point-{number}"), faults, &[timing.give_up, timing.recover], setting);
         case.experiment.baseline = Some(timing.baseline);
         case
     }
@@ -138,9 +148,9 @@ impl Generator {
         is_possible && self.limits.honest.contains(node)
     }
 
-    fn listing(&self, name: String, faults: Vec<Fault>, within: Duration, setting: &Setting) -> Case {
-        let mut experiment =
-            self.experiment(name, faults, vec![Expectation::Recover { within, after: None }]);
+    fn listing(&self, name: String, faults: Vec<Fault>, limits: &[Duration], setting: &Setting) -> Case {
+        let recoveries = limits.iter().map(|&within| Expectation::Recover { within, after: None });
+        let mut experiment = self.experiment(name, faults, recoveries.collect());
         experiment.list_crash_points = true;
         self.with_standard_expectations(Case {
             experiment,

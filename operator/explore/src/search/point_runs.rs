@@ -194,7 +194,7 @@ impl Search {
             self.points.record_miss(&job.case);
         } else if let Trial::Failed(failures) = trial {
             let nodes = failures.first().map(|first| first.facts.nodes.as_slice()).unwrap_or_default();
-            runs.spared.extend(generator.dispensable(&job.case.variation, nodes));
+            generator.spare(&job.case.variation, nodes, &mut runs.spared);
         }
         let is_unharmed = *trial == Trial::Passed || (is_missed && standing == Standing::Unsuitable);
         if let Some(mut life) = self.live.point_runs.busy.take_if(|life| Some(life.number) == job.life) {

@@ -2,7 +2,7 @@
 //!
 //! Parameters belong to groups, so large groups are split. The groups then stay the same for the whole search.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use netsplit_spec::{
     Conduct, Expectation, FaultKind, Feature, Mix, NodeGroup, ParameterValue, Role, Software, Testnet, Vary,
@@ -118,12 +118,29 @@ impl Layout {
         tried.allowed(&variation, &order)
     }
 
-    /// Returns a parameter that is varied on this node, and on which no other node relies.
-    pub fn dispensable(&self, variation: &Variation, node: &str) -> Option<GroupParameter> {
-        let group = self.groups.iter().find(|group| group.name == group_of(node))?;
-        let is_fixed = |name: &String| group.part == Part::Archive && group.vary.archive.contains_key(name);
-        let name = variation.parameters.get(&group.name)?.keys().find(|name| !is_fixed(name))?;
-        Some((group.name.clone(), name.clone()))
+    /// Returns a parameter that is varied on this node, and on which no other node relies. If it is `spared` in another
+    /// group already, it is probably at fault everywhere, and is returned for all groups.
+    pub fn dispensable(
+        &self,
+        variation: &Variation,
+        node: &str,
+        spared: &BTreeSet<GroupParameter>,
+    ) -> Option<Vec<GroupParameter>> {
+        let own = self.groups.iter().find(|group| group.name == group_of(node))?;
+        let name = variation.parameters.get(&own.name)?.keys().find(|name| !own.is_needed(name))?;
+        let is_common = spared.iter().any(|(_, other)| other == name);
+        let groups = self
+            .groups
+            .iter()
+            .filter(|group| (is_common || group.name == own.name) && !group.is_needed(name));
+        Some(groups.map(|group| (group.name.clone(), name.clone())).collect())
+    }
+}
+
+impl Group {
+    /// Returns whether other nodes rely on this parameter's value.
+    fn is_needed(&self, parameter: &str) -> bool {
+        self.part == Part::Archive && self.vary.archive.contains_key(parameter)
     }
 }
 

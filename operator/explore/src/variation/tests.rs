@@ -85,6 +85,20 @@ fn a_search_that_does_not_vary_keeps_the_testnet_and_only_a_systematic_one_has_t
 }
 
 #[test]
+fn a_parameter_that_is_spared_in_two_groups_is_spared_in_all() {
+    let generator = varying(&cosmos("", "nodes: [{name: v, count: 4}]"));
+    let with_database = |it: &Variation| it.lines().iter().filter(|line| line.contains("database")).count();
+    let mut variation =
+        surveys(&generator).map(|case| case.variation).find(|it| with_database(it) == 5).unwrap();
+    let mut spared = BTreeSet::new();
+    for (node, left) in [("v-b-0", 4), ("joiner-0", 0)] {
+        generator.spare(&variation, &[node.to_owned()], &mut spared);
+        variation = variation.without(&spared);
+        assert_eq!(with_database(&variation), left);
+    }
+}
+
+#[test]
 fn shrinking_keeps_only_the_settings_that_the_failure_needs() {
     let generator = varying(&cosmos("", "nodes: [{name: v, count: 2}]"));
     let own = generator.testnet();
@@ -97,6 +111,17 @@ fn shrinking_keeps_only_the_settings_that_the_failure_needs() {
     }
     assert_eq!(case.variation.lines(), ["v-b with pruning: tight"]);
     assert_eq!(case.testnet(own).nodes.len(), 2);
+}
+
+#[test]
+fn shrinking_keeps_the_snapshots_from_which_a_node_joins() {
+    let generator = varying(&cosmos("", "nodes: [{name: v, count: 2}]"));
+    let mut variation = surveys(&generator).next().unwrap().variation;
+    let joins = |it: &Variation| it.labels().contains("sync: state");
+    while let Some(smaller) = variation.smaller(generator.testnet()).into_iter().find(joins) {
+        variation = smaller;
+    }
+    assert_eq!(Vec::from_iter(variation.labels()), ["snapshotInterval: 10", "sync: state"]);
 }
 
 #[test]
