@@ -5,9 +5,10 @@
 #   planted     seven defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
 #   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
+#   slow        wasmd-0.60.11, in which four of five known bugs must be found within an hour
 #   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
 #
-# NAME is one of these groups, or one of their searches. The default is all groups but `current`.
+# NAME is one of these groups, or one of their searches. The default is the first three groups.
 # SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
 set -euo pipefail
 netsplit=$(realpath "${1:?usage: explore.sh FOLDER_OF_BINARIES [NAME...]}")/netsplit
@@ -25,7 +26,7 @@ code=0
 keep=${REPORTS:-}
 
 # Usage: search NAME CONDITION TIME JOBS ARGUMENT...
-# The condition is Python, about `runs` that were judged and the `sizes` and `reasons` of the findings.
+# The condition is Python, about `runs` that were judged and the `sizes`, `reasons` and `signatures` of the findings.
 search() {
     local name=$1 condition=$2 result=ok
     "$netsplit" explore "${@:5}" --for "${FOR:-$3}" --jobs "${JOBS:-$4}" --seed "${SEED:-1}" \
@@ -36,6 +37,7 @@ search = json.load(open(sys.argv[1]))
 runs = search["runs"]["passed"] + search["runs"]["failed"]
 sizes = [len(finding["faults"]) for finding in search["findings"]]
 reasons = [finding["reason"] for finding in search["findings"]]
+signatures = " ".join(one.get("check") or one.get("message", "") for finding in search["findings"] for one in finding["signatures"])
 sys.exit(not eval(sys.argv[2]))
 END
     printf '%-12s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
@@ -58,6 +60,7 @@ hunt() {
             done ;;
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
+        slow) hunt wasmd-0.60.11 ;;
         current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
         etcd-debian)
@@ -77,6 +80,10 @@ hunt() {
             NETSPLIT_ETCD=$prefix/bin/etcd
             [ -x "$NETSPLIT_ETCD" ] || micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge etcd=3.4.16
             search "$1" '{"Fork", "TransactionLost"} & set(reasons)' 10m 1 $hunts/etcd-single.yaml --load 100 ;;
+        wasmd-0.60.11)
+            NETSPLIT_WASMD=$(scripts/wasmd.sh)/wasmd
+            local bugs='("height mismatch", "must be 0", "entry point", "pruning", "transactions")'
+            search "$1" "sum(bug in signatures for bug in $bugs) >= 4" 60m 1 $hunts/wasmd.yaml ;;
         lodestar)
             NETSPLIT_GETH=$(scripts/geth.sh)/geth
             NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
