@@ -2,6 +2,7 @@
 
 use std::{
     net::SocketAddr,
+    ops::RangeInclusive,
     os::unix::fs::MetadataExt as _,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -43,20 +44,22 @@ impl Witness {
     }
 
     /// Returns how far the clock of the node with this API is ahead of ours, or `None` if the node does not
-    /// answer.
-    pub fn lead_ms(&self, api: SocketAddr) -> Option<i64> {
+    /// answer. This is a range, because the node may read its clock at any moment of the call.
+    pub fn lead_ms(&self, api: SocketAddr) -> Option<RangeInclusive<i64>> {
+        let now =
+            || SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_millis() as i64;
+        let asked = now();
         let ask = async {
             let mut client = NodeClient::connect(format!("http://{api}")).await.ok()?;
             client.get_status(GetStatusRequest {}).await.ok().map(|status| status.into_inner().time_ms)
         };
         // `timeout` has to be called within the runtime.
-        let time = self.0.block_on(async { timeout(ANSWER, ask).await });
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("a time after 1970").as_millis();
-        Some(time.ok()?? as i64 - now as i64)
+        let time = self.0.block_on(async { timeout(ANSWER, ask).await }).ok()?? as i64;
+        Some(time - now()..=time - asked)
     }
 
     pub fn is_at(&self, api: SocketAddr, wanted_ms: i64) -> bool {
-        self.lead_ms(api).is_some_and(|lead| lead.abs_diff(wanted_ms) < 400)
+        self.lead_ms(api).is_some_and(|lead| (lead.start() - 50..=lead.end() + 50).contains(&wanted_ms))
     }
 
     /// Returns the largest amount by which a block's timestamp was ahead of the time at which the node
