@@ -64,10 +64,12 @@ fn geth_and_reth_agree_after_a_split_and_a_restart_of_all_nodes() {
 #[test]
 fn a_killed_validator_client_passes_and_one_that_no_longer_votes_fails() {
     let Some(lab) = lab_with_prysm() else { return };
+    // If an epoch's last block is missing, only the votes of six of its eight slots are included in time. With an
+    // eighth of the stake offline, those can be less than two thirds, which delays finality by an epoch.
     let testnet = json!({
         "chain": { "name": "ethereum-devnet" },
         "blockTime": "2s",
-        "nodes": [{ "name": "small", "stake": 1 }, { "name": "large", "stake": 7 }],
+        "nodes": [{ "name": "small", "stake": 1 }, { "name": "large", "stake": 15 }],
     });
     let testnet = lab.write("votes.yaml", &document("Testnet", "votes", &testnet));
     assert_eq!(lab.start(&["up", "-f", &testnet, "--detach"]).wait(RUN_LIMIT).code, Some(exit::PASSED));
