@@ -173,7 +173,8 @@ spec:
   vary:
     joiner: {sync: [checkpoint, genesis]}
   checks:
-    # A node can follow the chain without voting. Finality returns in a new epoch, so its votes are from after the heal.
+    # A node can follow the chain without voting. Checks begin once the blocks from before the last heal are final, so the
+    # current epoch has no vote from before that heal.
     voting:
       about: the chain includes a new vote of each validator
       if: node.role == 'validator'
