@@ -77,14 +77,28 @@ impl Point {
         left.min_by_key(|kind| (self.crashes.get(kind), *kind != first))
     }
 
-    /// Returns the phase and the file's new name, if the call is a rename.
-    fn rename(&self) -> Option<(CrashPhase, &str)> {
-        (self.call == CallKind::Rename).then(|| (self.phase, self.file()))
+    /// Returns the file's new name, if the call is a rename of a running node. Those of a start are mostly routine.
+    fn rename(&self) -> Option<&str> {
+        (self.call == CallKind::Rename && self.phase == CrashPhase::Running).then(|| self.file())
     }
 
     fn is_open(&self, kinds: &[Kind]) -> bool {
         let is_given_up = self.misses >= MOST_MISSES + self.crashes.values().sum::<u32>();
         !self.nodes.is_empty() && !is_given_up && self.next_kind(kinds).is_some()
+    }
+}
+
+/// The points of a phase or a folder, and how many of them have had their run in this pass.
+#[derive(Clone, Copy, Default)]
+struct Share {
+    points: u32,
+    turns: u32,
+}
+
+impl Share {
+    /// Returns how strong the claim to the next turn is, by the Sainte-Laguë method.
+    fn claim(self) -> u32 {
+        self.points * 1_000 / (2 * self.turns + 1)
     }
 }
 
@@ -104,28 +118,49 @@ impl Points {
 
     /// Returns the point for the next run, among the phases that `is_wanted`.
     ///
-    /// No point gets another run while one has had fewer. Within such a pass, the phases take turns, and so do the
-    /// folders of a phase. A folder begins with a rename that no other folder has had, because a rename completes a
-    /// change of several steps. Its most frequent calls follow, which carry its data and are the most likely to come.
+    /// No point gets another run while one has had fewer, and the [minor](Self::minor) points end such a pass. The phases
+    /// take turns. So do the folders of a phase, in proportion to their points. A folder begins with a rename that no
+    /// other folder has had, because a rename completes a change of several steps. Its most frequent calls follow, which
+    /// carry its data and are the most likely to come.
     pub(crate) fn next(&self, kinds: &[Kind], is_wanted: impl Fn(CrashPhase) -> bool) -> Option<&Point> {
         let open = || self.0.iter().enumerate().filter(|(_, it)| is_wanted(it.phase) && it.is_open(kinds));
         let pass = open().map(|(_, point)| point.attempts).min()?;
-        let mut turns: BTreeMap<(CrashPhase, Option<&str>), u32> = BTreeMap::new();
+        let mut shares: BTreeMap<(CrashPhase, Option<&str>), Share> = BTreeMap::new();
         let mut renamed = BTreeSet::new();
-        for point in self.0.iter().filter(|point| point.attempts > pass) {
-            renamed.extend(point.rename());
+        for point in &self.0 {
+            let has_had_turn = point.attempts > pass;
+            renamed.extend(point.rename().filter(|_| has_had_turn));
             for folder in [None, Some(point.folder())] {
-                *turns.entry((point.phase, folder)).or_default() += 1;
+                let share = shares.entry((point.phase, folder)).or_default();
+                share.points += 1;
+                share.turns += u32::from(has_had_turn);
             }
         }
+        let is_minor = self.minor();
         let due = open().filter(|(_, point)| point.attempts == pass);
         let (_, point) = due.min_by_key(|(order, point)| {
-            let turns = |folder| turns.get(&(point.phase, folder));
-            let is_new_rename = point.rename().is_some_and(|rename| !renamed.contains(&rename));
-            let in_folder = Reverse((is_new_rename, point.calls, *order));
-            (turns(None), point.phase, turns(Some(point.folder())), in_folder)
+            let share = |folder| shares[&(point.phase, folder)];
+            let is_new_rename = point.rename().is_some_and(|rename| !renamed.contains(rename));
+            let in_phase = Reverse((share(Some(point.folder())).claim(), is_new_rename, point.calls, *order));
+            (is_minor(point), share(None).turns, point.phase, in_phase)
         })?;
         Some(point)
+    }
+
+    /// Returns a test for the points that are least likely to show something new. These are the writes to a file that
+    /// is never synced, such as a log or a lock, and the calls of a running node that go on into its shutdown.
+    fn minor(&self) -> impl Fn(&Point) -> bool {
+        let calls = |is_wanted: fn(&Point) -> bool| -> BTreeSet<(CallKind, &str)> {
+            self.0.iter().filter(|it| is_wanted(it)).map(|it| (it.call, it.path.as_str())).collect()
+        };
+        let (syncs, running) =
+            (calls(|it| it.call == CallKind::Sync), calls(|it| it.phase == CrashPhase::Running));
+        move |point| {
+            let path = point.path.as_str();
+            matches!(point.call, CallKind::Create | CallKind::Write)
+                && !syncs.contains(&(CallKind::Sync, path))
+                || point.phase == CrashPhase::Shutdown && running.contains(&(point.call, path))
+        }
     }
 
     /// Forgets which nodes make the calls, because their settings have changed.
@@ -199,30 +234,66 @@ fn crash_point(case: &Case) -> Option<&CrashPoint> {
 
 #[cfg(test)]
 mod tests {
+    use netsplit_spec::{
+        CallKind::{Remove, Rename, Sync, Write},
+        CrashPhase::{Running, Shutdown, Start},
+    };
+
     use super::*;
     use crate::testing::{FOUR, documents};
 
+    /// Returns the positions of these points, in the order of their first runs.
+    fn order(seen: &[(CrashPhase, CallKind, &str, u64)]) -> Vec<usize> {
+        let calls = |&(phase, call, path, calls): &(_, _, &str, _)| SeenCalls {
+            node: "n-0".to_owned(),
+            phase,
+            call,
+            path: path.to_owned(),
+            calls,
+        };
+        let seen: Vec<SeenCalls> = seen.iter().map(calls).collect();
+        let mut points = Points::default();
+        points.learn(&Case::of(documents("", FOUR, "").1), seen.iter());
+        let next = |_| {
+            let next = points.next(&[Kind::KillPoints], |_| true).unwrap();
+            let position = points.0.iter().position(|point| point == next).unwrap();
+            points.0[position].attempts += 1;
+            position
+        };
+        seen.iter().map(next).collect()
+    }
+
     #[test]
     fn a_folder_begins_with_a_new_rename_or_else_with_its_most_frequent_call() {
-        use CallKind::{Remove, Rename, Write};
-        let seen = ["a", "b"].into_iter().flat_map(|folder| {
-            [(Rename, "head", 1), (Write, "log", 90), (Remove, "old", 2)].map(|(call, file, calls)| {
-                SeenCalls {
-                    node: "n-0".to_owned(),
-                    phase: CrashPhase::Start,
-                    call,
-                    path: format!("{folder}/{file}"),
-                    calls,
-                }
-            })
-        });
-        let mut points = Points::default();
-        points.learn(&Case::of(documents("", FOUR, "").1), seen.collect::<Vec<_>>().iter());
-        let order = [(); 6].map(|()| {
-            let Point { phase, call, path, .. } = points.next(&[Kind::KillPoints], |_| true).unwrap().clone();
-            points.find(phase, call, &path).unwrap().attempts += 1;
-            path
-        });
-        assert_eq!(order, ["b/head", "a/log", "b/log", "a/old", "b/old", "a/head"]);
+        let folders = |phase| {
+            order(&[
+                (phase, Rename, "a/head", 1),
+                (phase, Sync, "a/log", 90),
+                (phase, Remove, "a/old", 2),
+                (phase, Rename, "b/head", 1),
+                (phase, Sync, "b/log", 90),
+                (phase, Remove, "b/old", 2),
+            ])
+        };
+        assert_eq!(folders(Running), [3, 1, 4, 2, 5, 0]);
+        assert_eq!(folders(Start), [4, 1, 5, 2, 3, 0]);
+    }
+
+    #[test]
+    fn folders_take_turns_in_proportion_to_their_points() {
+        let seen = [("a/1", 5), ("a/2", 4), ("a/3", 3), ("a/4", 2), ("b/1", 9)];
+        assert_eq!(order(&seen.map(|(path, calls)| (Start, Sync, path, calls))), [0, 1, 4, 2, 3]);
+    }
+
+    #[test]
+    fn unsynced_files_and_the_last_calls_before_a_shutdown_come_last() {
+        let seen = [
+            (Running, Write, "LOG", 90),
+            (Running, Write, "data", 2),
+            (Shutdown, Write, "data", 9),
+            (Shutdown, Remove, "lock", 1),
+            (Start, Sync, "data", 1),
+        ];
+        assert_eq!(order(&seen), [1, 3, 4, 0, 2]);
     }
 }
