@@ -19,14 +19,17 @@ const MIXED_LOAD: &str = "mixed load";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Variation {
-    /// The values of parameters, by group and by name.
-    parameters: BTreeMap<String, BTreeMap<String, ParameterValue>>,
+    /// The values of parameters, by group.
+    parameters: BTreeMap<String, Values>,
     mix: Option<Mix>,
     background: Vec<String>,
     /// The group that the search has added, which shrinking may leave out again.
     added: Option<String>,
     omits_added: bool,
 }
+
+/// The values of one group's parameters, by name.
+type Values = BTreeMap<String, ParameterValue>;
 
 /// The names of a group and of one of its parameters.
 pub(crate) type GroupParameter = (String, String);
@@ -78,7 +81,7 @@ impl Variation {
 
     /// Describes the settings, with one line for each group and one for the rest.
     pub fn lines(&self) -> Vec<String> {
-        let of_group = |(group, values): (&String, &BTreeMap<String, ParameterValue>)| {
+        let of_group = |(group, values): (&String, &Values)| {
             let values: Vec<String> =
                 values.iter().map(|(name, value)| parameter_label(name, value)).collect();
             format!("{group} with {}", values.join(", "))
@@ -137,11 +140,22 @@ impl Variation {
 
     /// Returns whether `smaller` keeps a joiner's way to sync, but not a value of the archive on which that may rely.
     fn strands_joiner(&self, smaller: &Self, testnet: &Testnet) -> bool {
-        let lost = &self.labels() - &smaller.labels();
-        let is_kept = |name: &String| smaller.parameters.values().any(|values| values.contains_key(name));
         testnet.declarations().iter().filter_map(|chain| chain.vary.as_ref()).any(|vary| {
-            vary.joiner.iter().flatten().any(|(name, _)| is_kept(name))
-                && vary.archive.iter().any(|(name, value)| lost.contains(&parameter_label(name, value)))
+            let joins =
+                |values: &Values| vary.joiner.iter().flatten().any(|(name, _)| values.contains_key(name));
+            let is_archive = |values: &&Values| {
+                !joins(values)
+                    && vary
+                        .archive
+                        .iter()
+                        .all(|(name, value)| values.get(name).is_none_or(|own| own == value))
+            };
+            let archive_values = |variation: &Self| {
+                let count =
+                    |values: &Values| vary.archive.keys().filter(|name| values.contains_key(*name)).count();
+                variation.parameters.values().filter(is_archive).map(count).max().unwrap_or(0)
+            };
+            smaller.parameters.values().any(joins) && archive_values(smaller) < archive_values(self)
         })
     }
 

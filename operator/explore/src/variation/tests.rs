@@ -120,6 +120,10 @@ fn shrinking_keeps_the_snapshots_from_which_a_node_joins() {
     let joins = |it: &Variation| it.labels().contains("sync: state");
     while let Some(smaller) = variation.smaller(generator.testnet()).into_iter().find(joins) {
         variation = smaller;
+        // The joiner's own snapshots are of no use to it.
+        let serves =
+            |it: &Variation| it.lines().iter().any(|it| it.starts_with("v with") && it.contains("snapshot"));
+        assert!(variation.smaller(generator.testnet()).iter().all(|it| !joins(it) || serves(it)));
     }
     assert_eq!(Vec::from_iter(variation.labels()), ["snapshotInterval: 10", "sync: state"]);
 }
