@@ -48,10 +48,10 @@ impl Walk {
                 Answer::Truth(true) => (self.next, self.was_false) = (self.next + 1, false),
                 Answer::Truth(false) => {
                     self.was_false = true;
-                    return Answer::Truth(false);
+                    return Answer::FalseAt(self.next);
                 }
                 other => match self.lowest_above_next().await {
-                    Some(_) if self.was_false => return Answer::Truth(false),
+                    Some(_) if self.was_false => return Answer::FalseAt(self.next),
                     Some(lowest) => self.next = lowest,
                     None => return other,
                 },
@@ -129,16 +129,16 @@ mod tests {
 
     #[tokio::test]
     async fn each_block_of_the_run_that_the_node_has_must_pass() {
-        let cases: [(&[&str], Option<bool>); 9] = [
-            (&["fttt"], Some(true)),
-            (&["ttft"], Some(false)),
-            (&["tttf"], Some(false)),
-            (&["tttf", "ttttf"], Some(true)),
-            (&["--tt"], Some(true)),
-            (&["--ft"], Some(false)),
-            (&["tftt", "--tt"], Some(false)),
-            (&["ttet"], None),
-            (&["t"], None),
+        let cases: [(&[&str], Answer); 9] = [
+            (&["fttt"], Answer::Truth(true)),
+            (&["ttft"], Answer::FalseAt(3)),
+            (&["tttf"], Answer::FalseAt(4)),
+            (&["tttf", "ttttf"], Answer::Truth(true)),
+            (&["--tt"], Answer::Truth(true)),
+            (&["--ft"], Answer::FalseAt(3)),
+            (&["tftt", "--tt"], Answer::FalseAt(2)),
+            (&["ttet"], Answer::Unusable(String::new())),
+            (&["t"], Answer::Unusable(String::new())),
         ];
         let check = OfChain { name: String::new(), about: None, each_block: true };
         for (rounds, expected) in cases {
@@ -149,11 +149,7 @@ mod tests {
                 *node.0.lock() = blocks;
                 answer = Some(walk.answer(&*node, &check).await);
             }
-            assert_eq!(
-                answer,
-                Some(expected.map_or(Answer::Unusable(String::new()), Answer::Truth)),
-                "{rounds:?}"
-            );
+            assert_eq!(answer, Some(expected), "{rounds:?}");
         }
     }
 }

@@ -73,6 +73,8 @@ pub struct Round {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     Truth(bool),
+    /// A check with `eachBlock` is false for the block at this height.
+    FalseAt(u64),
     /// Any other value that is not empty. Two values are equal if their digests are. `shown` may be
     /// shortened.
     Value {

@@ -284,6 +284,11 @@ fn a_query_has_its_time_to_become_true() {
         Reason::QueryFalse,
         "false on validator-3",
     );
+    fails(
+        &run(query, rounds(truth(), |_| Answer::FalseAt(7))),
+        Reason::QueryFalse,
+        "on validator-3 for block 7",
+    );
     is_invalid(&run(query, rounds(truth(), |_| value("1"))), Reason::AnswerUnusable, "not true or false");
     is_invalid(
         &run(query, rounds(truth(), |_| Answer::Unanswered("late".to_owned()))),

@@ -88,7 +88,7 @@ impl Query {
             Answer::Value { shown, .. } if !self.is_compared => {
                 lacks(Reason::AnswerUnusable, name, &format!("it gives {shown} on {name}, not true or false"))
             }
-            Answer::Value { .. } | Answer::Truth(_) => None,
+            Answer::Value { .. } | Answer::Truth(_) | Answer::FalseAt(_) => None,
         };
         match (answers.iter().find_map(missing), answers.first().and_then(|(_, answer)| shown(answer))) {
             (Some(missing), _) => missing,
@@ -105,14 +105,18 @@ fn shown(answer: &Answer) -> Option<String> {
     match answer {
         Answer::Truth(truth) => Some(truth.to_string()),
         Answer::Value { shown, .. } => Some(shown.clone()),
-        Answer::Empty(_) | Answer::Unusable(_) | Answer::Unanswered(_) => None,
+        Answer::FalseAt(_) | Answer::Empty(_) | Answer::Unusable(_) | Answer::Unanswered(_) => None,
     }
 }
 
-fn falsehood(answers: &[(&str, &Answer)]) -> Option<Problem> {
-    let wrong = answers.iter().filter(|(_, answer)| **answer == Answer::Truth(false));
-    let wrong: Vec<String> = wrong.map(|(name, _)| (*name).to_owned()).collect();
-    let text = format!("false on {}", listed(wrong.iter().cloned()));
+fn falsehood<'a>(answers: &[(&'a str, &Answer)]) -> Option<Problem> {
+    let place = |&(name, answer): &(&'a str, &Answer)| match answer {
+        Answer::Truth(false) => Some((name, name.to_owned())),
+        Answer::FalseAt(height) => Some((name, format!("{name} for block {height}"))),
+        _ => None,
+    };
+    let (wrong, places): (Vec<&str>, Vec<String>) = answers.iter().filter_map(place).unzip();
+    let text = format!("false on {}", listed(places.into_iter()));
     (!wrong.is_empty()).then(|| Problem::new(Reason::QueryFalse, text).on_nodes(wrong))
 }
 
