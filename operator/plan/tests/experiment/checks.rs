@@ -411,6 +411,23 @@ fn durability_needs_transactions_and_their_blocks() {
 }
 
 #[test]
+fn durability_waits_for_an_audit_that_becomes_incomplete_during_its_recount() {
+    let incomplete = |until_ms: u64| {
+        let edit = Box::new(move |now, observed: &mut netsplit_plan::experiment::Observed| {
+            let news = if now < 14_000 { Vec::new() } else { recount(9, false, &[Found::EachOnce])(now) };
+            observed.checks.insert(0, news);
+            if (13_500..until_ms).contains(&now) {
+                observed.audit = Some(Vec::new());
+            }
+        });
+        let experiment = experiment(&format!("{CRASH}\n  expect: [durability]"));
+        World { edit, ..World::default() }.run(&experiment, &|_| false)
+    };
+    passes(&incomplete(14_500), "9 transactions");
+    assert_eq!(incomplete(u64::MAX).verdict.expectations[0].outcome, Outcome::Invalid);
+}
+
+#[test]
 fn a_metric_does_not_pass_over_a_time_in_which_netsplit_was_delayed() {
     let delayed = |until_ms: u64| {
         let mut world = World {

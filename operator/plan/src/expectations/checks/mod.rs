@@ -267,6 +267,7 @@ impl Check {
 
     pub(super) fn judge(&self, record: &Record<'_>) -> Option<Ruling> {
         Some(match self.finding.clone()? {
+            Finding::Met { .. } if self.awaits_blocks(record) => return None,
             Finding::Met { detail, measured_ms } => {
                 Ruling::passed_with(record, &self.needs(), detail, measured_ms)
             }
@@ -286,6 +287,15 @@ impl Check {
             Finding::Broken(problem) => Ruling::failed(problem),
             Finding::Lacks(problem) => Ruling::invalid_because(problem),
         })
+    }
+
+    /// Returns whether blocks that the check needs may still come. They were complete when it began, but the audit is
+    /// repeated, and a node's stream may then be behind its newest answer.
+    fn awaits_blocks(&self, record: &Record<'_>) -> bool {
+        matches!(self.kind, Kind::Durability(_))
+            && !record.at_end
+            && record.evidence(&[Need::Blocks]).is_err()
+            && !record.final_audit.gives_up(record)
     }
 
     /// Describes the overload of the host, if there was one when a user-defined criterion was violated.
