@@ -141,6 +141,8 @@ mod tests {
                 Some("panicked at src/a.rs:3"),
             ),
             ("10:19 [ERR] no cursor\n10:19 [INF] Shutdown complete", Some("[ERR] no cursor")),
+            ("4:10PM ERR failure when running app", Some("ERR failure when running app")),
+            ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
         ] {
             let lines: Vec<String> = log.lines().map(str::to_owned).collect();

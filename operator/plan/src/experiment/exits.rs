@@ -142,7 +142,9 @@ impl fmt::Display for ProcessExit {
 
 /// Returns the error with which a log ends, from the word that marks it as an error to the end of its line.
 pub fn last_error(lines: &[String]) -> Option<&str> {
-    let is_mark = |word: &&str| LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
+    // zerolog, which the Cosmos SDK uses, abbreviates the level to letters that many other words contain.
+    let is_mark =
+        |word: &&str| *word == "ERR" || LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
     // A node may log the error that ends it, and then its usual last line.
     let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
     last.get(last.find(last.split_whitespace().find(is_mark)?)?..)
