@@ -5,6 +5,7 @@
 #   planted     seven defects of a test node, each of which must be found
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
 #   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
+#   points      test-node-points and builtin-points, in which nothing may be found at 200 crash points
 #   slow        wasmd-0.60.11, in which four of five known bugs must be found within an hour
 #   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
 #
@@ -26,7 +27,8 @@ code=0
 keep=${REPORTS:-}
 
 # Usage: search NAME CONDITION TIME JOBS ARGUMENT...
-# The condition is Python, about `runs` that were judged and the `sizes`, `reasons` and `signatures` of the findings.
+# The condition is Python, about `runs` that were judged, `crashes` at crash points, and the
+# `sizes`, `reasons` and `signatures` of the findings.
 search() {
     local name=$1 condition=$2 result=ok
     "$netsplit" explore "${@:5}" --for "${FOR:-$3}" --jobs "${JOBS:-$4}" --seed "${SEED:-1}" \
@@ -35,6 +37,7 @@ search() {
 import json, sys
 search = json.load(open(sys.argv[1]))
 runs = search["runs"]["passed"] + search["runs"]["failed"]
+crashes = search.get("crashPoints", {}).get("counts", {}).get("crashes", 0)
 sizes = [len(finding["faults"]) for finding in search["findings"]]
 reasons = [finding["reason"] for finding in search["findings"]]
 signatures = " ".join(one.get("check") or one.get("message", "") for finding in search["findings"] for one in finding["signatures"])
@@ -49,6 +52,11 @@ search_current() {
     search "$1" 'runs >= 20' 30m "$2" "$hunts/$1.yaml" "${@:3}"
 }
 
+# Usage: search_points NAME FILE
+search_points() {
+    search "$1" 'crashes >= 200 and not sizes' 40m 1 "$2" --kinds kill-points,power-off-points
+}
+
 hunt() {
     local name
     local -x NETSPLIT_ETCD NETSPLIT_COMETBFT NETSPLIT_WASMD NETSPLIT_BTCD NETSPLIT_GETH NETSPLIT_LODESTAR
@@ -59,10 +67,13 @@ hunt() {
                     --set "spec.nodes[n].args=[--defect=$name]"
             done ;;
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
+        points) for name in test-node-points builtin-points; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
         slow) hunt wasmd-0.60.11 ;;
         current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
+        test-node-points) search_points "$1" e2e/chains/flawed.yaml ;;
+        builtin-points) search_points "$1" $hunts/builtin.yaml ;;
         etcd-debian)
             scripts/setup.sh chains
             search "$1" 'runs >= 100 and not sizes' 20m 3 examples/etcd.yaml --load 30 --known $hunts/etcd-known.yaml ;;
