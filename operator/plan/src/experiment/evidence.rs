@@ -45,6 +45,11 @@ impl Record<'_> {
         needs.iter().find_map(|need| self.missing_evidence(*need)).map_or(Ok(Evidence(())), Err)
     }
 
+    /// Returns whether blocks of [`Need::Blocks`] are missing, and the run still waits for them.
+    pub fn awaits_blocks(&self) -> bool {
+        self.missing_evidence(Need::Blocks).is_some() && !self.final_audit.gives_up(self)
+    }
+
     fn missing_evidence(&self, need: Need) -> Option<Problem> {
         let id = |fault: usize| &self.faults[fault].plan.id;
         match need {

@@ -1,6 +1,6 @@
 //! Decides when each check becomes due.
 
-use super::{State, evidence::Need, span::Span};
+use super::{State, span::Span};
 use crate::expectations::{Judge, Turn};
 
 impl State {
@@ -46,9 +46,7 @@ impl State {
         self.follow_scripts(now_ms);
         let turn = |judge: &Judge| Some(judge.check().filter(|_| judge.result.is_none())?.turn());
         let mut may_begin_last = !self.expect.iter().any(|judge| turn(judge) == Some(Turn::FinalAudit));
-        let record = self.record(now_ms, false);
-        let mut may_audit = self.closing.began_ms.is_some()
-            && (record.evidence(&[Need::Blocks]).is_ok() || self.closing.gives_up(&record));
+        let mut may_audit = self.closing.began_ms.is_some() && !self.record(now_ms, false).awaits_blocks();
         may_begin_last &= may_audit;
         self.with_judges(now_ms, false, |judge, record| {
             let Some(check) = judge.check_mut() else { return };

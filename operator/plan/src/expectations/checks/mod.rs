@@ -292,10 +292,9 @@ impl Check {
     /// Returns whether blocks that the check needs may still come. They were complete when it began, but the audit is
     /// repeated, and a node's stream may then be behind its newest answer.
     fn awaits_blocks(&self, record: &Record<'_>) -> bool {
-        matches!(self.kind, Kind::Durability(_))
+        self.needs().iter().any(|need| matches!(need, Need::Blocks))
             && !record.at_end
-            && record.evidence(&[Need::Blocks]).is_err()
-            && !record.final_audit.gives_up(record)
+            && record.awaits_blocks()
     }
 
     /// Describes the overload of the host, if there was one when a user-defined criterion was violated.
