@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | judged | done | done, and the first try is cleared |
 //! | unsuitable or harmless | done | undecided, if the first try was doubtful |
-//! | doubtful | a second try, alone on the host | undecided |
+//! | doubtful or late | a second try, alone on the host | undecided |
 //! | silent | undecided, and a second try | undecided |
 //! | not started | undecided | undecided |
 //!
@@ -28,6 +28,8 @@ pub(crate) enum Standing {
     Harmless,
     /// The run may hide a failure, or other testnets may have disturbed it.
     Doubtful,
+    /// The run is doubtful only because it could not judge the shorter limit for recovery. It has met the longer one.
+    Late,
     /// A node went silent, but was not proven to hang. A deadlock usually depends on a race, so a second try may
     /// confirm it, but cannot clear it.
     Silent,
@@ -159,8 +161,8 @@ impl Backlog {
         let (own, earlier) = (Some(reason.to_string()), earlier.and_then(|open| open.hiding));
         let (wants_another_try, hiding, unresolved) = match standing {
             Standing::Judged | Standing::Unsuitable | Standing::Harmless => (false, None, earlier),
-            Standing::Doubtful if may_try_again || lower_load.is_some() => (true, own, None),
-            Standing::Doubtful => (false, None, own),
+            Standing::Doubtful | Standing::Late if may_try_again || lower_load.is_some() => (true, own, None),
+            Standing::Doubtful | Standing::Late => (false, None, own),
             Standing::Silent if may_try_again => (true, None, own),
             // Without `earlier`, the first try was silent too, and has been counted.
             Standing::Silent if is_second_try => (false, None, earlier.and(own)),
@@ -196,7 +198,7 @@ mod tests {
 
     #[test]
     fn each_sequence_of_tries_ends_as_the_table_says() {
-        let cases: [(&[Standing], bool); 9] = [
+        let cases: [(&[Standing], bool); 11] = [
             (&[Judged], false),
             (&[Harmless], false),
             (&[Unsuitable], false),
@@ -205,6 +207,8 @@ mod tests {
             (&[Doubtful, Harmless], true),
             (&[Doubtful, Doubtful], true),
             (&[Doubtful, Silent], true),
+            (&[Late, Judged], false),
+            (&[Late, Late], true),
             (&[Silent, Judged], true),
         ];
         let case = Case::of(documents("", FOUR, "{at: 5s, for: 2s, kill: [n-0]}").1);

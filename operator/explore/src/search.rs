@@ -364,8 +364,11 @@ impl Search {
             }
         }
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
-        let high_load = job.case.load.filter(|_| is_storm && trial.shows_too_much_load());
-        self.backlog.record(&job, trial, standing, high_load.and_then(|load| self.storm_load.lower(load)));
+        // The limits for recovery follow the chain's pace under a light load, which a saturated chain does not keep.
+        let may_be_saturated = is_storm && (trial.shows_too_much_load() || standing == Standing::Late);
+        let high_load = job.case.load.filter(|_| may_be_saturated);
+        let lower_load = high_load.and_then(|load| self.storm_load.lower(load, testnet));
+        self.backlog.record(&job, trial, standing, lower_load);
         if job.purpose != Purpose::Probe {
             events.extend(
                 self.live.concurrency.record(trial.is_overloaded() || is_on_busy_host).map(Event::Jobs),

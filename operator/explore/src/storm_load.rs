@@ -1,8 +1,9 @@
 //! Finds the highest load under which a storm can still be judged.
 
+use netsplit_spec::Testnet;
 use serde::{Deserialize, Serialize};
 
-use crate::Trial;
+use crate::{Trial, generate::LIGHT_LOAD};
 
 /// The loads that probes try, in transfers per second.
 const LOADS: [u32; 6] = [100, 250, 500, 1_000, 2_000, 4_000];
@@ -40,12 +41,13 @@ impl StormLoad {
         }
     }
 
-    /// Lowers the load after a storm was Invalid under `load`, because nodes that are catching up need more
-    /// resources than a probe shows. Returns the new load, or `None` if it would be too low or if the user
-    /// chose the load.
-    pub fn lower(&mut self, load: u32) -> Option<u32> {
-        let lower = self.borne?.min(load * 2 / 3);
-        (lower >= LOADS[0]).then(|| {
+    /// Halves the load after a storm was Invalid under `load`, because nodes that are catching up need more
+    /// resources than a probe shows. It stays at least as high as a light load and the testnet's own. Returns the new
+    /// load, or `None` if there is no lower one or if the user chose the load.
+    pub fn lower(&mut self, load: u32, testnet: &Testnet) -> Option<u32> {
+        let own = testnet.load.map_or(0, |load| load.transfers_per_second);
+        let lower = self.borne?.min(load / 2).max(own).max(LIGHT_LOAD);
+        (lower < load).then(|| {
             self.borne = Some(lower);
             self.is_known = true;
             lower

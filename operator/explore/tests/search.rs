@@ -237,7 +237,7 @@ fn a_busy_moment_does_not_set_the_load_and_storms_that_prove_nothing_lower_it() 
         _ if job.case.load > Some(3_000) => Trial::Invalid(Reason::ObserverBehind),
         _ => Trial::Passed,
     });
-    assert_eq!((search.borne_load(), search.counts.invalid()), (Some(2_666), 1));
+    assert_eq!((search.borne_load(), search.counts.invalid()), (Some(2_000), 1));
 }
 
 #[test]

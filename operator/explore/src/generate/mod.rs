@@ -27,7 +27,7 @@ use crate::{Case, History, Kind, Pace, Variation, variation::Layout};
 
 /// The transfers per second for a testnet that has no load. This is enough to give `durability` something to
 /// check.
-const LIGHT_LOAD: u32 = 20;
+pub(crate) const LIGHT_LOAD: u32 = 20;
 /// Only one in this many runs may draw a kind that is known to fail, because its failure hides all others.
 const FAILING_KINDS_EVERY: u32 = 7;
 pub(crate) const SETTLE: Duration = Duration::from_secs(1);

@@ -223,7 +223,10 @@ impl Review<'_> {
             reason: reason.clone(),
             why: "only the longer limit for recovery was met; if that is normal for this chain, raise --recover"
                 .to_owned(),
-            standing: Standing::of(self.trial),
+            standing: match Standing::of(self.trial) {
+                Standing::Doubtful => Standing::Late,
+                other => other,
+            },
         })
     }
 }

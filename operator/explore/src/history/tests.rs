@@ -1,9 +1,9 @@
 use netsplit_plan::experiment::{ExitCode, ExpectationResult, Outcome, Phase, Problem};
-use netsplit_spec::Expectation;
+use netsplit_spec::{Document, Expectation};
 
 use super::*;
 use crate::{
-    Limits, Search,
+    Limits, Search, Settings,
     testing::{FOUR, documents, generator, measured, result},
 };
 
@@ -25,12 +25,18 @@ fn search(
     recovery: Recovery,
     judge: impl Fn(&Case) -> Verdict,
 ) -> Search {
-    let (testnet, _) = documents("", groups, "");
-    let generator = generator("", groups, kinds).unwrap();
+    search_with(&generator("", groups, kinds).unwrap(), minutes, recovery, judge)
+}
+
+fn search_with(
+    generator: &Generator,
+    minutes: u64,
+    recovery: Recovery,
+    judge: impl Fn(&Case) -> Verdict,
+) -> Search {
     let lasted = Duration::from_mins(1);
     let mut search = Search::default();
-    while let Some(job) =
-        search.next(Some(&generator), Limits { time: Duration::from_mins(minutes), jobs: 1 })
+    while let Some(job) = search.next(Some(generator), Limits { time: Duration::from_mins(minutes), jobs: 1 })
     {
         let verdict = judge(&job.case);
         let faults = job.case.experiment.faults.iter().enumerate();
@@ -48,7 +54,7 @@ fn search(
         let run = Measured { first_start, ..measured(&verdict, lasted, faults) };
         let mut trial = search.weigh_hangs(Trial::of(&verdict), &[]);
         search.pass(lasted);
-        search.record_measured(&generator, job, &mut trial, &run, &testnet);
+        search.record_measured(generator, job, &mut trial, &run, generator.testnet());
         search = serde_json::from_value(serde_json::to_value(&search).unwrap()).unwrap();
     }
     search
@@ -133,6 +139,33 @@ fn a_node_that_goes_silent_once_keeps_the_search_from_passing_unless_it_was_only
             search(FOUR, &[Kind::Kill], 4, QUICK, |_| first.take().unwrap_or_else(|| verdict(Phase::Passed)));
         assert_eq!((ended.counts.passed, ended.exit_code()), (3, code), "{missed}");
     }
+}
+
+#[test]
+fn a_storm_that_proves_only_the_longer_limit_gets_less_load_down_to_the_testnets_own() {
+    const SHORTER: &str = "recover within 10s of the heal of `a`";
+    let text = "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {name: t}\n\
+                spec: {blockTime: 1s, nodes: [{name: n, count: 4}], load: {transfersPerSecond: 30}}";
+    let [Document::Testnet(testnet)] = &netsplit_spec::parse(text, "t.yaml").unwrap()[..] else { panic!() };
+    let generator =
+        Generator::new(testnet, Settings { kinds: vec![Kind::Kill], ..Settings::default() }).unwrap();
+    let late = Verdict {
+        expectations: vec![
+            result(SHORTER, Outcome::Invalid),
+            result(&SHORTER.replace("10s", "30s"), Outcome::Passed),
+        ],
+        problems: vec![Problem { expectation: Some(0), ..Problem::new(Reason::NodeNotWatched, "") }],
+        ..verdict(Phase::Invalid)
+    };
+    let late_above = |most: u32| {
+        let ended = search_with(&generator, 40, QUICK, |case| {
+            let is_late = case.load > Some(most) && !case.experiment.faults.is_empty();
+            if is_late { late.clone() } else { verdict(Phase::Passed) }
+        });
+        (ended.borne_load(), ended.exit_code())
+    };
+    assert!(matches!(late_above(90), (Some(46..=90), ExitCode::Passed)), "{:?}", late_above(90));
+    assert_eq!(late_above(10), (Some(30), ExitCode::Invalid));
 }
 
 /// Returns the verdict for a node that has hung throughout both limits for recovery.

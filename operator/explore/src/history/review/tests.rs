@@ -153,6 +153,6 @@ fn a_possible_replay_is_harmless_only_if_all_that_was_seen_fits_a_correct_chain(
         Seen { heights: |t| [t.min(8 + t / 3); 2], ..doubt },
         Seen { is_kind_tested: false, ..doubt },
     ] {
-        assert_eq!(suspect.review().0, Some((Reason::NodeNotWatched, Standing::Doubtful)));
+        assert_eq!(suspect.review().0, Some((Reason::NodeNotWatched, Standing::Late)));
     }
 }
