@@ -41,7 +41,7 @@ pub struct Measured<'a> {
     pub pace: Option<MeasuredPace>,
     pub faults: Vec<MeasuredFault>,
     pub heads: Heads,
-    /// The disk calls that the run has listed.
+    /// The disk calls that the run has listed, which include those of earlier runs on its testnet.
     pub calls: Vec<SeenCalls>,
 }
 

@@ -15,7 +15,7 @@ const MOST_POINTS: usize = 2_000;
 /// A point that has never come is given up after this many runs that waited for it.
 const MOST_MISSES: u32 = 3;
 
-/// The calls of one kind that a node has made in one run.
+/// The calls of one kind that a node has made.
 #[derive(Clone, Debug)]
 pub struct SeenCalls {
     pub node: String,
@@ -23,6 +23,23 @@ pub struct SeenCalls {
     pub call: CallKind,
     pub path: String,
     pub calls: u64,
+}
+
+/// The calls that the earlier runs on a testnet have listed.
+#[derive(Debug, Default)]
+pub(crate) struct Totals(BTreeMap<(String, CrashPhase, CallKind, String), u64>);
+
+impl Totals {
+    /// Returns the calls of the latest run. A run lists all calls since the start of its testnet.
+    pub fn news(&mut self, listed: &[SeenCalls]) -> Vec<SeenCalls> {
+        let news = |seen: &SeenCalls| {
+            let key = (seen.node.clone(), seen.phase, seen.call, seen.path.clone());
+            let earlier = self.0.insert(key, seen.calls).unwrap_or(0);
+            let calls = seen.calls.checked_sub(earlier).unwrap_or(seen.calls);
+            (calls > 0).then(|| SeenCalls { calls, ..seen.clone() })
+        };
+        listed.iter().filter_map(news).collect()
+    }
 }
 
 /// One crash point, and what became of its runs. The JSON keys are stable.
@@ -168,11 +185,12 @@ impl Points {
         self.0.iter_mut().for_each(|point| point.nodes.clear());
     }
 
-    /// Adds the calls that a run of this case has listed.
+    /// Adds the calls that the nodes have made in a run of this case.
     pub(crate) fn learn<'a>(&mut self, case: &Case, seen: impl Iterator<Item = &'a SeenCalls>) {
         // A start that follows a crash in one of these phases is listed as a part of that phase.
         let crashed = crash_point(case).map(|point| point.phase);
-        let blurred = crashed.filter(|phase| matches!(phase, CrashPhase::FirstStart | CrashPhase::Join));
+        let blurred = crashed
+            .filter(|phase| matches!(phase, CrashPhase::FirstStart | CrashPhase::Start | CrashPhase::Join));
         for SeenCalls { node, phase, call, path, calls } in seen {
             if Some(*phase) == blurred || path.is_empty() || path.len() > CrashPoint::MAX_PATH {
                 continue;

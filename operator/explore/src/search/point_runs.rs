@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Job, Limits, Purpose, Search};
 use crate::{
-    Case, Generator, Kind, Measured, Style, Trial, Variation, generate::Setting, policy::Standing,
-    variation::GroupParameter,
+    Case, Generator, Kind, Measured, Style, Trial, Variation, generate::Setting, points::Totals,
+    policy::Standing, variation::GroupParameter,
 };
 
 /// A life lasts for one in this many parts of the search's time, within [`LIFE_SPANS`].
@@ -46,6 +46,7 @@ pub(super) struct Life {
     number: u32,
     age: Duration,
     setting: Setting,
+    totals: Totals,
 }
 
 /// The part of the state that ends with the process, as a testnet does.
@@ -93,7 +94,7 @@ impl Search {
         }
         let mut setting = generator.setting(runs.turn, &self.history, self.borne_load());
         setting.variation = setting.variation.without(&runs.spared);
-        let life = Life { number: runs.drawn + 1, age: Duration::ZERO, setting };
+        let life = Life { number: runs.drawn + 1, age: Duration::ZERO, setting, totals: Totals::default() };
         if runs.surveyed.as_ref() != Some(&life.setting.variation) {
             let case = generator.survey(life.number, &life.setting, &self.history.pace);
             return self.begin_point_run(case, None, Some(life), left);
@@ -181,11 +182,11 @@ impl Search {
             runs.surveyed = variation.cloned();
             self.points.forget_nodes();
         }
+        let mut life = self.live.point_runs.busy.take_if(|life| Some(life.number) == job.life);
+        let calls = life.as_mut().map_or_else(|| run.calls.clone(), |life| life.totals.news(&run.calls));
         if runs.surveyed.as_ref() == variation {
-            self.points.learn(
-                &job.case,
-                run.calls.iter().filter(|seen| generator.may_crash(&seen.node, seen.phase)),
-            );
+            self.points
+                .learn(&job.case, calls.iter().filter(|seen| generator.may_crash(&seen.node, seen.phase)));
         }
         let is_missed = run.has_missed_point(&job.case);
         if run.has_crashed(&job.case) {
@@ -197,7 +198,7 @@ impl Search {
             generator.spare(&job.case.variation, nodes, &mut runs.spared);
         }
         let is_unharmed = *trial == Trial::Passed || (is_missed && standing == Standing::Unsuitable);
-        if let Some(mut life) = self.live.point_runs.busy.take_if(|life| Some(life.number) == job.life) {
+        if let Some(mut life) = life {
             life.age += run.lasted;
             self.live.point_runs.idle = is_unharmed.then_some(life);
         }

@@ -38,8 +38,8 @@ impl World {
         }
     }
 
-    /// Runs a round on nodes that make two calls in each of two folders in each phase. A third folder appears after
-    /// the first crash. The full node fails in each run if its parameter `store` is varied.
+    /// Runs a round on nodes that make two kinds of calls three times in each of two folders in each phase. A third folder
+    /// appears after the first crash. The full node fails in each run if its parameter `store` is varied.
     fn run(mut self, minutes: u64, effect: impl Fn(&Job, &CrashPoint) -> Effect) -> Self {
         let limits = Limits { time: Duration::from_mins(minutes), jobs: 1 };
         let testnet = self.generator.testnet();
@@ -70,15 +70,20 @@ impl World {
                 },
                 ..MeasuredFault::default()
             };
-            let folders = if point.is_some() { &["a", "b", "c"][..] } else { &["a", "b"] };
+            let same_testnet =
+                self.jobs.iter().filter(|other| other.life.is_some() && other.life == job.life);
+            let runs: Vec<&Job> = same_testnet.chain([&job]).collect();
+            let crashes = runs.iter().filter(|job| job.case.crash().is_some()).count();
+            let folders = [("a", runs.len()), ("b", runs.len()), ("c", crashes)];
             let mut run = measured(&verdict, RUN, valid.faults.iter().map(fault).collect());
-            for (phase, folder) in
-                CrashPhase::ALL.into_iter().flat_map(|phase| folders.iter().map(move |it| (phase, it)))
+            for (phase, (folder, runs)) in
+                CrashPhase::ALL.into_iter().flat_map(|phase| folders.map(|it| (phase, it)))
             {
-                let path = format!("{folder}/log");
+                let (path, calls) = (format!("{folder}/log"), 3 * runs as u64);
                 let seen =
-                    |call| SeenCalls { node: "f-0".to_owned(), phase, call, path: path.clone(), calls: 3 };
-                run.calls.extend([CallKind::Write, CallKind::Sync].map(seen));
+                    |call| SeenCalls { node: "f-0".to_owned(), phase, call, path: path.clone(), calls };
+                run.calls
+                    .extend([CallKind::Write, CallKind::Sync].map(seen).into_iter().filter(|_| calls > 0));
             }
             self.search.pass(RUN);
             self.jobs.push(job.clone());
@@ -119,7 +124,7 @@ fn each_point_is_tried_with_both_kinds_and_phases_and_folders_take_turns() {
     assert!(
         world.crashes().all(|(job, point)| (point.phase == CrashPhase::FirstStart) == job.life.is_none())
     );
-    assert!(world.crashes().any(|(_, point)| point.count() == 3));
+    assert_eq!(world.crashes().map(|(_, point)| point.count()).max(), Some(3));
     let others = world.jobs.iter().filter(|job| !job.purpose.is_of_points()).count();
     assert!((world.jobs.len() / 3..world.jobs.len() * 3 / 4).contains(&others), "{others}");
 }
