@@ -142,6 +142,8 @@ mod tests {
             ),
             ("10:19 [ERR] no cursor\n10:19 [INF] Shutdown complete", Some("[ERR] no cursor")),
             ("4:10PM ERR failure when running app", Some("ERR failure when running app")),
+            ("CRIT [01-05|17:35:01.092] Failed to truncate", Some("CRIT Failed to truncate")),
+            ("10:19 [CRT] BTCD: no index", Some("[CRT] BTCD: no index")),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
         ] {

@@ -12,6 +12,9 @@ const MAX_EXITS: usize = 64;
 /// A word that contains one of these begins a crash message only in the last line of the log, because nodes
 /// keep running after most errors.
 const LAST_MARKS: [&str; 6] = ["error", "[err]", "exception", "fatal", "panic", "crash"];
+/// The levels of errors and worse in zerolog, geth, log15, btcd and Python. They have the same effect as a mark, but
+/// only as a whole word, because many other words contain these letters.
+const LAST_LEVELS: [&str; 7] = ["ERR", "FTL", "PNC", "CRIT", "EROR", "CRT", "CRITICAL"];
 
 /// How one process has exited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,9 +145,10 @@ impl fmt::Display for ProcessExit {
 
 /// Returns the error with which a log ends, from the word that marks it as an error to the end of its line.
 pub fn last_error(lines: &[String]) -> Option<&str> {
-    // zerolog, which the Cosmos SDK uses, abbreviates the level to letters that many other words contain.
-    let is_mark =
-        |word: &&str| *word == "ERR" || LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark));
+    let is_mark = |word: &&str| {
+        word.split(['[', ']', ':']).any(|part| LAST_LEVELS.contains(&part))
+            || LAST_MARKS.iter().any(|mark| word.to_lowercase().contains(mark))
+    };
     // A node may log the error that ends it, and then its usual last line.
     let last = lines.iter().rfind(|line| !line.to_lowercase().ends_with("shutdown complete"))?;
     last.get(last.find(last.split_whitespace().find(is_mark)?)?..)
