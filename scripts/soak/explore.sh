@@ -6,10 +6,11 @@
 #   clean       test-node, etcd-debian and etcd-3.5.4, in which nothing may be found
 #   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
 #   points      test-node-points and builtin-points, in which nothing may be found at 200 crash points
-#   slow        wasmd-0.60.11, in which four of five known bugs must be found within an hour
+#   slow        wasmd-0.60.11 and geth-1.17.10, whose known bugs must be found within 60 and 90 minutes
 #   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
 #
 # NAME is one of these groups, or one of their searches. The default is the first three groups.
+# The searches with Prysm need NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR (see docs/guides/ethereum.md).
 # SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
 set -euo pipefail
 netsplit=$(realpath "${1:?usage: explore.sh FOLDER_OF_BINARIES [NAME...]}")/netsplit
@@ -28,7 +29,7 @@ keep=${REPORTS:-}
 
 # Usage: search NAME CONDITION TIME JOBS ARGUMENT...
 # The condition is Python, about `runs` that were judged, `crashes` at crash points, and the
-# `sizes`, `reasons` and `signatures` of the findings.
+# `sizes`, `reasons`, `signatures` and `folders` of the findings.
 search() {
     local name=$1 condition=$2 result=ok
     "$netsplit" explore "${@:5}" --for "${FOR:-$3}" --jobs "${JOBS:-$4}" --seed "${SEED:-1}" \
@@ -41,6 +42,7 @@ crashes = search.get("crashPoints", {}).get("counts", {}).get("crashes", 0)
 sizes = [len(finding["faults"]) for finding in search["findings"]]
 reasons = [finding["reason"] for finding in search["findings"]]
 signatures = " ".join(one.get("check") or one.get("message", "") for finding in search["findings"] for one in finding["signatures"])
+folders = " ".join(one.get("folder", "") for finding in search["findings"] for one in finding["signatures"])
 sys.exit(not eval(sys.argv[2]))
 END
     printf '%-12s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
@@ -69,7 +71,7 @@ hunt() {
         clean) for name in test-node etcd-debian etcd-3.5.4; do hunt $name; done ;;
         points) for name in test-node-points builtin-points; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
-        slow) hunt wasmd-0.60.11 ;;
+        slow) for name in wasmd-0.60.11 geth-1.17.10; do hunt $name; done ;;
         current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
         test-node-points) search_points "$1" e2e/chains/flawed.yaml ;;
@@ -95,6 +97,9 @@ hunt() {
             NETSPLIT_WASMD=$(scripts/wasmd.sh)/wasmd
             local bugs='("height mismatch", "must be 0", "entry point", "pruning", "transactions")'
             search "$1" "sum(bug in signatures for bug in $bugs) >= 4" 60m 1 $hunts/wasmd.yaml ;;
+        geth-1.17.10)
+            NETSPLIT_GETH=$(scripts/geth.sh)/geth
+            search "$1" '"ancient/chain" in folders' 90m 1 $hunts/geth-prysm.yaml ;;
         lodestar)
             NETSPLIT_GETH=$(scripts/geth.sh)/geth
             NETSPLIT_LODESTAR=$(scripts/lodestar.sh)/lodestar
