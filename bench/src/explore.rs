@@ -9,6 +9,8 @@ use crate::report::{Goal, Row, progress};
 /// The number of parallel runs. A run mostly waits for its faults to end, so two cores are enough for
 /// several.
 const JOBS: &str = "3";
+/// etcd may hang after a crash in its first start. Repeating that finding would take half of the time.
+const KNOWN: &str = include_str!("../../scripts/soak/hunts/etcd-known.yaml");
 const HOUR_MS: f64 = 3_600_000.0;
 
 /// The output of `netsplit explore --json`.
@@ -39,7 +41,10 @@ pub fn rows(harness: &Harness, minutes: u32) -> [Row; 2] {
     let name = format!("`explore --jobs {JOBS}`, four validators: judged");
     let runs = search(harness, minutes, "netsplit", 4, &["--jobs", JOBS, "--no-vary"]);
     let runs = runs.map(|search| search.runs.passed * HOUR_MS / search.lasted_ms);
-    let points = search(harness, minutes, "{name: etcd}", 1, &["--kinds", "kill-points,power-off-points"]);
+    let points = harness.write("known.yaml", KNOWN).and_then(|known| {
+        let options = ["--kinds", "kill-points,power-off-points", "--known", &known];
+        search(harness, minutes, "{name: etcd}", 1, &options)
+    });
     let points = points.map(|search| search.crash_points.counts.crashes * HOUR_MS / search.lasted_ms);
     [
         Row::once(&name, "runs/h", Goal::AtLeast, 600.0, runs.as_ref().copied()),

@@ -142,7 +142,12 @@ impl Harness {
             "apiVersion: netsplit.dev/v1alpha1\nkind: Testnet\nmetadata: {{name: {NAME}}}\nspec:\n  \
              consensus: {{{consensus}}}\n  nodes: [{nodes}]\n  {rest}\n"
         );
-        let file = self.folder.path().join(format!("{NAME}.yaml"));
+        self.write(&format!("{NAME}.yaml"), &text)
+    }
+
+    /// Writes a file into the temporary folder, and returns its path.
+    pub fn write(&self, name: &str, text: &str) -> Result<String> {
+        let file = self.folder.path().join(name);
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))?;
         Ok(file.to_str().context("the temporary folder's name is not UTF-8")?.to_owned())
     }
