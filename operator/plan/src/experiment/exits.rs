@@ -12,9 +12,9 @@ const MAX_EXITS: usize = 64;
 /// A word that contains one of these begins a crash message only in the last line of the log, because nodes
 /// keep running after most errors.
 const LAST_MARKS: [&str; 6] = ["error", "[err]", "exception", "fatal", "panic", "crash"];
-/// The levels of errors and worse in zerolog, geth, log15, btcd and Python. They have the same effect as a mark, but
+/// The levels of errors and worse in zerolog, geth, btcd and Python. They have the same effect as a mark, but
 /// only as a whole word, because many other words contain these letters.
-const LAST_LEVELS: [&str; 7] = ["ERR", "FTL", "PNC", "CRIT", "EROR", "CRT", "CRITICAL"];
+const LAST_LEVELS: [&str; 6] = ["ERR", "FTL", "PNC", "CRIT", "CRT", "CRITICAL"];
 
 /// How one process has exited.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
