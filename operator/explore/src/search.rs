@@ -40,8 +40,8 @@ use crate::{
 
 /// The maximum number of findings. Further failures are counted, but get no folder.
 const MOST_FINDINGS: usize = 50;
-/// A round ends if it has had this many runs and all of them were Invalid. The testnet or the machine is then
-/// at fault.
+/// A round ends if it has had this many runs and all of them were Invalid, or if this many testnets in a row did
+/// not start. The testnet or the machine is then at fault.
 const INVALID_RUNS_TO_GIVE_UP: u32 = 10;
 /// The number of consecutive experiments that are tried in search of one that fits into the remaining time.
 const MOST_SKIPPED: u32 = 3;
@@ -127,7 +127,17 @@ struct Round {
     /// The time that all testnets together have spent on repeats and shrinking.
     on_findings: Duration,
     counts: Counts,
+    /// The number of consecutive experiments whose testnet did not start. Each of them stays undecided.
+    #[serde(default)]
+    failed_starts: u32,
     is_over: bool,
+}
+
+impl Round {
+    fn is_hopeless(&self) -> bool {
+        self.failed_starts >= INVALID_RUNS_TO_GIVE_UP
+            || (self.counts.unexcused() >= INVALID_RUNS_TO_GIVE_UP && self.counts.judged() == 0)
+    }
 }
 
 /// The state that is not stored, and is lost when the process exits.
@@ -363,6 +373,10 @@ impl Search {
                 events.extend(self.advance(*number, trial, lasted, testnet));
             }
         }
+        if matches!(job.purpose, Purpose::Explore { .. }) {
+            self.round.failed_starts =
+                if standing == Standing::NotStarted { self.round.failed_starts + 1 } else { 0 };
+        }
         let is_storm = matches!(job.purpose, Purpose::Explore { style: Style::Storm, .. });
         // The limits for recovery follow the chain's pace under a light load, which a saturated chain does not keep.
         let may_be_saturated = is_storm && (trial.shows_too_much_load() || standing == Standing::Late);
@@ -426,8 +440,7 @@ impl Search {
         if !generator.can_do_without_unprovable_kinds() {
             self.required = generator.kinds().to_vec();
         }
-        let counts = &self.round.counts;
-        if counts.unexcused() >= INVALID_RUNS_TO_GIVE_UP && counts.judged() == 0 {
+        if self.round.is_hopeless() {
             return None;
         }
         if generator.needs_probes() && !self.live.running.contains(&Purpose::Probe) {

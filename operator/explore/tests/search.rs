@@ -304,6 +304,19 @@ fn a_miss_that_is_excused_twice_or_a_node_that_hangs_twice_keeps_a_search_from_p
 }
 
 #[test]
+fn a_search_ends_early_only_if_ten_testnets_in_a_row_do_not_start() {
+    for (good_run_every, wanted) in [(usize::MAX, 10..=10), (10, 11..=u32::MAX)] {
+        let mut runs = 0..;
+        let search = run(Search::default(), Some(&generator(BFT, 1)), |job| {
+            let starts = job.purpose == Purpose::Probe || runs.next().unwrap() % good_run_every == 0;
+            if starts { Trial::Passed } else { Trial::Invalid(Reason::TestnetNotStarted) }
+        });
+        assert!(wanted.contains(&search.counts.invalid()), "{:?}", search.counts);
+        assert_eq!(search.exit_code(), ExitCode::Invalid);
+    }
+}
+
+#[test]
 fn a_run_that_the_time_leaves_without_its_further_tries_does_not_pass() {
     let own = generator(BFT, 1);
     let ended = |mut search: Search, generator, trials: &[Trial]| {
