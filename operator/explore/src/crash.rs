@@ -144,6 +144,9 @@ mod tests {
             ("4:10PM ERR failure when running app", Some("ERR failure when running app")),
             ("CRIT [01-05|17:35:01.092] Failed to truncate", Some("CRIT Failed to truncate")),
             ("10:19 [CRT] BTCD: no index", Some("[CRT] BTCD: no index")),
+            ("4:10PM FTL no index", Some("FTL no index")),
+            ("4:10PM PNC no index", Some("PNC no index")),
+            ("CRITICAL:root:no index", Some("CRITICAL:root:no index")),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
         ] {
