@@ -281,6 +281,11 @@ impl Generator {
         !self.setting(0, &History::default(), None).variation.is_empty()
     }
 
+    /// Returns the groups whose parameters the search would vary if they had no settings of their own.
+    pub fn customized_groups(&self) -> &[String] {
+        &self.layout.customized
+    }
+
     /// Returns the testnet with one of its variations, so that the caller can see whether the Chain accepts it.
     pub fn varied_example(&self) -> Testnet {
         let Setting { load, variation } = self.setting(0, &History::default(), None);

@@ -23,6 +23,8 @@ pub(crate) struct Layout {
     groups: Vec<Group>,
     /// The settings that are not drawn.
     fixed: Variation,
+    /// The groups that are not varied only because they have settings of their own.
+    pub customized: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -71,6 +73,7 @@ impl Layout {
         let layout = Self {
             groups: groups(&testnet),
             fixed: Variation { mix, background, added, ..Variation::default() },
+            customized: customized(&testnet),
         };
         (testnet, layout)
     }
@@ -158,6 +161,18 @@ fn may_name_nodes(check: &Expectation) -> bool {
 fn is_plain(group: &NodeGroup) -> bool {
     let Software { args, env, files, patches, sidecars, .. } = &group.software;
     args.is_empty() && env.is_empty() && files.is_empty() && patches.is_empty() && sidecars.is_empty()
+}
+
+fn customized(testnet: &Testnet) -> Vec<String> {
+    let could_vary =
+        |group: &&NodeGroup| testnet.declaration_of(group).is_some_and(|chain| chain.vary.is_some());
+    testnet
+        .nodes
+        .iter()
+        .filter(could_vary)
+        .filter(|group| !is_plain(group))
+        .map(|group| group.name.clone())
+        .collect()
 }
 
 fn vary_of(testnet: &Testnet, group: &NodeGroup) -> Option<Vary> {

@@ -58,6 +58,7 @@ fn what_the_user_has_set_or_patched_stays() {
                  load: {mix: {transfers: 1}}, background: [{name: queries, every: 1s}]";
     let own = cosmos("pruning: nothing", nodes);
     let generator = varying(&own);
+    assert_eq!(generator.customized_groups(), ["c"]);
     for case in surveys(&generator) {
         let testnet = case.testnet(generator.testnet());
         assert!((0..4).all(|group| value(&testnet, group, "pruning") == "nothing"));

@@ -44,6 +44,14 @@ pub async fn explore(target: &dyn Target, args: &ExploreArgs) -> Result<ExitCode
         subject = subject.unvaried()?;
     }
     let Subject { settings, generator, .. } = &subject;
+    for group in generator.customized_groups() {
+        let warning = format!(
+            "the group `{group}` is not varied, because it has its own `args`, `env`, `files`, `patches` or \
+             `sidecars`: set the parameters in the Chain's `vary` yourself, or pass --no-vary"
+        );
+        eprintln!("warning: {warning}");
+        warnings.push(warning);
+    }
     let testnet = generator.testnet().clone();
     let unavailable = unavailable_kinds(target, generator, &testnet).await?;
     let folder = Folder::open(&args.report, subject.identity())?;
