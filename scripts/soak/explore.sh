@@ -7,9 +7,10 @@
 #   published   etcd-3.5.2, etcd-3.5.5, etcd-3.4.16 and lodestar, whose known bugs must be found
 #   points      test-node-points and builtin-points, in which nothing may be found at 200 crash points
 #   slow        wasmd-0.60.11 and geth-1.17.10, whose known bugs must be found within 60 and 90 minutes
-#   current     etcd, cometbft, wasmd, btcd and geth, whose findings you have to judge yourself
+#   current     etcd, cometbft, wasmd, btcd, geth and geth-prysm, whose findings you have to judge yourself
 #
 # NAME is one of these groups, or one of their searches. The default is the first three groups.
+# The searches gaiad and evmd are in no group, because they need that program on the PATH.
 # The searches with Prysm need NETSPLIT_BEACON_CHAIN and NETSPLIT_VALIDATOR (see docs/guides/ethereum.md).
 # SEED, FOR and JOBS override the options of `netsplit explore`. REPORTS is a folder in which to keep the reports.
 set -euo pipefail
@@ -72,7 +73,7 @@ hunt() {
         points) for name in test-node-points builtin-points; do hunt $name; done ;;
         published) for name in etcd-3.5.2 etcd-3.5.5 etcd-3.4.16 lodestar; do hunt $name; done ;;
         slow) for name in wasmd-0.60.11 geth-1.17.10; do hunt $name; done ;;
-        current) for name in etcd cometbft wasmd btcd geth; do hunt $name; done ;;
+        current) for name in etcd cometbft wasmd btcd geth geth-prysm; do hunt $name; done ;;
         test-node) search "$1" 'runs >= 100 and not sizes' 20m 3 e2e/chains/flawed.yaml ;;
         test-node-points) search_points "$1" e2e/chains/flawed.yaml ;;
         builtin-points) search_points "$1" $hunts/builtin.yaml ;;
@@ -113,6 +114,7 @@ hunt() {
         wasmd)
             NETSPLIT_WASMD=$(scripts/go-node.sh wasmd 0.70.4)
             search_current "$1" 1 --load 20 ;;
+        gaiad | evmd) search_current "$1" 1 --load 20 ;;
         btcd)
             NETSPLIT_BTCD=$(scripts/btcd.sh)/btcd
             search_current "$1" 1 ;;
@@ -124,6 +126,11 @@ hunt() {
             # A run that does not recover from a crash or a restart takes so long that it would crowd out the other kinds.
             hunts=$reports FOR=${FOR:-60m} search_current "$1" 1 --load 10 \
                 --kinds halves,one-way,flap,loss,latency,pause,slow-disk,pause-process ;;
+        geth-prysm)
+            NETSPLIT_GETH=$(scripts/go-node.sh geth 1.17.12)
+            keep=yes
+            # Each run waits for finality, so few of them fit into the time.
+            search "$1" 'runs >= 5' 30m 1 "$hunts/$1.yaml" --load 10 ;;
         *) echo "there is no search $1: the first lines of $0 list them" >&2; exit 2 ;;
     esac
 }
