@@ -1,7 +1,8 @@
 //! Reduces a verdict to what a search needs to know.
 
 use netsplit_plan::experiment::{
-    ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason, Verdict, legacy,
+    ExitMoment, ExpectationKind, ExpectationResult, Expected, Facts, Outcome, Phase, Problem, Reason,
+    Verdict, legacy,
 };
 use netsplit_spec::format_duration;
 use serde::{Deserialize, Serialize};
@@ -198,6 +199,14 @@ impl Trial {
     pub(crate) fn shows(&self, symptom: &Symptom) -> Option<&Failure> {
         let Self::Failed(failures) = self else { return None };
         failures.iter().find(|failure| failure.symptom == *symptom)
+    }
+
+    pub(crate) fn has_crash_in_shutdown(&self) -> bool {
+        let Self::Failed(failures) = self else { return false };
+        failures
+            .iter()
+            .filter_map(|it| it.facts.exit.as_ref())
+            .any(|exit| exit.moment == ExitMoment::InShutdown)
     }
 
     pub(crate) fn is_overloaded(&self) -> bool {

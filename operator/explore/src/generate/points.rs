@@ -29,6 +29,8 @@ const RESTART: &str = "restart";
 pub(crate) struct Setting {
     pub load: Option<u32>,
     pub variation: Variation,
+    /// Whether a node survives the graceful shutdown that comes before each crash point of a start.
+    pub may_restart: bool,
 }
 
 impl Generator {
@@ -40,18 +42,20 @@ impl Generator {
         Setting {
             load: self.light_load().map(|_| rate),
             variation: self.layout.draw(Style::Survey, turn, &history.settings, random),
+            may_restart: self.limits.can_restart,
         }
     }
 
     /// Adds to `spared` a parameter of the first of these nodes that the search has varied, and may leave at its default.
+    /// Returns whether there was one.
     pub(crate) fn spare(
         &self,
         variation: &Variation,
         nodes: &[String],
         spared: &mut BTreeSet<GroupParameter>,
-    ) {
+    ) -> bool {
         let more = nodes.iter().find_map(|node| self.layout.dispensable(variation, node, spared));
-        spared.extend(more.into_iter().flatten());
+        more.map(|more| spared.extend(more)).is_some()
     }
 
     /// Returns an experiment that takes a node through all phases, so that their calls are listed.
@@ -61,7 +65,7 @@ impl Generator {
         let voters = limits.honest.iter().rev().filter(|node| !limits.followers.contains(node));
         let restarted = voters.max_by_key(|node| setting.variation.count_on(node)).or(limits.honest.first());
         let nodes = restarted.into_iter().cloned().collect();
-        let restart = if limits.can_restart {
+        let restart = if setting.may_restart {
             FaultKind::Restart { restart: nodes }
         } else {
             FaultKind::Kill { kill: nodes }

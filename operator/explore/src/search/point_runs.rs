@@ -34,6 +34,9 @@ pub(super) struct PointRuns {
     /// The parameters that are no longer varied, because their group has failed without a crash. Such a failure would
     /// end each run before its crash point.
     spared: BTreeSet<GroupParameter>,
+    /// Whether a node has crashed in its shutdown without a parameter to spare, since a life last ended by its age.
+    #[serde(default)]
+    avoids_restarts: bool,
     spent: Duration,
     spent_on_first_starts: Duration,
     /// The time of all other generated runs.
@@ -60,6 +63,11 @@ pub(super) struct LivePointRuns {
 }
 
 impl Search {
+    /// Returns whether the points of the start are skipped for now, because a node crashes in its shutdown.
+    pub fn avoids_restarts(&self) -> bool {
+        self.point_runs.avoids_restarts
+    }
+
     /// Returns the next run on the testnet of the previous one.
     pub(super) fn continue_life(
         &mut self,
@@ -70,6 +78,7 @@ impl Search {
     ) -> Option<Job> {
         if life.age >= (limits.time / LIFE_SHARE).clamp(LIFE_SPANS.0, LIFE_SPANS.1) {
             self.point_runs.turn += 1;
+            self.point_runs.avoids_restarts = false;
             return None;
         }
         let (case, kind) = self.crash(generator, &life, |phase| phase != CrashPhase::FirstStart)?;
@@ -94,6 +103,7 @@ impl Search {
         }
         let mut setting = generator.setting(runs.turn, &self.history, self.borne_load());
         setting.variation = setting.variation.without(&runs.spared);
+        setting.may_restart &= !runs.avoids_restarts;
         let life = Life { number: runs.drawn + 1, age: Duration::ZERO, setting, totals: Totals::default() };
         if runs.surveyed.as_ref() != Some(&life.setting.variation) {
             let case = generator.survey(life.number, &life.setting, &self.history.pace);
@@ -128,7 +138,8 @@ impl Search {
         is_wanted: impl Fn(CrashPhase) -> bool,
     ) -> Option<(Case, Kind)> {
         let kinds = self.point_kinds(generator);
-        let point = self.points.next(&kinds, is_wanted)?;
+        let is_reachable = |phase| phase != CrashPhase::Start || life.setting.may_restart;
+        let point = self.points.next(&kinds, |phase| is_wanted(phase) && is_reachable(phase))?;
         let kind = point.next_kind(&kinds)?;
         let number = self.point_runs.drawn + 1;
         Some((generator.crash_at(number, (point, kind), &life.setting, life.age, &self.history.pace), kind))
@@ -180,7 +191,10 @@ impl Search {
         let variation = Some(&job.case.variation);
         if style == Style::Survey && (run.has_had_fault() || trial.is_judged()) {
             runs.surveyed = variation.cloned();
-            self.points.forget_nodes();
+            // A survey without a restart adds to the one that ended in a shutdown.
+            if !runs.avoids_restarts {
+                self.points.forget_nodes();
+            }
         }
         let mut life = self.live.point_runs.busy.take_if(|life| Some(life.number) == job.life);
         let calls = life.as_mut().map_or_else(|| run.calls.clone(), |life| life.totals.news(&run.calls));
@@ -189,13 +203,20 @@ impl Search {
                 .learn(&job.case, calls.iter().filter(|seen| generator.may_crash(&seen.node, seen.phase)));
         }
         let is_missed = run.has_missed_point(&job.case);
-        if run.has_crashed(&job.case) {
+        // Such a crash ends the run before the recovery from the crash point is judged.
+        let has_bad_shutdown = trial.has_crash_in_shutdown();
+        if run.has_crashed(&job.case) && !has_bad_shutdown {
             self.points.record_crash(&job.case, trial);
         } else if is_missed {
             self.points.record_miss(&job.case);
         } else if let Trial::Failed(failures) = trial {
             let nodes = failures.first().map(|first| first.facts.nodes.as_slice()).unwrap_or_default();
-            generator.spare(&job.case.variation, nodes, &mut runs.spared);
+            let has_spared = generator.spare(&job.case.variation, nodes, &mut runs.spared);
+            if has_bad_shutdown && !has_spared && !runs.avoids_restarts {
+                runs.avoids_restarts = true;
+                // The survey has not got to its join.
+                runs.surveyed.take_if(|_| style == Style::Survey);
+            }
         }
         let is_unharmed = *trial == Trial::Passed || (is_missed && standing == Standing::Unsuitable);
         if let Some(mut life) = life {

@@ -63,6 +63,10 @@ pub(super) fn lines(search: &Search) -> Vec<String> {
             phases.join(", ")
         ));
     }
+    if search.avoids_restarts() {
+        lines
+            .push("the points of the start were skipped after a node had crashed in its shutdown".to_owned());
+    }
     let records = &search.history.settings.records;
     let tested: Vec<&str> =
         records.iter().filter(|(_, it)| it.runs > 0).map(|(label, _)| label.as_str()).collect();

@@ -1,4 +1,6 @@
-use netsplit_plan::experiment::{ExitCode, Phase, Problem, Reason, Recovery, Verdict};
+use netsplit_plan::experiment::{
+    ExitCode, ExitMoment, ExitStatus, NodeExit, Phase, Problem, Reason, Recovery, Verdict,
+};
 use netsplit_spec::{CallKind, CrashPoint, FaultKind};
 
 use super::*;
@@ -15,6 +17,7 @@ const POINTS: [Kind; 2] = [Kind::KillPoints, Kind::PowerOffPoints];
 enum Effect {
     Nothing,
     Exit,
+    ShutdownCrash,
     Fork,
     NoCall,
     /// The node neither makes the call nor gets a block.
@@ -25,6 +28,7 @@ struct World {
     generator: Generator,
     search: Search,
     jobs: Vec<Job>,
+    has_bad_shutdown: bool,
 }
 
 impl World {
@@ -35,6 +39,7 @@ impl World {
             generator: Generator::new(&testnet, settings).unwrap(),
             search: Search::default(),
             jobs: Vec::new(),
+            has_bad_shutdown: false,
         }
     }
 
@@ -50,13 +55,29 @@ impl World {
                 job.case.variation.lines().iter().any(|it| it.starts_with("f ") && it.contains("store"));
             let effect = point.map_or(Effect::Nothing, |point| effect(&job, point));
             let effect = if has_bad_store { Effect::Exit } else { effect };
+            let restarts = point.is_some_and(|point| point.phase == CrashPhase::Start)
+                || job
+                    .case
+                    .experiment
+                    .faults
+                    .iter()
+                    .any(|fault| matches!(fault.kind, FaultKind::Restart { .. }));
+            let effect = if restarts && self.has_bad_shutdown { Effect::ShutdownCrash } else { effect };
             let mut problem = Problem::new(Reason::FaultNotApplied, "");
             problem.facts.fault = Some("crash".to_owned());
             let mut exit = Problem::new(Reason::NodeExited, "");
             exit.facts.nodes = vec!["f-0".to_owned()];
+            exit.facts.exit = (effect == Effect::ShutdownCrash).then_some(NodeExit {
+                status: ExitStatus::Code(2),
+                moment: ExitMoment::InShutdown,
+                at_start: false,
+                at_ms: None,
+                child_of: None,
+                kubelet_reason: None,
+            });
             let (phase, problems) = match effect {
                 Effect::Nothing => (Phase::Passed, Vec::new()),
-                Effect::Exit => (Phase::Failed, vec![exit]),
+                Effect::Exit | Effect::ShutdownCrash => (Phase::Failed, vec![exit]),
                 Effect::Fork => (Phase::Failed, vec![Problem::new(Reason::Fork, "")]),
                 Effect::NoCall | Effect::Hang => (Phase::Invalid, vec![problem]),
             };
@@ -234,4 +255,17 @@ fn a_setting_with_which_nodes_crash_in_each_shutdown_does_not_hide_the_points() 
     assert!(settings.len() > 10 && settings.iter().all(|it| it.contains("f with sync: b")), "{settings:?}");
     let first_crash = world.jobs.iter().position(|job| job.case.crash().is_some());
     assert!(world.jobs.iter().rposition(|job| job.purpose == Purpose::Finding(1)) > first_crash);
+}
+
+#[test]
+fn a_crash_in_each_shutdown_leaves_the_points_of_the_start_untried_and_the_others_their_time() {
+    let world = World { has_bad_shutdown: true, ..World::new(&POINTS) }.run(20, |_, _| Effect::Nothing);
+    for point in world.search.points.all() {
+        assert_eq!(point.is_tried(), point.phase != CrashPhase::Start, "{point:?}");
+    }
+    let in_start = world.crashes().filter(|(_, point)| point.phase == CrashPhase::Start).count();
+    assert!((1..=4).contains(&in_start), "{in_start}");
+    let surveys = world.jobs.iter().filter(|job| job.purpose.is_of_points() && job.case.crash().is_none());
+    let stops: Vec<_> = surveys.map(|job| &job.case.experiment.faults[0].kind).collect();
+    assert!(matches!(stops[..], [FaultKind::Restart { .. }, FaultKind::Kill { .. }]), "{stops:?}");
 }
