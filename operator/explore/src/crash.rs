@@ -16,6 +16,8 @@ const EYRE_FIELDS: [&str; 2] = ["Message: ", "Location: "];
 const MARKS: [&str; 4] = ["panic: ", "fatal error: ", "FATAL", "Assertion"];
 /// The line between a Rust program's error and its causes.
 const CAUSES: &str = "Caused by:";
+/// The keys under which a log in JSON has the message and the error.
+const JSON_KEYS: [&str; 6] = ["/msg", "/message", "/fields/message", "/err", "/error", "/fields/error"];
 /// The maximum number of words in a message. It is generous, because the cause of an error comes at its end.
 const MAX_WORDS: usize = 40;
 /// The maximum number of lines in a panic's text.
@@ -91,7 +93,15 @@ pub(crate) fn message(lines: &[String]) -> Option<String> {
     if let Some(place) = (0..lines.len()).find_map(place) {
         return Some(format!("{RUST_PANIC}{place}"));
     }
-    without_numbers(cause(lines)?.split_whitespace())
+    let cause = cause(lines)?;
+    let line = lines.iter().find(|line| line.ends_with(cause))?;
+    without_numbers(json_message(line).as_deref().unwrap_or(cause).split_whitespace())
+}
+
+fn json_message(line: &str) -> Option<String> {
+    let entry: serde_json::Value = serde_json::from_str(line).ok()?;
+    let texts: Vec<&str> = JSON_KEYS.iter().filter_map(|key| entry.pointer(key)?.as_str()).collect();
+    (!texts.is_empty()).then(|| texts.join(": "))
 }
 
 /// Returns the part of a line that says why a node exited without a Rust panic.
@@ -114,9 +124,22 @@ fn has_digit(word: &str) -> bool {
     word.contains(|one: char| one.is_ascii_digit())
 }
 
-/// Joins the words that contain no digit. This removes times, heights, hashes and node names.
+/// If this word is an absolute path, returns what follows its last folder with a digit, without a numbered file. Each
+/// node's folder has a digit, so the result is the same on any machine.
+fn steady_end(word: &str) -> Option<&str> {
+    // A hash in Base64 may have slashes too.
+    let (_, path) = word.split_once('/').filter(|(before, _)| !before.ends_with(char::is_alphanumeric))?;
+    let path = path.rsplit_once('/').map(|(folder, file)| if has_digit(file) { folder } else { path })?;
+    let last_digit = path.rfind(|one: char| one.is_ascii_digit())?;
+    Some(path[last_digit..].split_once('/')?.1).filter(|end| !end.is_empty())
+}
+
+/// Joins the words that contain no digit, and the ends of paths. This removes times, heights, hashes and node names.
 fn without_numbers<'a>(words: impl Iterator<Item = &'a str>) -> Option<String> {
-    let steady: Vec<&str> = words.filter(|word| !has_digit(word)).take(MAX_WORDS).collect();
+    let steady: Vec<&str> = words
+        .filter_map(|word| if has_digit(word) { steady_end(word) } else { Some(word) })
+        .take(MAX_WORDS)
+        .collect();
     (!steady.is_empty()).then(|| steady.join(" "))
 }
 
@@ -147,6 +170,13 @@ mod tests {
             ("4:10PM FTL no index", Some("FTL no index")),
             ("4:10PM PNC no index", Some("PNC no index")),
             ("CRITICAL:root:no index", Some("CRITICAL:root:no index")),
+            ("ERROR open /s/t-1a6de/nodes/n-2/config/key.json: no", Some("ERROR open config/key.json: no")),
+            ("ERROR open /s/n-2/data/a.db/0012.log: no", Some("ERROR open data/a.db no")),
+            ("ERROR 2027/01/05 Ab/c1/xYz= /s/n-2 /s/n-2/ http://10.0.0.1:80/", Some("ERROR")),
+            (
+                r#"{"level":"fatal","ts":"20:31","msg":"discovery failed","error":"member 8e9 has gone","stack":"a.go:2"}"#,
+                Some("discovery failed: member has gone"),
+            ),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
         ] {
