@@ -116,6 +116,9 @@ pub struct Search {
     /// The kinds that need a judged run before the search can pass.
     #[serde(default)]
     required: Vec<Kind>,
+    /// The entries of `--known` that have matched a failure, including one that was not the run's finding.
+    #[serde(default)]
+    matched: BTreeSet<Signature>,
     #[serde(skip)]
     live: Live,
 }
@@ -198,12 +201,19 @@ impl Search {
     /// Returns the accepted findings, each with whether it has matched a failure.
     pub fn known_entries(&self) -> impl Iterator<Item = (&Signature, bool)> {
         let seen = || self.findings.iter().flat_map(|finding| &finding.signatures);
-        self.live.known.iter().map(move |entry| (entry, seen().any(|own| entry.accepts(own))))
+        let has_matched = move |entry| self.matched.contains(entry) || seen().any(|own| entry.accepts(own));
+        self.live.known.iter().map(move |entry| (entry, has_matched(entry)))
     }
 
     fn is_known(&self, failure: &Failure, case: &Case) -> bool {
         let own = Signature::of(failure, case);
         self.live.known.iter().any(|entry| entry.accepts(&own))
+    }
+
+    fn note_matches(&mut self, failures: &[Failure], case: &Case) {
+        for own in failures.iter().map(|failure| Signature::of(failure, case)) {
+            self.matched.extend(self.live.known.iter().filter(|entry| entry.accepts(&own)).cloned());
+        }
     }
 
     /// Returns the findings that are neither dismissed nor known.
@@ -328,7 +338,10 @@ impl Search {
         }
         let mut events = Vec::new();
         let mut failure = match trial {
-            Trial::Failed(failures) => first_new(failures, |failure| self.is_known(failure, &job.case)),
+            Trial::Failed(failures) => {
+                self.note_matches(failures, &job.case);
+                first_new(failures, |failure| self.is_known(failure, &job.case))
+            }
             Trial::Passed | Trial::Invalid(_) => None,
         };
         let is_known = failure.is_some_and(|failure| self.is_known(failure, &job.case));

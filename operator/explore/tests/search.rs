@@ -317,6 +317,18 @@ fn a_search_ends_early_only_if_ten_testnets_in_a_row_do_not_start() {
 }
 
 #[test]
+fn a_known_failure_counts_as_seen_beside_a_new_one() {
+    let entry = |reason: &str| serde_json::from_value(serde_json::json!({ "reason": reason })).unwrap();
+    let mut search = Search::default();
+    search.accept(vec![entry("QueryFalse"), entry("Fork")]);
+    let job = search.next(Some(&generator(BFT, 1)), HOUR).unwrap();
+    let trial = Trial::Failed(vec![failure(Reason::QueryFalse), failure(Reason::LineLogged)]);
+    search.record(job, &trial, Duration::ZERO, &testnet(BFT));
+    assert_eq!(search.findings[0].failure.symptom.reason, Reason::LineLogged);
+    assert!(search.known_entries().map(|(_, has_matched)| has_matched).eq([true, false]));
+}
+
+#[test]
 fn a_run_that_the_time_leaves_without_its_further_tries_does_not_pass() {
     let own = generator(BFT, 1);
     let ended = |mut search: Search, generator, trials: &[Trial]| {
