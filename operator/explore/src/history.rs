@@ -189,7 +189,7 @@ impl History {
         let variation = &job.case.variation;
         match trial {
             _ if trial.is_judged() || run.has_had_fault() => {
-                self.settings.record_start(variation, trial.is_judged());
+                self.settings.record_start(variation, trial.is_judged() && run.has_had_fault());
             }
             Trial::Invalid(reason @ (Reason::TestnetNotStarted | Reason::NodeExited)) => {
                 let why = self.settings.record_no_start(variation)?;

@@ -23,7 +23,7 @@ pub enum SettingState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingRecord {
     pub state: SettingState,
-    /// The number of runs with this setting that passed or failed.
+    /// The number of runs with this setting that had a fault, and passed or failed.
     pub runs: u32,
 }
 
@@ -65,9 +65,9 @@ impl SettingsTried {
         self.unexplained
     }
 
-    pub(crate) fn record_start(&mut self, variation: &Variation, is_judged: bool) {
+    pub(crate) fn record_start(&mut self, variation: &Variation, is_tested: bool) {
         for label in variation.labels() {
-            let runs = self.records.get(&label).map_or(0, |record| record.runs) + u32::from(is_judged);
+            let runs = self.records.get(&label).map_or(0, |record| record.runs) + u32::from(is_tested);
             self.records.insert(label, SettingRecord { state: SettingState::Works, runs });
         }
     }

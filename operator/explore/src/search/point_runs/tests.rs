@@ -44,7 +44,7 @@ impl World {
     }
 
     /// Runs a round on nodes that make two kinds of calls three times in each of two folders in each phase. A third folder
-    /// appears after the first crash. The full node fails in each run if its parameter `store` is varied.
+    /// appears after the first crash. The full node fails before any fault if its parameter `store` is varied.
     fn run(mut self, minutes: u64, effect: impl Fn(&Job, &CrashPoint) -> Effect) -> Self {
         let limits = Limits { time: Duration::from_mins(minutes), jobs: 1 };
         let testnet = self.generator.testnet();
@@ -84,7 +84,8 @@ impl World {
             let verdict = Verdict { phase, expectations: Vec::new(), problems, lasted_ms: 0 };
             let fault = |fault: &netsplit_spec::ValidFault| MeasuredFault {
                 id: fault.id.clone(),
-                applied_at_ms: (fault.before.is_none() || phase != Phase::Invalid).then_some(0),
+                applied_at_ms: (!has_bad_store && (fault.before.is_none() || phase != Phase::Invalid))
+                    .then_some(0),
                 recovery: Recovery {
                     progress_ms: (effect != Effect::Hang).then_some(900),
                     ..Recovery::default()
@@ -242,7 +243,7 @@ fn a_search_does_not_pass_if_known_findings_end_all_of_its_crashes() {
 }
 
 #[test]
-fn a_setting_with_which_nodes_crash_in_each_shutdown_does_not_hide_the_points() {
+fn a_setting_with_which_a_node_fails_at_once_does_not_hide_the_points() {
     let chain = "parameters: {cache: &a {type: string, default: a}, store: *a, sync: *a}, \
                  vary: {parameters: {cache: [b], store: [b], sync: [b]}}";
     let (testnet, _) = documents(chain, "{name: n}, {name: f, role: full}", "");
@@ -253,6 +254,11 @@ fn a_setting_with_which_nodes_crash_in_each_shutdown_does_not_hide_the_points() 
     assert_eq!(world.search.findings.len(), 1);
     let settings: Vec<_> = world.crashes().map(|(job, _)| job.case.variation.lines().concat()).collect();
     assert!(settings.len() > 10 && settings.iter().all(|it| it.contains("f with sync: b")), "{settings:?}");
+    let has_fault = |job: &&Job| {
+        job.purpose.is_of_points() && job.case.variation.lines().concat().contains("f with sync")
+    };
+    let tested = world.search.history.settings.records["sync: b"].runs;
+    assert_eq!(tested as usize, world.jobs.iter().filter(has_fault).count());
     let first_crash = world.jobs.iter().position(|job| job.case.crash().is_some());
     assert!(world.jobs.iter().rposition(|job| job.purpose == Purpose::Finding(1)) > first_crash);
 }
