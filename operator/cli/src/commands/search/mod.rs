@@ -176,6 +176,9 @@ pub async fn shrink(target: &dyn Target, args: &ShrinkArgs) -> Result<ExitCode> 
 
 /// Prints the first experiments as a file that `netsplit run` accepts as a suite.
 pub fn dry_run(args: &ExploreArgs) -> Result<()> {
+    if let Some(file) = &args.known {
+        known::read(file, &args.report)?;
+    }
     let (testnet, experiments) = Subject::read(args)?.generator.suite(args.dry_run.unwrap_or(1) as usize);
     print!("{}", netsplit_report::yaml_of(Some(&testnet), &experiments)?);
     Ok(())
