@@ -188,6 +188,9 @@ spec:
     skipsBlocks: true
     values:
       block: rpc('status').sync_info
+    # The chunks of a snapshot are temporary files, which a power loss can track only in the node's folder.
+    # CometBFT 0.38 ignores `statesync.temp_dir`.
+    env: {TMPDIR: .}
     patches:
       - file: config/config.toml
         set:

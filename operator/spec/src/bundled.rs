@@ -68,6 +68,7 @@ const EARLIER_DIGESTS: &[(&str, &str)] = &[
     ("ethereum-devnet", "534103c2"),
     ("etcd", "fe9aa96a"),
     ("ethereum-devnet", "61fe51fc"),
+    ("cosmos", "d9f2354b"),
 ];
 
 pub fn find(name: &str) -> Option<&'static Bundled> {
