@@ -117,7 +117,11 @@ fn cause(lines: &[String]) -> Option<&str> {
 
 /// Returns the first crash message that other lines may follow, such as a failed assertion.
 pub(crate) fn marked_message(lines: &[String]) -> Option<&str> {
-    lines.iter().find_map(|line| Some(&line[MARKS.iter().find_map(|mark| line.find(mark))?..]))
+    lines.iter().find_map(|line| {
+        let (before, message) = line.split_at(MARKS.iter().find_map(|mark| line.find(mark))?);
+        // A node goes on after a panic from which it has recovered, such as one in a peer's connection.
+        (!before.to_lowercase().contains("recovered")).then_some(message)
+    })
 }
 
 fn has_digit(word: &str) -> bool {
@@ -176,6 +180,10 @@ mod tests {
             (
                 r#"{"level":"fatal","ts":"20:31","msg":"discovery failed","error":"member 8e9 has gone","stack":"a.go:2"}"#,
                 Some("discovery failed: member has gone"),
+            ),
+            (
+                "10:26PM ERR Stopping peer for error err=\"recovered from panic: rejected msg\"\npanic: pebble: closed",
+                Some("panic: pebble: closed"),
             ),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
