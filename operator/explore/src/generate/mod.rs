@@ -288,7 +288,7 @@ impl Generator {
 
     /// Returns the testnet with one of its variations, so that the caller can see whether the Chain accepts it.
     pub fn varied_example(&self) -> Testnet {
-        let Setting { load, variation, .. } = self.setting(0, &History::default(), None);
+        let Setting { load, variation } = self.setting(0, &History::default(), None);
         Case { experiment: self.experiment(String::new(), Vec::new(), Vec::new()), load, variation }
             .testnet(&self.testnet)
     }

@@ -29,8 +29,6 @@ const RESTART: &str = "restart";
 pub(crate) struct Setting {
     pub load: Option<u32>,
     pub variation: Variation,
-    /// Whether a node survives the graceful shutdown that comes before each crash point of a start.
-    pub may_restart: bool,
 }
 
 impl Generator {
@@ -42,7 +40,6 @@ impl Generator {
         Setting {
             load: self.light_load().map(|_| rate),
             variation: self.layout.draw(Style::Survey, turn, &history.settings, random),
-            may_restart: self.limits.can_restart,
         }
     }
 
@@ -65,7 +62,7 @@ impl Generator {
         let voters = limits.honest.iter().rev().filter(|node| !limits.followers.contains(node));
         let restarted = voters.max_by_key(|node| setting.variation.count_on(node)).or(limits.honest.first());
         let nodes = restarted.into_iter().cloned().collect();
-        let restart = if setting.may_restart {
+        let restart = if limits.can_restart {
             FaultKind::Restart { restart: nodes }
         } else {
             FaultKind::Kill { kill: nodes }

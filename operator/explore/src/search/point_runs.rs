@@ -63,7 +63,7 @@ pub(super) struct LivePointRuns {
 }
 
 impl Search {
-    /// Returns whether the points of the start are skipped for now, because a node crashes in its shutdown.
+    /// Returns whether the points of a start and a join are skipped, because a node crashes in the shutdown before them.
     pub fn avoids_restarts(&self) -> bool {
         self.point_runs.avoids_restarts
     }
@@ -103,7 +103,6 @@ impl Search {
         }
         let mut setting = generator.setting(runs.turn, &self.history, self.borne_load());
         setting.variation = setting.variation.without(&runs.spared);
-        setting.may_restart &= !runs.avoids_restarts;
         let life = Life { number: runs.drawn + 1, age: Duration::ZERO, setting, totals: Totals::default() };
         if runs.surveyed.as_ref() != Some(&life.setting.variation) {
             let case = generator.survey(life.number, &life.setting, &self.history.pace);
@@ -138,7 +137,8 @@ impl Search {
         is_wanted: impl Fn(CrashPhase) -> bool,
     ) -> Option<(Case, Kind)> {
         let kinds = self.point_kinds(generator);
-        let is_reachable = |phase| phase != CrashPhase::Start || life.setting.may_restart;
+        let is_reachable =
+            |phase| !(self.avoids_restarts() && matches!(phase, CrashPhase::Start | CrashPhase::Join));
         let point = self.points.next(&kinds, |phase| is_wanted(phase) && is_reachable(phase))?;
         let kind = point.next_kind(&kinds)?;
         let number = self.point_runs.drawn + 1;
@@ -191,10 +191,7 @@ impl Search {
         let variation = Some(&job.case.variation);
         if style == Style::Survey && (run.has_had_fault() || trial.is_judged()) {
             runs.surveyed = variation.cloned();
-            // A survey without a restart adds to the one that ended in a shutdown.
-            if !runs.avoids_restarts {
-                self.points.forget_nodes();
-            }
+            self.points.forget_nodes();
         }
         let mut life = self.live.point_runs.busy.take_if(|life| Some(life.number) == job.life);
         let calls = life.as_mut().map_or_else(|| run.calls.clone(), |life| life.totals.news(&run.calls));
@@ -212,11 +209,7 @@ impl Search {
         } else if let Trial::Failed(failures) = trial {
             let nodes = failures.first().map(|first| first.facts.nodes.as_slice()).unwrap_or_default();
             let has_spared = generator.spare(&job.case.variation, nodes, &mut runs.spared);
-            if has_bad_shutdown && !has_spared && !runs.avoids_restarts {
-                runs.avoids_restarts = true;
-                // The survey has not got to its join.
-                runs.surveyed.take_if(|_| style == Style::Survey);
-            }
+            runs.avoids_restarts |= has_bad_shutdown && !has_spared;
         }
         let is_unharmed = *trial == Trial::Passed || (is_missed && standing == Standing::Unsuitable);
         if let Some(mut life) = life {

@@ -64,8 +64,9 @@ pub(super) fn lines(search: &Search) -> Vec<String> {
         ));
     }
     if search.avoids_restarts() {
-        lines
-            .push("the points of the start were skipped after a node had crashed in its shutdown".to_owned());
+        lines.push(
+            "the points of starts and joins were skipped after a node had crashed in its shutdown".to_owned(),
+        );
     }
     let records = &search.history.settings.records;
     let tested: Vec<&str> =

@@ -55,13 +55,8 @@ impl World {
                 job.case.variation.lines().iter().any(|it| it.starts_with("f ") && it.contains("store"));
             let effect = point.map_or(Effect::Nothing, |point| effect(&job, point));
             let effect = if has_bad_store { Effect::Exit } else { effect };
-            let restarts = point.is_some_and(|point| point.phase == CrashPhase::Start)
-                || job
-                    .case
-                    .experiment
-                    .faults
-                    .iter()
-                    .any(|fault| matches!(fault.kind, FaultKind::Restart { .. }));
+            let restarts =
+                point.is_none_or(|point| needs_shutdown(point.phase)) && job.purpose.is_of_points();
             let effect = if restarts && self.has_bad_shutdown { Effect::ShutdownCrash } else { effect };
             let mut problem = Problem::new(Reason::FaultNotApplied, "");
             problem.facts.fault = Some("crash".to_owned());
@@ -125,6 +120,10 @@ impl World {
         let own = self.jobs.iter().filter(|job| job.purpose.is_of_points());
         own.filter_map(|job| Some((job, job.case.crash()?.before.as_ref()?)))
     }
+}
+
+fn needs_shutdown(phase: CrashPhase) -> bool {
+    matches!(phase, CrashPhase::Start | CrashPhase::Join)
 }
 
 fn at(phase: CrashPhase, folder: &'static str, effect: Effect) -> impl Fn(&Job, &CrashPoint) -> Effect {
@@ -264,14 +263,11 @@ fn a_setting_with_which_a_node_fails_at_once_does_not_hide_the_points() {
 }
 
 #[test]
-fn a_crash_in_each_shutdown_leaves_the_points_of_the_start_untried_and_the_others_their_time() {
+fn a_crash_in_each_shutdown_leaves_the_points_behind_it_untried_and_the_others_their_time() {
     let world = World { has_bad_shutdown: true, ..World::new(&POINTS) }.run(20, |_, _| Effect::Nothing);
     for point in world.search.points.all() {
-        assert_eq!(point.is_tried(), point.phase != CrashPhase::Start, "{point:?}");
+        assert_eq!(point.is_tried(), !needs_shutdown(point.phase), "{point:?}");
     }
-    let in_start = world.crashes().filter(|(_, point)| point.phase == CrashPhase::Start).count();
-    assert!((1..=4).contains(&in_start), "{in_start}");
-    let surveys = world.jobs.iter().filter(|job| job.purpose.is_of_points() && job.case.crash().is_none());
-    let stops: Vec<_> = surveys.map(|job| &job.case.experiment.faults[0].kind).collect();
-    assert!(matches!(stops[..], [FaultKind::Restart { .. }, FaultKind::Kill { .. }]), "{stops:?}");
+    let wasted = world.crashes().filter(|(_, point)| needs_shutdown(point.phase)).count();
+    assert!((1..=4).contains(&wasted), "{wasted}");
 }
