@@ -130,7 +130,12 @@ impl Points {
 
     /// Returns whether a point that can be tried has had no run.
     pub(crate) fn has_new(&self) -> bool {
-        self.0.iter().any(|point| point.attempts == 0 && !point.nodes.is_empty())
+        self.new_phases().next().is_some()
+    }
+
+    /// Returns the phase of each such point.
+    pub(crate) fn new_phases(&self) -> impl Iterator<Item = CrashPhase> {
+        self.0.iter().filter(|point| point.attempts == 0 && !point.nodes.is_empty()).map(|point| point.phase)
     }
 
     /// Returns the point for the next run, among the phases that `is_wanted`.

@@ -18,7 +18,8 @@ use crate::{
 /// A life lasts for one in this many parts of the search's time, within [`LIFE_SPANS`].
 const LIFE_SHARE: u32 = 4;
 const LIFE_SPANS: (Duration, Duration) = (Duration::from_mins(1), Duration::from_mins(30));
-/// Each point of a first start needs a new testnet, so they get one in this many parts of the time for points.
+/// Each point of a first start needs a new testnet, so they get one in this many parts of the time for points,
+/// unless they are the only ones that have had no run.
 const FIRST_START_SHARE: u32 = 5;
 /// The number of runs that may begin after the time is over, for a kind that the user has named.
 const MOST_OVERTIME: u32 = 5;
@@ -109,8 +110,9 @@ impl Search {
             return self.begin_point_run(case, None, Some(life), left);
         }
         let later = self.crash(generator, &life, |phase| phase != CrashPhase::FirstStart);
-        let is_first_start_due =
-            later.is_none() || runs.spent_on_first_starts * FIRST_START_SHARE < runs.spent;
+        let is_first_start_due = later.is_none()
+            || runs.spent_on_first_starts * FIRST_START_SHARE < runs.spent
+            || self.points.new_phases().collect::<BTreeSet<_>>() == [CrashPhase::FirstStart].into();
         match self.crash(generator, &life, |phase| is_first_start_due && phase == CrashPhase::FirstStart) {
             Some((case, kind)) => self.begin_point_run(case, Some(kind), None, left),
             None => later.and_then(|(case, kind)| self.begin_point_run(case, Some(kind), Some(life), left)),

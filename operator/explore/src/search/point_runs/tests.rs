@@ -29,6 +29,8 @@ struct World {
     search: Search,
     jobs: Vec<Job>,
     has_bad_shutdown: bool,
+    /// The time that a run needs in addition if it cannot use the testnet of another.
+    start: Duration,
 }
 
 impl World {
@@ -40,6 +42,7 @@ impl World {
             search: Search::default(),
             jobs: Vec::new(),
             has_bad_shutdown: false,
+            start: Duration::ZERO,
         }
     }
 
@@ -92,7 +95,8 @@ impl World {
             let runs: Vec<&Job> = same_testnet.chain([&job]).collect();
             let crashes = runs.iter().filter(|job| job.case.crash().is_some()).count();
             let folders = [("a", runs.len()), ("b", runs.len()), ("c", crashes)];
-            let mut run = measured(&verdict, RUN, valid.faults.iter().map(fault).collect());
+            let lasted = if job.life.is_some() { RUN } else { RUN + self.start };
+            let mut run = measured(&verdict, lasted, valid.faults.iter().map(fault).collect());
             for (phase, (folder, runs)) in
                 CrashPhase::ALL.into_iter().flat_map(|phase| folders.map(|it| (phase, it)))
             {
@@ -102,7 +106,7 @@ impl World {
                 run.calls
                     .extend([CallKind::Write, CallKind::Sync].map(seen).into_iter().filter(|_| calls > 0));
             }
-            self.search.pass(RUN);
+            self.search.pass(lasted);
             self.jobs.push(job.clone());
             self.search.record_measured(&self.generator, job, &mut Trial::of(&verdict), &run, testnet);
         }
@@ -148,6 +152,15 @@ fn each_point_is_tried_with_both_kinds_and_phases_and_folders_take_turns() {
     assert_eq!(world.crashes().map(|(_, point)| point.count()).max(), Some(3));
     let others = world.jobs.iter().filter(|job| !job.purpose.is_of_points()).count();
     assert!((world.jobs.len() / 3..world.jobs.len() * 3 / 4).contains(&others), "{others}");
+}
+
+#[test]
+fn slow_first_starts_are_all_tried_before_another_testnet_repeats_the_other_points() {
+    let world = World { start: RUN * 20, ..World::new(&POINTS) }.run(20, |_, _| Effect::Nothing);
+    let mut lives: Vec<_> = world.crashes().map(|(job, _)| job.life).collect();
+    let first_life = lives[0];
+    lives.retain(|life| *life != first_life);
+    assert_eq!(lives.iter().position(Option::is_some), Some(6), "{lives:?}");
 }
 
 #[test]
