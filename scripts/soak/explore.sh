@@ -42,8 +42,9 @@ runs = search["runs"]["passed"] + search["runs"]["failed"]
 crashes = search.get("crashPoints", {}).get("counts", {}).get("crashes", 0)
 sizes = [len(finding["faults"]) for finding in search["findings"]]
 reasons = [finding["reason"] for finding in search["findings"]]
-signatures = " ".join(one.get("check") or one.get("message", "") for finding in search["findings"] for one in finding["signatures"])
-folders = " ".join(one.get("folder", "") for finding in search["findings"] for one in finding["signatures"])
+entries = [one for finding in search["findings"] for one in finding["signatures"]]
+signatures = " ".join(one.get("check") or one.get("message") or f"{one['reason']} in {one.get('phase')}" for one in entries)
+folders = " ".join(one.get("folder", "") for one in entries)
 sys.exit(not eval(sys.argv[2]))
 END
     printf '%-12s %-7s %s\n' "$name" "$result" "$(tail -n 1 "$reports/$name.log")"
@@ -96,7 +97,8 @@ hunt() {
             search "$1" '{"Fork", "TransactionLost"} & set(reasons)' 10m 1 $hunts/etcd-single.yaml --load 100 ;;
         wasmd-0.60.11)
             NETSPLIT_WASMD=$(scripts/wasmd.sh)/wasmd
-            local bugs='("height mismatch", "must be 0", "entry point", "pruning", "transactions")'
+            # A node that cannot repeat its state sync keeps running, so it has no crash message.
+            local bugs='("height mismatch", "NotRecovered in join", "entry point", "pruning", "transactions")'
             search "$1" "sum(bug in signatures for bug in $bugs) >= 4" 60m 1 $hunts/wasmd.yaml ;;
         geth-1.17.10)
             NETSPLIT_GETH=$(scripts/geth.sh)/geth
