@@ -55,6 +55,13 @@ impl Measured<'_> {
         self.faults.iter().any(MeasuredFault::is_applied)
     }
 
+    fn has_had_join(&self, case: &Case) -> bool {
+        applied(case, self).any(|(fault, _)| {
+            matches!(fault.kind, FaultKind::Join { .. })
+                || fault.before.as_ref().is_some_and(|point| point.phase == CrashPhase::Join)
+        })
+    }
+
     /// Returns whether a node was crashed at the case's crash point.
     pub(crate) fn has_crashed(&self, case: &Case) -> bool {
         applied(case, self).any(|(fault, _)| fault.before.is_some())
@@ -153,7 +160,7 @@ impl History {
         backlog: &mut Backlog,
     ) -> Option<Untested> {
         let Purpose::Explore { style, kinds } = &job.purpose else { return None };
-        if let Some(untested) = self.unsupported_setting(job, trial, run) {
+        if let Some(untested) = self.unsupported_setting(generator, job, trial, run) {
             self.tried.mixed.count(kinds, -i32::from(*style == Style::Mix));
             return Some(untested);
         }
@@ -185,11 +192,22 @@ impl History {
     }
 
     /// Records the settings of a run, and detects one that may have kept its testnet from starting.
-    fn unsupported_setting(&mut self, job: &Job, trial: &Trial, run: &Measured<'_>) -> Option<Untested> {
+    fn unsupported_setting(
+        &mut self,
+        generator: &Generator,
+        job: &Job,
+        trial: &Trial,
+        run: &Measured<'_>,
+    ) -> Option<Untested> {
         let variation = &job.case.variation;
         match trial {
             _ if trial.is_judged() || run.has_had_fault() => {
-                self.settings.record_start(variation, trial.is_judged() && run.has_had_fault());
+                let is_tested = trial.is_judged() && run.has_had_fault();
+                // A join begins with a shutdown.
+                let has_joined = run.has_had_join(&job.case) && !trial.has_crash_in_shutdown();
+                self.settings.record_start(variation, |label| {
+                    is_tested && (has_joined || !generator.needs_join(label))
+                });
             }
             Trial::Invalid(reason @ (Reason::TestnetNotStarted | Reason::NodeExited)) => {
                 let why = self.settings.record_no_start(variation)?;

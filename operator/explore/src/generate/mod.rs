@@ -286,6 +286,10 @@ impl Generator {
         &self.layout.customized
     }
 
+    pub(crate) fn needs_join(&self, setting: &str) -> bool {
+        self.layout.needs_join(setting)
+    }
+
     /// Returns the testnet with one of its variations, so that the caller can see whether the Chain accepts it.
     pub fn varied_example(&self) -> Testnet {
         let Setting { load, variation } = self.setting(0, &History::default(), None);

@@ -121,6 +121,12 @@ impl Layout {
         tried.allowed(&variation, &order)
     }
 
+    /// Returns whether the setting with this label takes effect only when a node joins.
+    pub fn needs_join(&self, label: &str) -> bool {
+        let mut ways = self.groups.iter().flat_map(|group| group.vary.joiner.iter().flatten());
+        ways.any(|(name, values)| values.iter().any(|value| parameter_label(name, value) == label))
+    }
+
     /// Returns a parameter that is varied on this node, and on which no other node relies. If it is `spared` in another
     /// group already, it is probably at fault everywhere, and is returned for all groups.
     pub fn dispensable(

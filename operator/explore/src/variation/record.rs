@@ -23,7 +23,7 @@ pub enum SettingState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingRecord {
     pub state: SettingState,
-    /// The number of runs with this setting that had a fault, and passed or failed.
+    /// The number of runs with this setting that had a fault, and passed or failed. For a way to sync, that is a join.
     pub runs: u32,
 }
 
@@ -65,9 +65,10 @@ impl SettingsTried {
         self.unexplained
     }
 
-    pub(crate) fn record_start(&mut self, variation: &Variation, is_tested: bool) {
+    pub(crate) fn record_start(&mut self, variation: &Variation, is_tested: impl Fn(&String) -> bool) {
         for label in variation.labels() {
-            let runs = self.records.get(&label).map_or(0, |record| record.runs) + u32::from(is_tested);
+            let runs =
+                self.records.get(&label).map_or(0, |record| record.runs) + u32::from(is_tested(&label));
             self.records.insert(label, SettingRecord { state: SettingState::Works, runs });
         }
     }

@@ -276,6 +276,21 @@ fn a_setting_with_which_a_node_fails_at_once_does_not_hide_the_points() {
 }
 
 #[test]
+fn a_way_to_sync_is_tested_only_by_a_run_in_which_a_node_has_joined() {
+    let chain = "parameters: {sync: {type: string, default: a}}, vary: {joiner: {sync: [b]}}";
+    let (testnet, _) = documents(chain, "{name: n}, {name: f, role: full}", "");
+    let settings =
+        Settings { kinds: POINTS.to_vec(), is_systematic: true, varies: true, ..Settings::default() };
+    for has_bad_shutdown in [false, true] {
+        let generator = Generator::new(&testnet, settings.clone()).unwrap();
+        let world = World { generator, has_bad_shutdown, ..World::new(&[]) }.run(1, |_, _| Effect::Nothing);
+        let joins = world.crashes().filter(|(_, point)| point.phase == CrashPhase::Join).count();
+        let tested = world.search.history.settings.records["sync: b"].runs as usize;
+        assert_eq!(tested, if has_bad_shutdown { 0 } else { joins + 1 });
+    }
+}
+
+#[test]
 fn a_crash_in_each_shutdown_leaves_the_points_behind_it_untried_and_the_others_their_time() {
     let world = World { has_bad_shutdown: true, ..World::new(&POINTS) }.run(20, |_, _| Effect::Nothing);
     for point in world.search.points.all() {
