@@ -112,7 +112,10 @@ fn cause(lines: &[String]) -> Option<&str> {
     if marked.is_some() || lines.iter().any(|line| line == CAUSES) {
         return marked.or(Some(last));
     }
-    last_error(lines)
+    // An error may end with a list of its causes, as in the Bitcoin family.
+    let title = lines.iter().rposition(|line| !line.starts_with("- "))?;
+    let has_list = title + 1 < lines.len() && last_error(&lines[..=title]).is_some();
+    last_error(lines).or(has_list.then_some(last))
 }
 
 /// Returns the first crash message that other lines may follow, such as a failed assertion.
@@ -185,6 +188,11 @@ mod tests {
                 "10:26PM ERR Stopping peer for error err=\"recovered from panic: rejected msg\"\npanic: pebble: closed",
                 Some("panic: pebble: closed"),
             ),
+            (
+                "Error: Failed loading settings file:\n- Unable to parse settings file /s/n-2/data/settings.json",
+                Some("- Unable to parse settings file data/settings.json"),
+            ),
+            ("INFO peers:\n- none", None),
             ("4:10PM INF TRANSFERRED", None),
             ("ERROR peer lost\nINFO new block", None),
         ] {

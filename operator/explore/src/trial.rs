@@ -87,7 +87,8 @@ impl Failure {
 
     /// Returns whether a node has exited, and has logged why.
     pub(crate) fn has_crash_message(&self) -> bool {
-        self.symptom.reason == Reason::NodeExited && crash::message(self.facts.message.as_slice()).is_some()
+        self.symptom.reason == Reason::NodeExited
+            && self.facts.exit.as_ref().is_some_and(|exit| self.symptom.what != exit.status.to_string())
     }
 
     /// Returns whether a node hung before the run's first fault.

@@ -108,6 +108,17 @@ fn a_crash_message_above_a_stack_trace_is_quoted_once() {
 }
 
 #[test]
+fn an_exit_has_a_crash_message_even_if_its_quoted_line_alone_is_none() {
+    let text = "n-2 exited during the run, at 3.10s: exited (1); it logged: - no settings";
+    for (title, has_message) in [("Error: cannot start:", true), ("INFO starting:", false)] {
+        let lines = [title, "- no settings"].map(str::to_owned);
+        let exit = Trial::Failed(vec![unconditional(stored(Reason::NodeExited, text))]);
+        let Trial::Failed(failures) = exit.with_crash_messages(|_| Some(&lines[..])) else { panic!() };
+        assert_eq!(failures[0].has_crash_message(), has_message, "{failures:?}");
+    }
+}
+
+#[test]
 fn a_node_that_logs_a_disconnected_peer_is_not_silent() {
     let text =
         "n-2 exited during the run, at 3.10s: exited (1); it logged: block stream: peer was disconnected";
